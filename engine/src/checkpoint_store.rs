@@ -445,8 +445,10 @@ impl Store {
     /// Removes the unreferenced files and, if there are several stores, reports the remaining ones.
     fn discard_listed(&mut self, conn: ConnId, files: Vec<FileName>, order: &Discard, cx: &mut Cx) {
         let up_to = order.up_to;
-        let is_unreferenced =
-            |id: &FileId| id.checkpoint().is_some_and(|of| of <= up_to) && !order.keep.contains(id);
+        let is_unreferenced = |id: &FileId| {
+            id.checkpoint().is_some_and(|checkpoint| checkpoint <= up_to)
+                && !order.keep.contains(id)
+        };
         self.lookups.forget(is_unreferenced);
         let (mut kept, mut removed) = (Vec::new(), 0);
         for file in files {

@@ -24,23 +24,25 @@ impl FailoverRegions {
     /// Groups the tasks that channels connect. Tasks that read foreign state or align their
     /// watermarks depend on all others.
     pub fn pipelined(topology: &Topology) -> Self {
-        let needs_all = |of: &Component| {
-            !of.reads.is_empty() || of.timing.source.is_some_and(|(.., time)| time.drift.is_some())
+        let needs_all = |component: &Component| {
+            !component.reads.is_empty()
+                || component.timing.source.is_some_and(|(.., time)| time.drift.is_some())
         };
         let mut lowest: Vec<TaskId> = (1..=topology.tasks()).map(TaskId).collect();
         for to in (1..=topology.tasks()).map(TaskId) {
             let inputs = topology.component_of(to).inputs.iter();
             for from in inputs.flat_map(|input| topology.senders(to, input)) {
-                let [one, other] = [from, to].map(|task| lowest[usize::from(task.0) - 1]);
-                if one != other {
+                let [first, other] = [from, to].map(|task| lowest[usize::from(task.0) - 1]);
+                if first != other {
                     lowest
                         .iter_mut()
-                        .filter(|of| **of == one.max(other))
-                        .for_each(|of| *of = one.min(other));
+                        .filter(|region| **region == first.max(other))
+                        .for_each(|region| *region = first.min(other));
                 }
             }
         }
-        if lowest.iter().all(|of| of.0 == 1) || topology.components().iter().any(needs_all) {
+        if lowest.iter().all(|region| region.0 == 1) || topology.components().iter().any(needs_all)
+        {
             lowest.clear();
         }
         FailoverRegions { lowest }

@@ -199,8 +199,10 @@ impl Worker {
             let (id, states) = (task.runtime.id, &bolt.states);
             let clock_slot = self.cluster.topology.component_of(id).timing.watermark_slot;
             let cells = (0..).zip(states.operator.iter().flat_map(|state| state.values()));
-            let operator: u64 =
-                cells.filter(|(slot, _)| Some(*slot) != clock_slot).map(|(_, of)| of.size()).sum();
+            let operator: u64 = cells
+                .filter(|(slot, _)| Some(*slot) != clock_slot)
+                .map(|(_, value)| value.size())
+                .sum();
             let keyed = states.keyed.as_ref().map_or(0, |state| state.weight_of_rows());
             Some((id, states.clock.as_ref().map(|clock| clock.watermark()), keyed + operator))
         })
@@ -274,7 +276,8 @@ impl Worker {
             }
             Event::Received { conn, peer, message: Message::Service(reply) } => {
                 // A reply may wait for its thread until after its connection has closed.
-                let is_open = self.regions.iter().any(|of| of.links.client_index(conn).is_some());
+                let is_open =
+                    self.regions.iter().any(|region| region.links.client_index(conn).is_some());
                 if is_open {
                     self.on_reply(peer, &reply, cx);
                 }

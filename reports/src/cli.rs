@@ -291,7 +291,7 @@ pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResul
     if let Some((script, names, settings)) = job_arguments(&mut command) {
         // A script names no program itself, so only the command line and its files can.
         let has_functions = !script.functions.is_empty()
-            || settings.iter().any(|of| of.starts_with("topology.functions"));
+            || settings.iter().any(|setting| setting.starts_with("topology.functions"));
         let may_start = |name: &String| {
             files::flux::is_flux(name) || files::script::is_script(name) && has_functions
         };

@@ -97,7 +97,8 @@ impl OutputArgs {
                 if needs_buffer {
                     buffered.extend_from_slice(told);
                 }
-                for (_, output) in outputs.iter_mut().filter(|(of, _)| *of == Format::Jsonl) {
+                for (_, output) in outputs.iter_mut().filter(|(format, _)| *format == Format::Jsonl)
+                {
                     told.iter().for_each(|(at, what)| {
                         output.write(jsonl::line(at, what, &names).as_bytes())
                     });
@@ -118,7 +119,8 @@ impl OutputArgs {
                 (Format::Shiviz, Some(past)) => {
                     let events = buffered.iter().map(|(at, what)| (*at, names.observation(what)));
                     output.write(
-                        shiviz::log(past, &Vec::from_iter(events), |of| names.node(of)).as_bytes(),
+                        shiviz::log(past, &Vec::from_iter(events), |node| names.node(node))
+                            .as_bytes(),
                     );
                 }
                 (Format::Jsonl | Format::Shiviz, _) => {}

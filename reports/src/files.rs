@@ -134,8 +134,10 @@ pub fn load_scenario(name: &str, settings: &[Override]) -> Result<(Scenario, Fil
     let settings = settings.collect::<Result<Vec<_>, _>>()?.concat();
     let read_file = |file: &str| {
         let path = folder_of(name).join(file);
-        let shipped =
-            catalog::file(file).and_then(|of| of.into_text(file)).ok().filter(|_| !path.exists());
+        let shipped = catalog::file(file)
+            .and_then(|file_content| file_content.into_text(file))
+            .ok()
+            .filter(|_| !path.exists());
         shipped.map_or_else(|| read(&path), Ok)
     };
     if flux::is_flux(name) {
@@ -157,7 +159,7 @@ pub(crate) fn names_script(name: &str, settings: &[Override]) -> bool {
     script::is_script(name)
         || load_scenario(name, settings)
             .or_else(|_| load_scenario(name, &[]))
-            .is_ok_and(|(of, _)| of.topology.script.is_some())
+            .is_ok_and(|(scenario, _)| scenario.topology.script.is_some())
 }
 
 /// Reads a file with one setting per line.

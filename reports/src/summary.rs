@@ -46,7 +46,7 @@ const MAX_SPAN_MILLIS: u64 = u64::MAX / 1_000_000;
 impl Report<'_> {
     /// Renders the full report.
     pub fn page(&self) -> String {
-        let has_run = self.outcome.upgrade.as_ref().is_none_or(|of| of.has_started);
+        let has_run = self.outcome.upgrade.as_ref().is_none_or(|upgrade| upgrade.has_started);
         let parts = [
             self.headline(),
             self.last_output_section(),
@@ -91,15 +91,18 @@ impl Report<'_> {
                     .outcome
                     .warnings
                     .iter()
-                    .any(|of| matches!(of, Warning::UpgradeDamage { .. })) =>
+                    .any(|warning| matches!(warning, Warning::UpgradeDamage { .. })) =>
             {
                 (Style::Yellow, "the upgrade leaves wrong state, which is allowed".into())
             }
             Verdict::Holds => {
-                let records =
-                    count(flow.records + self.outcome.upgrade.as_ref().map_or(0, |of| of.records));
+                let records = count(
+                    flow.records
+                        + self.outcome.upgrade.as_ref().map_or(0, |upgrade| upgrade.records),
+                );
                 let guarantee = self.scenario.guarantee.name();
-                let remarks: String = self.caveats().iter().map(|of| format!("; {of}")).collect();
+                let remarks: String =
+                    self.caveats().iter().map(|caveat| format!("; {caveat}")).collect();
                 let strongest = self.strongest_claim();
                 (
                     Style::Green,
@@ -112,8 +115,8 @@ impl Report<'_> {
                 (Style::Red, missed.collect::<Vec<_>>().join("; "))
             }
             Verdict::Broken { violations } if verdict.is_hazard() => {
-                let hazards = violations.iter().filter_map(|of| match &of.finding {
-                    Finding::UpgradeHarmed { .. } => Some(self.names().finding(&of.finding)),
+                let hazards = violations.iter().filter_map(|violation| match &violation.finding {
+                    Finding::UpgradeHarmed { .. } => Some(self.names().finding(&violation.finding)),
                     Finding::HazardOccurred { hazard, component, rows, .. } => {
                         let sink = &self.topology.component(*component).name;
                         Some(format!(
@@ -184,7 +187,7 @@ impl Report<'_> {
         let RunOutcome { flow, warnings, .. } = self.outcome;
         let mut caveats = Vec::new();
         let compared = [CheckKind::Outputs, CheckKind::WholeInput, CheckKind::ExpectedRows];
-        let [outputs, whole, expected] = compared.map(|of| self.outcome.checked(of));
+        let [outputs, whole, expected] = compared.map(|check| self.outcome.checked(check));
         let expects_comparison = self.scenario.guarantee == Guarantee::ExactlyOnce && !outputs;
         let skips_expected = self.outcome.skipped(CheckKind::ExpectedRows).is_some();
         caveats.extend(
@@ -234,7 +237,9 @@ impl Report<'_> {
             let label = if index == 0 { "not checked" } else { "" };
             lines.push((label, format!("{}: {}", group.join(", "), names.skip_reason(why))));
         }
-        lines.extend(self.outcome.warnings.iter().map(|of| ("warning", names.warning(of))));
+        lines.extend(
+            self.outcome.warnings.iter().map(|warning| ("warning", names.warning(warning))),
+        );
         lines
     }
 
@@ -346,14 +351,14 @@ impl Report<'_> {
             false => "not started; the sections below are about the old job",
         };
         let mut out = self.heading("Upgrade") + &line("old job", &old) + &line("new job", new);
-        for (index, of) in upgrade.states.iter().enumerate() {
-            let colon = if of.reason.is_empty() { "" } else { ": " };
+        for (index, state) in upgrade.states.iter().enumerate() {
+            let colon = if state.reason.is_empty() { "" } else { ": " };
             let text = format!(
                 "`{}` of {}: {}{colon}{}",
-                of.state,
-                of.component,
-                of.effect.name(),
-                of.reason
+                state.state,
+                state.component,
+                state.effect.name(),
+                state.reason
             );
             out += &line(if index == 0 { "states" } else { "" }, &text);
         }
@@ -398,7 +403,8 @@ impl Report<'_> {
     /// Renders the load of each component, if there is a bottleneck or notable back-pressure.
     fn components_section(&self) -> String {
         let components = &self.outcome.components;
-        let is_back_pressured = |of: &ComponentFacts| of.all.back_pressured >= BOTTLENECK_PPM / 10;
+        let is_back_pressured =
+            |facts: &ComponentFacts| facts.all.back_pressured >= BOTTLENECK_PPM / 10;
         if self.outcome.bottleneck().is_none() && !components.iter().any(is_back_pressured) {
             return String::new();
         }
@@ -547,7 +553,7 @@ impl Report<'_> {
         if late.is_empty() {
             return;
         }
-        let dropped = late.iter().filter(|of| of.dropped).map(|of| &of.record);
+        let dropped = late.iter().filter(|late| late.dropped).map(|late| &late.record);
         let handling = match dropped.collect::<std::collections::BTreeSet<_>>().len() as u64 {
             0 => "joined with the partners that were left".to_string(),
             all if all == flow.late => "dropped".to_string(),
@@ -593,7 +599,8 @@ impl Report<'_> {
         if self.scenario.guarantee != Guarantee::ExactlyOnce {
             let (updates, outputs) = (plural(updates, "update"), plural(outputs, "output"));
             // After a replay, a bolt with state may emit a result again for another record.
-            let has_state = self.topology.components().iter().any(|of| of.has_state());
+            let has_state =
+                self.topology.components().iter().any(|component| component.has_state());
             let is_lower_bound = has_state && self.outcome.flow.replayed > 0;
             let prefix = if is_lower_bound { "at least " } else { "" };
             line("duplicates", format!("{prefix}{updates} of state, {prefix}{outputs}"));

@@ -109,7 +109,7 @@ fn measure(backend: StateBackend, incremental: bool) -> (u64, u64, Span) {
             Node::Coordinator(coordinator) => Some(coordinator),
             _ => None,
         });
-        let latest = coordinators.find_map(|of| of.metadata().latest().cloned());
+        let latest = coordinators.find_map(|coordinator| coordinator.metadata().latest().cloned());
         if let Some(latest) = latest.filter(|latest| latest.checkpoint > last_checkpoint) {
             last_checkpoint = latest.checkpoint;
             state_bytes = latest.bytes();

@@ -215,15 +215,15 @@ impl Checkers {
     /// Processes an observation that `node` reported at true time `at`.
     #[inline]
     pub(crate) fn on_observation(&mut self, at: Instant, node: NodeId, observation: &Observation) {
-        let one = std::slice::from_ref(observation);
+        let batch = std::slice::from_ref(observation);
         match observation {
-            Observation::Executed { .. } => self.on_executed(at, node, one),
-            Observation::Staged { .. } => self.on_staged(at, node, one),
-            Observation::Heard { .. } => self.on_heartbeat(at, node, one),
+            Observation::Executed { .. } => self.on_executed(at, node, batch),
+            Observation::Staged { .. } => self.on_staged(at, node, batch),
+            Observation::Heard { .. } => self.on_heartbeat(at, node, batch),
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
-                self.on_snapshots(at, node, one);
+                self.on_snapshots(at, node, batch);
             }
-            Observation::Stepped { .. } => self.on_checkpoint_step(at, node, one),
+            Observation::Stepped { .. } => self.on_checkpoint_step(at, node, batch),
             _ => self.on_other(at, node, observation),
         }
     }
@@ -278,14 +278,14 @@ impl Checkers {
 
     #[inline(never)]
     fn on_other(&mut self, at: Instant, node: NodeId, observation: &Observation) {
-        let (one, witness) =
+        let (batch, witness) =
             (std::slice::from_ref(observation), Witness { at, node, observation: *observation });
         match observation {
-            Observation::Accepted { .. } => self.on_frequent(Frequent::Accepted, at, node, one),
-            Observation::Cut { .. } => self.on_frequent(Frequent::Cut, at, node, one),
-            Observation::Position { .. } => self.on_frequent(Frequent::Position, at, node, one),
+            Observation::Accepted { .. } => self.on_frequent(Frequent::Accepted, at, node, batch),
+            Observation::Cut { .. } => self.on_frequent(Frequent::Cut, at, node, batch),
+            Observation::Position { .. } => self.on_frequent(Frequent::Position, at, node, batch),
             Observation::CheckpointAcked { .. } => {
-                self.on_frequent(Frequent::CheckpointAcked, at, node, one)
+                self.on_frequent(Frequent::CheckpointAcked, at, node, batch)
             }
             _ => self.common.on_observation(&mut self.findings.begin_event(witness)),
         }
@@ -391,7 +391,8 @@ impl Checkers {
 
     /// Compares the sinks' final tables with those computed from the whole input.
     pub(crate) fn compare_tables(&mut self, end: &RunEnd<'_>) {
-        let late = self.recovery.oracle_results().map_or(&self.late.entries[..], |of| of.late);
+        let late =
+            self.recovery.oracle_results().map_or(&self.late.entries[..], |results| results.late);
         self.whole_input.finish(&*self.recovery, late, end, &mut self.findings);
     }
 
@@ -409,7 +410,7 @@ impl Checkers {
     /// Returns the records that arrived too late for a bolt, and the number of distinct ones.
     pub(crate) fn late_records(&self) -> (Vec<LateRecord>, u64) {
         let all: &[LateEntry] =
-            self.recovery.oracle_results().map_or(&self.late.entries, |of| of.late);
+            self.recovery.oracle_results().map_or(&self.late.entries, |results| results.late);
         late_tuples::late_records(all, |root| self.dataflow.topology.record_name(root))
     }
 
@@ -491,7 +492,8 @@ impl Checkers {
         }
         // Progress is impossible without a checkpoint to restore, a quorum of coordinators, or
         // usable input.
-        self.input_excuse = self.common.poison_input.proof(|of| self.recovery.committed_offset(of));
+        self.input_excuse =
+            self.common.poison_input.proof(|partition| self.recovery.committed_offset(partition));
         let proof = self.common.data_loss.for_unfinished_run(&standstill).cloned();
         if let Some(LossProof::Quorum { .. }) = proof {
             self.recovery.on_abandoned(self.findings.now, self.findings.now);

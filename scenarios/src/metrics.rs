@@ -132,7 +132,7 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn new(run: &RunDescription, fault_phase: Between<Instant>) -> Self {
         let (topology, log) = (Arc::clone(&run.dataflow.topology), run.log.clone());
-        let is_spout = |of: &Component| matches!(of.kind, ComponentKind::Spout(_));
+        let is_spout = |component: &Component| matches!(component.kind, ComponentKind::Spout(_));
         let (mut first_index, mut start_offsets) = (vec![0], Vec::new());
         for component in topology.components() {
             first_index.extend(component.tasks().map(|_| start_offsets.len()));
@@ -201,7 +201,8 @@ impl Metrics {
         if is_current {
             // Executions of older generations have no effect.
             self.useful.on_executed(task, inputs);
-            let position_of = |one: Option<&Observation>| self.relative_position(root_of(one?)?);
+            let position_of =
+                |observation: Option<&Observation>| self.relative_position(root_of(observation?)?);
             if let (Some(first), Some(last)) =
                 (position_of(batch.first()), position_of(batch.last()))
             {
@@ -219,17 +220,17 @@ impl Metrics {
             }
             return;
         }
-        let record = |one: &Observation| match *one {
+        let record = |observation: &Observation| match *observation {
             Observation::Executed { root, child: Child::ROOT, .. } => Some(root),
             _ => None,
         };
         // Most records have consecutive offsets; handle each such range at once.
         let mut rest = batch;
-        while let Some((one, after)) = rest.split_first() {
+        while let Some((first, after)) = rest.split_first() {
             rest = after;
-            let Some(first) = record(one) else { continue };
-            let is_consecutive = |(nth, one): &(usize, &Observation)| {
-                record(one) == Some(Root(first.0.wrapping_add(*nth as u64 + 1)))
+            let Some(first) = record(first) else { continue };
+            let is_consecutive = |(nth, observation): &(usize, &Observation)| {
+                record(observation) == Some(Root(first.0.wrapping_add(*nth as u64 + 1)))
             };
             let more = after.iter().enumerate().take_while(is_consecutive).count();
             self.on_records_read(now, task, first, more as u64 + 1, is_current);
@@ -242,7 +243,7 @@ impl Metrics {
         let Some(mut timeliness) = self.timeliness.take() else { return };
         let (component, last_failure) =
             (self.topology.component_of(task).id, self.restarts.last_failure_time());
-        let arrivals = batch.iter().filter_map(|one| self.arrival(root_of(one)?));
+        let arrivals = batch.iter().filter_map(|observation| self.arrival(root_of(observation)?));
         timeliness.on_batch(now, component, arrivals, last_failure);
         self.timeliness = Some(timeliness);
     }
@@ -475,7 +476,8 @@ impl Metrics {
         let indices = self.first_index[usize::from(task.0)]..;
         let logs = self.log.partitions.iter().zip(&self.arrived);
         let partitions = (0..).map(Partition).zip(logs).zip(&self.positions[indices]);
-        let assigned = partitions.filter(|((of, _), _)| component.reader_of(*of) == Some(index));
+        let assigned =
+            partitions.filter(|((partition, _), _)| component.reader_of(*partition) == Some(index));
         let lags = assigned.map(|((_, (log, known)), next)| {
             // On a slow clock, `now` can precede records that are known to have arrived.
             let is_earlier = known.checked_sub(1).and_then(|last| log.arrival(last)) > Some(now);
@@ -491,7 +493,7 @@ impl Metrics {
     pub(crate) fn sample(&mut self, now: Instant, deaths: &[(NodeId, Option<Instant>)]) {
         if !deaths.is_empty() {
             let death_of =
-                |node| deaths.iter().find(|(one, _)| *one == node).and_then(|(_, at)| *at);
+                |node| deaths.iter().find(|(dead, _)| *dead == node).and_then(|(_, at)| *at);
             self.restarts.resolve_death_times(death_of);
             self.detection.classify(death_of);
         }
@@ -559,7 +561,10 @@ impl Metrics {
     }
 
     fn sinks(&self) -> impl Iterator<Item = &Component> {
-        self.topology.components().iter().filter(|of| matches!(of.kind, ComponentKind::Sink(_)))
+        self.topology
+            .components()
+            .iter()
+            .filter(|component| matches!(component.kind, ComponentKind::Sink(_)))
     }
 
     fn first_arrival(&self) -> Instant {

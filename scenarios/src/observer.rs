@@ -293,7 +293,7 @@ impl RunObserver {
     fn queue_storage_event(&mut self, observation: &Observation) {
         match *observation {
             Observation::CheckpointCompleted { checkpoint, .. } => {
-                self.uploads.retain(|(of, _)| *of > checkpoint);
+                self.uploads.retain(|(id, _)| *id > checkpoint);
                 self.storage_events.push(CheckpointStorageEvent::Completed);
             }
             Observation::Stepped { step: CheckpointStep::Uploading, task, checkpoint, .. } => {
@@ -382,8 +382,8 @@ impl RunObserver {
         triggers.retain_mut(|waiting| {
             let context = match &mut waiting.trigger {
                 TriggerCondition::OfAll(nth) => (nth == count).then(|| seen.context()),
-                TriggerCondition::OfKind(of, nth) => {
-                    let is_reached = Some(*of) == kind && *nth == counts[*of as usize];
+                TriggerCondition::OfKind(wanted, nth) => {
+                    let is_reached = Some(*wanted) == kind && *nth == counts[*wanted as usize];
                     is_reached.then(|| seen.context())
                 }
                 TriggerCondition::Conditional(_) if is_repeat => None,
@@ -433,16 +433,16 @@ impl Watcher<Node> for RunObserver {
         if let Some(told) = &mut self.buffered {
             told.push((at, *observation));
         }
-        let one = std::slice::from_ref(observation);
+        let batch = std::slice::from_ref(observation);
         // Dispatch the frequent observations here once, instead of in each consumer.
         let due = match observation {
             Observation::Executed { .. } => {
-                self.on_executed(at, one);
+                self.on_executed(at, batch);
                 let executed = EventKind::Executed as usize;
                 self.counts[executed] == self.next_by_kind[executed]
             }
             Observation::Staged { .. } => {
-                self.on_staged(at, one);
+                self.on_staged(at, batch);
                 self.awaits_phase
             }
             Observation::Heard { node, generation, .. } => {
@@ -450,7 +450,7 @@ impl Watcher<Node> for RunObserver {
                     if *generation == self.protocols.generations.generation {
                         self.metrics.restarts.on_heartbeat(at.time, *node);
                     }
-                    self.checkers.on_heartbeat(at.time, at.node, one);
+                    self.checkers.on_heartbeat(at.time, at.node, batch);
                 }
                 let heard = EventKind::Heard as usize;
                 self.counts[heard] += 1;
@@ -458,13 +458,13 @@ impl Watcher<Node> for RunObserver {
             }
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
                 if self.is_judging {
-                    self.checkers.on_snapshots(at.time, at.node, one);
+                    self.checkers.on_snapshots(at.time, at.node, batch);
                 }
                 self.awaits_phase
             }
             Observation::Stepped { .. } => {
                 if self.is_judging {
-                    self.checkers.on_checkpoint_step(at.time, at.node, one);
+                    self.checkers.on_checkpoint_step(at.time, at.node, batch);
                 }
                 return self.track_checkpoint(at, observation);
             }
@@ -488,7 +488,7 @@ impl Watcher<Node> for RunObserver {
         let may_fire = self.count + all >= self.next_total
             || self.counts[executed] + all >= self.next_by_kind[executed]
             || self.awaits_phase;
-        let is_end = |one: &Observation| matches!(one, Observation::Ended { .. });
+        let is_end = |observation: &Observation| matches!(observation, Observation::Ended { .. });
         let can_batch = !may_fire && self.buffered.is_none();
         match observations.first() {
             Some(Observation::Executed { .. }) if can_batch && !observations.iter().any(is_end) => {
@@ -501,7 +501,9 @@ impl Watcher<Node> for RunObserver {
             Some(Observation::GroupCut { .. }) if can_batch && self.is_judging => {
                 self.checkers.on_snapshots(at.time, at.node, observations);
             }
-            _ => return watch_each(observations, |one| self.on_observation(at, one)),
+            _ => {
+                return watch_each(observations, |observation| self.on_observation(at, observation));
+            }
         }
         self.count += all;
         Watch::Continue
@@ -588,7 +590,9 @@ impl RunObserver {
     /// Handles the executions of one batch, some of which an [`Observation::Ended`] follows.
     fn on_executed_with_ends(&mut self, at: Stamp, batch: &[Observation]) {
         let mut executions = Vec::with_capacity(batch.len());
-        executions.extend(batch.iter().filter(|one| matches!(one, Observation::Executed { .. })));
+        executions.extend(
+            batch.iter().filter(|observation| matches!(observation, Observation::Executed { .. })),
+        );
         self.on_executed(at, &executions);
         if self.is_judging
             && let Some(history) = self.checkers.recovery.history_mut()

@@ -709,8 +709,8 @@ pub struct Quantiles {
 impl RunOutcome {
     /// Returns the component with the busiest task, if that task is busy at least half of the time.
     pub fn bottleneck(&self) -> Option<&ComponentFacts> {
-        let busiest = self.components.iter().max_by_key(|of| of.busiest);
-        busiest.filter(|of| of.busiest >= BOTTLENECK_PPM)
+        let busiest = self.components.iter().max_by_key(|facts| facts.busiest);
+        busiest.filter(|facts| facts.busiest >= BOTTLENECK_PPM)
     }
     /// Returns the changes that a sink made visible; `None` if there is no such sink or rows were
     /// not requested.
@@ -755,7 +755,7 @@ impl RunOutcome {
     }
     /// Returns the component whose child has ended the run, the error, and the child's last output.
     pub fn program_failure(&self) -> Option<(ComponentId, &UserText, &UserText)> {
-        match (&self.verdict, self.violations().first().map(|of| &of.finding)) {
+        match (&self.verdict, self.violations().first().map(|violation| &violation.finding)) {
             (
                 Verdict::CouldNotJudge(Unjudged {
                     why: Why::ProgramFails { component, error, output },

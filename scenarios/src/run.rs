@@ -128,7 +128,8 @@ impl Run {
     fn build(mut chain: Vec<Setup>, published: Option<PublishedTopic>) -> Run {
         let (limits, forks) = (Limits::new(&chain[0]), chain[0].plan.forks.clone());
         let submissions = std::mem::take(&mut chain[0].submitted);
-        let rare_events: Vec<_> = chain.iter().flat_map(|of| of.plan.rare_events.clone()).collect();
+        let rare_events: Vec<_> =
+            chain.iter().flat_map(|setup| setup.plan.rare_events.clone()).collect();
         let (joined, rows) = (chain.len(), chain[0].record.rows);
         let mut times = vec![Instant::ZERO; joined];
         let mut jobs = chain;
@@ -143,7 +144,9 @@ impl Run {
         let mut topic_logs: Vec<Vec<ProcessFile>> = vec![Vec::new(); jobs.len()];
         for writer in 0..joined {
             let reader = writer.checked_sub(1).and_then(|reader| jobs[reader].upstream.clone());
-            let Some(topic) = reader.as_ref().map(|of| of.topic).or(published) else { continue };
+            let Some(topic) = reader.as_ref().map(|reader| reader.topic).or(published) else {
+                continue;
+            };
             let brokers =
                 other_jobs::joined::brokers_of(&topic, &jobs[writer].topology, &layouts[writer]);
             layouts[writer].joins.published = Some(topic);
@@ -159,7 +162,7 @@ impl Run {
                 // Rare events are those of the world, and must end in time for the writer.
                 jobs[writer].plan.rare_events.clone_from(&rare_events);
             }
-            sealers[writer] = TopicSealer::new(brokers, reader.and_then(|of| of.seal));
+            sealers[writer] = TopicSealer::new(brokers, reader.and_then(|reader| reader.seal));
         }
         let faults: Vec<_> = jobs.iter().map(|job| job.plan.faults.clone()).collect();
         let names: Vec<_> = jobs.iter().map(|job| job.scenario.name.clone()).collect();
@@ -183,8 +186,11 @@ impl Run {
         let mut first = runs.next().expect("a chain has a job");
         let SimulatedCluster { world, setup, .. } = &mut first.cluster;
         world.limit_work(limits.world_limit(Instant::ZERO));
-        rare_events.iter().for_each(|of| world.enable_rare_event(*of, of.probability_ppm()));
-        world.watcher_mut().queue = published.and_then(|of| QueueReader::new(&setup.topology, of));
+        rare_events
+            .iter()
+            .for_each(|event| world.enable_rare_event(*event, event.probability_ppm()));
+        world.watcher_mut().queue =
+            published.and_then(|published| QueueReader::new(&setup.topology, published));
         let mut submitted = SubmittedRuns::default();
         for (run, at) in runs.zip(&times[1..]) {
             submitted.add(&mut first.cluster, *at, run);
@@ -316,7 +322,7 @@ impl Run {
         let observer = self.observer();
         let mut all = observer.submitted.iter().map(|(_, other)| other).chain([observer]);
         let fail_fast = self.first.cluster.setup.fail_fast;
-        fail_fast && all.any(|of| !of.checkers.violations().is_empty())
+        fail_fast && all.any(|observer| !observer.checkers.violations().is_empty())
             || self.is_input_broken()
             || self.submitted.are_over() && self.first.is_over()
     }
@@ -430,7 +436,7 @@ impl Run {
             let again =
                 Run::new(setup.recording(|record| record.tables = true)).finish_with_savepoint();
             if !again.0.violations().is_empty()
-                || judged.is_ok_and(|of| of.digest == again.0.digest)
+                || judged.is_ok_and(|outcome| outcome.digest == again.0.digest)
             {
                 return again;
             }
@@ -476,10 +482,12 @@ impl Run {
         let (subject, finding) = match (observer.panicked_task, users_service) {
             _ if payload.is::<RehearsalMismatch>() => (None, Finding::RehearsalDiffers { seed }),
             (Some(task), _) => {
-                let last = observer.last_executed.filter(|(of, _, at)| (*of, *at) == (task, event));
+                let last =
+                    observer.last_executed.filter(|(last, _, at)| (*last, *at) == (task, event));
                 let executing = last.map(|(task, root, _)| (task, root));
                 let component = own_process.map(|_| setup.topology.component_of(task));
-                let subject = component.map(|of| Subject::Component(Name(of.name.to_string())));
+                let subject =
+                    component.map(|component| Subject::Component(Name(component.name.to_string())));
                 let message = UserText::from_panic(payload);
                 (subject, Finding::Panicked { message, event, seed, executing })
             }

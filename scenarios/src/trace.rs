@@ -109,13 +109,14 @@ impl Trace {
 
 /// Returns the key of a step with its values formatted as in the rows of sinks.
 pub fn shown_key(topology: &Topology, step: &TaskStep, key: &[Value]) -> Vec<Value> {
-    let input = topology.component_of(step.task).inputs.iter().find(|of| of.key.len() == key.len());
+    let input =
+        topology.component_of(step.task).inputs.iter().find(|input| input.key.len() == key.len());
     let shown = |(at, value): (usize, &Value)| {
         let input = input?;
         let from = &topology.component(input.from).name;
         Some(topology.whole_input()?.label(from, input.key[at].into(), value)?.1)
     };
-    key.iter().enumerate().map(|of| shown(of).unwrap_or_else(|| of.1.clone())).collect()
+    key.iter().enumerate().map(|field| shown(field).unwrap_or_else(|| field.1.clone())).collect()
 }
 
 /// Writes the key of a step as people type it: `berlin,7`.

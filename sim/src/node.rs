@@ -426,7 +426,7 @@ pub trait Context<P: Protocol> {
     fn observe(&mut self, observation: P::Observation);
     /// Reports several observations, in order, as one batch.
     fn observe_all(&mut self, observations: &[P::Observation]) {
-        observations.iter().for_each(|one| self.observe(one.clone()));
+        observations.iter().for_each(|observation| self.observe(observation.clone()));
     }
     /// Passes an accepted message to watchers that need more than observations hold. The message is
     /// not part of the run's digest.

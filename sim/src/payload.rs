@@ -111,7 +111,7 @@ impl Payload {
     fn sliced_from(parts: &[Payload]) -> Option<&Arc<Contents>> {
         let Bytes::Slice(whole, _) = &parts.first()?.contents.bytes else { return None };
         let end = parts.iter().try_fold(0, |start, part| match &part.contents.bytes {
-            Bytes::Slice(of, range) if Arc::ptr_eq(of, whole) && range.start == start => {
+            Bytes::Slice(bytes, range) if Arc::ptr_eq(bytes, whole) && range.start == start => {
                 Some(range.end)
             }
             _ => None,

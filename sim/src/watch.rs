@@ -60,7 +60,7 @@ pub trait Watcher<P: Process> {
     fn on_observation(&mut self, at: Stamp, observation: &ObservationOf<P>) -> Watch;
     /// Receives a batch of observations, in order, up to the first [`Watch::Stop`].
     fn on_observations(&mut self, at: Stamp, observations: &[ObservationOf<P>]) -> Watch {
-        watch_each(observations, |one| self.on_observation(at, one))
+        watch_each(observations, |observation| self.on_observation(at, observation))
     }
     /// Receives a message that a process has accepted and [shows](crate::node::Context::show).
     fn on_message(&mut self, at: Stamp, message: &MessageOf<P>) {

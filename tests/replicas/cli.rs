@@ -53,10 +53,10 @@ fn a_run_is_exported_in_each_format() {
         String::from_utf8_lossy(&std::fs::read(folder.path().join(name)).unwrap()).to_string()
     };
     let events = Vec::from_iter(
-        read("j").lines().map(|of| serde_json::from_str::<serde_json::Value>(of).unwrap()),
+        read("j").lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()),
     );
-    assert!(events.is_sorted_by_key(|of| of["at_ns"].as_u64()));
-    let completed = events.iter().filter(|of| of["kind"] == "completes").count();
+    assert!(events.is_sorted_by_key(|event| event["at_ns"].as_u64()));
+    let completed = events.iter().filter(|event| event["kind"] == "completes").count();
     assert!(
         read("m")
             .contains(&format!(r#"operations_total{{protocol="replicas",seed="0"}} {completed}"#))

@@ -16,7 +16,10 @@ fn the_guide_shows_the_output_of_the_program() {
     while let Some(line) = lines.next() {
         now += &format!("{line}\n");
         if line.starts_with(concat!("$ ", env!("CARGO_PKG_NAME"), " ")) {
-            while lines.next_if(|of| !of.starts_with("$ ") && !of.starts_with("```")).is_some() {}
+            while lines
+                .next_if(|line| !line.starts_with("$ ") && !line.starts_with("```"))
+                .is_some()
+            {}
             let mut shell = Command::new("sh");
             shell.args(["-c", &format!("PATH=\"$0:$PATH\"; {}", &line[2..])]).arg(&programs);
             let output =

@@ -78,7 +78,7 @@ impl JobCounts {
                 return;
             }
             let job = GeneratedJob::draw(seed);
-            if missing.iter().any(|of| job.features.contains(of)) {
+            if missing.iter().any(|feature| job.features.contains(feature)) {
                 self.add(seed, Some(&job), run_one(seed).1);
             }
         }
@@ -122,15 +122,16 @@ pub fn run_and_check(setup: Setup) -> Result<u64, JobFailure> {
 }
 
 fn has_fired(probe: &str, outcome: &RunOutcome) -> bool {
-    let mut faults = outcome.faults.iter().filter(|of| of.took_effect).map(|of| &of.planned);
+    let mut faults =
+        outcome.faults.iter().filter(|fault| fault.took_effect).map(|fault| &fault.planned);
     outcome
         .probes
         .iter()
         .chain(&outcome.bug_occasions)
         .any(|(name, times)| *name == probe && *times > 0)
-        || faults.any(|of| {
-            of.action.kind().name() == probe
-                || matches!(&of.trigger, Trigger::On(on) if on.event_name() == probe)
+        || faults.any(|fault| {
+            fault.action.kind().name() == probe
+                || matches!(&fault.trigger, Trigger::On(on) if on.event_name() == probe)
         })
 }
 
@@ -196,14 +197,16 @@ impl JobCounts {
     ) {
         self.jobs += 1;
         self.published += u64::from(
-            verdict.as_ref().is_ok_and(|of| of.published.values().any(|outputs| *outputs > 0)),
+            verdict
+                .as_ref()
+                .is_ok_and(|outcome| outcome.published.values().any(|outputs| *outputs > 0)),
         );
         if let Some(job) = job {
             self.refused += u64::from(job.refused);
             self.offered.extend(&job.offered);
             for probe in &job.probes {
                 *self.probes.entry(*probe).or_default() |=
-                    verdict.as_ref().is_ok_and(|of| has_fired(probe.1, of));
+                    verdict.as_ref().is_ok_and(|outcome| has_fired(probe.1, outcome));
             }
             if matches!(verdict, Ok(_) | Err(JobFailure::Broken(_))) {
                 self.judged.extend(&job.features);

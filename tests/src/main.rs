@@ -60,7 +60,7 @@ fn is_in_scope(path: &str) -> bool {
     let module = path.replace(".rs", "/");
     path.starts_with("engine/")
         && path.ends_with(".rs")
-        && !EXCLUDED.iter().any(|of| module.contains(&format!("/{of}/")))
+        && !EXCLUDED.iter().any(|name| module.contains(&format!("/{name}/")))
 }
 
 /// Appended to the crate `sim`. Mutants are numbered from 1. Each says when it is first reached.
@@ -105,23 +105,25 @@ impl Tree {
     /// Draws mutants that do not overlap, all with the same probability.
     fn draw(&self, seed: u64, count: usize) -> Fallible<Sample> {
         let mut all = Vec::new();
-        for path in self.files.keys().filter(|of| is_in_scope(of)) {
-            all.extend(mutants_of(self.text(path))?.into_iter().map(|of| (path.clone(), of)));
+        for path in self.files.keys().filter(|path| is_in_scope(path)) {
+            all.extend(
+                mutants_of(self.text(path))?.into_iter().map(|mutant| (path.clone(), mutant)),
+            );
         }
         eprintln!("drawing {count} of {} mutants", all.len());
-        all.sort_by_cached_key(|of| fingerprint(format!("{seed} {of:?}").as_bytes()));
+        all.sort_by_cached_key(|mutant| fingerprint(format!("{seed} {mutant:?}").as_bytes()));
         let mut drawn = Vec::<(String, Mutant)>::new();
         for (path, mutant) in all {
-            let overlaps = |(file, of): &(String, Mutant)| {
+            let overlaps = |(file, other): &(String, Mutant)| {
                 *file == path
-                    && of.bytes.start < mutant.bytes.end
-                    && mutant.bytes.start < of.bytes.end
+                    && other.bytes.start < mutant.bytes.end
+                    && mutant.bytes.start < other.bytes.end
             };
             if drawn.len() < count && !drawn.iter().any(overlaps) {
                 drawn.push((path, mutant));
             }
         }
-        drawn.sort_by_key(|(path, of)| (path.clone(), of.bytes.start));
+        drawn.sort_by_key(|(path, mutant)| (path.clone(), mutant.bytes.start));
         Ok((1..).zip(drawn).collect())
     }
 
@@ -129,7 +131,7 @@ impl Tree {
     fn write(&self, sample: &Sample, count: usize) -> Fallible<()> {
         for (path, bytes) in &self.files {
             let (mut bytes, target) = (bytes.clone(), self.copy.join(path));
-            for (number, (_, mutant)) in sample.iter().rev().filter(|(_, of)| of.0 == *path) {
+            for (number, (_, mutant)) in sample.iter().rev().filter(|(_, entry)| entry.0 == *path) {
                 let code =
                     mutant.switched(self.text(path), &format!("stormglass_sim::mutant({number})"));
                 bytes.splice(mutant.bytes.clone(), code.into_bytes());
@@ -176,23 +178,25 @@ impl Tree {
         // Regions that did not run and that ran: all, and those that are no diagnostics.
         let mut folders = BTreeMap::<&str, [[u32; 2]; 2]>::new();
         for file in json["data"][0]["files"].as_array().into_iter().flatten() {
-            let path = file["filename"].as_str().and_then(|of| of.rsplit("target/mutants/").next());
-            let Some(path) = path.filter(|of| is_in_scope(of)) else { continue };
+            let path =
+                file["filename"].as_str().and_then(|name| name.rsplit("target/mutants/").next());
+            let Some(path) = path.filter(|path| is_in_scope(path)) else { continue };
             let (text, [planted, diagnostics]) = (self.text(path), exempt_ranges(self.text(path))?);
-            let lines =
-                Vec::from_iter([0].into_iter().chain(text.match_indices('\n').map(|of| of.0 + 1)));
-            let folder = path.split(['/', '.']).skip(1).find(|of| *of != "src").unwrap_or(path);
+            let lines = Vec::from_iter(
+                [0].into_iter().chain(text.match_indices('\n').map(|newline| newline.0 + 1)),
+            );
+            let folder = path.split(['/', '.']).skip(1).find(|part| *part != "src").unwrap_or(path);
             type Segment = (usize, usize, u64, bool, bool, bool);
             for (line, column, count, has_count, is_entry, _) in
                 serde_json::from_value::<Vec<Segment>>(file["segments"].clone())?
             {
-                let has_it = |of: &Range<usize>| of.contains(&(lines[line - 1] + column - 1));
+                let has_it = |range: &Range<usize>| range.contains(&(lines[line - 1] + column - 1));
                 if has_count && is_entry && !planted.iter().any(has_it) {
                     for name in [folder, "(all)"] {
                         let columns = if diagnostics.iter().any(has_it) { 1 } else { 2 };
                         folders.entry(name).or_default()[..columns]
                             .iter_mut()
-                            .for_each(|of| of[usize::from(count > 0)] += 1);
+                            .for_each(|counts| counts[usize::from(count > 0)] += 1);
                     }
                 }
             }
@@ -225,8 +229,10 @@ impl Tree {
             let nearest = |error: &str| {
                 let mut place = error.split_once(": error")?.0.split(':');
                 let (path, line) = (place.next()?, place.next()?.parse().ok()?);
-                let in_file = sample.iter().filter(|(_, of)| of.0 == path);
-                in_file.min_by_key(|(_, of)| of.1.line.abs_diff(line)).map(|(number, _)| *number)
+                let in_file = sample.iter().filter(|(_, entry)| entry.0 == path);
+                in_file
+                    .min_by_key(|(_, entry)| entry.1.line.abs_diff(line))
+                    .map(|(number, _)| *number)
             };
             let refused = Vec::from_iter(log.lines().filter_map(nearest));
             if refused.is_empty() {
@@ -257,8 +263,8 @@ fn failure(run: &Output) -> Option<String> {
     let lines = String::from_utf8_lossy(&run.stdout);
     match (run.status.code(), lines.lines().last()) {
         (Some(0), last) => last
-            .filter(|of| of.contains(" broken ") || of.contains(" refused "))
-            .map(|of| format!("seed {of}")),
+            .filter(|line| line.contains(" broken ") || line.contains(" refused "))
+            .map(|line| format!("seed {line}")),
         (Some(124), _) => Some("it hangs".into()),
         _ => Some("it panics or aborts outside of a run".into()),
     }

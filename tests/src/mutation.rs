@@ -69,7 +69,7 @@ impl<'ast> Visit<'ast> for ExemptCode<'_> {
     fn visit_block(&mut self, block: &'ast Block) {
         if let Some((last, before)) = block.stmts.split_last()
             && self.is_error(last)
-            && before.iter().all(|of| matches!(of, Stmt::Local(_)))
+            && before.iter().all(|statement| matches!(statement, Stmt::Local(_)))
         {
             self.diagnostics.push(block.span().byte_range());
         }
@@ -78,12 +78,12 @@ impl<'ast> Visit<'ast> for ExemptCode<'_> {
 
     fn visit_expr(&mut self, expression: &'ast Expr) {
         match expression {
-            Expr::If(of) if is_planted(&self.text[of.cond.span().byte_range()]) => {
-                self.planted.push(of.then_branch.span().byte_range())
+            Expr::If(branch) if is_planted(&self.text[branch.cond.span().byte_range()]) => {
+                self.planted.push(branch.then_branch.span().byte_range())
             }
-            Expr::Try(of) => self.diagnostics.push(of.question_token.span.byte_range()),
-            Expr::MethodCall(of) if of.method == "map_err" || of.method == "ok_or_else" => {
-                self.diagnostics.push(of.args.span().byte_range())
+            Expr::Try(attempt) => self.diagnostics.push(attempt.question_token.span.byte_range()),
+            Expr::MethodCall(call) if call.method == "map_err" || call.method == "ok_or_else" => {
+                self.diagnostics.push(call.args.span().byte_range())
             }
             Expr::Call(_) | Expr::Return(_) if self.is_error(expression) => {
                 self.diagnostics.push(expression.span().byte_range())
@@ -121,13 +121,13 @@ impl<'a> Finder<'a> {
     fn drop_condition(&mut self, condition: &Expr, constant: &str) {
         match condition {
             Expr::Let(_) => {}
-            Expr::Binary(of) if matches!(of.op, BinOp::And(_) | BinOp::Or(_)) => {}
+            Expr::Binary(binary) if matches!(binary.op, BinOp::And(_) | BinOp::Or(_)) => {}
             _ => self.add("condition dropped", &[condition], constant),
         }
     }
 
     fn is_test(&self, attributes: &[Attribute]) -> bool {
-        attributes.iter().any(|of| self.code(of) == "#[cfg(test)]")
+        attributes.iter().any(|attribute| self.code(attribute) == "#[cfg(test)]")
     }
 }
 
@@ -144,10 +144,10 @@ fn is_effect(statement: &Stmt) -> bool {
 impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_item(&mut self, item: &'ast Item) {
         let attributes = match item {
-            Item::Fn(of) if of.sig.constness.is_none() => &of.attrs,
-            Item::Mod(of) => &of.attrs,
-            Item::Impl(of) => &of.attrs,
-            Item::Trait(of) => &of.attrs,
+            Item::Fn(inner) if inner.sig.constness.is_none() => &inner.attrs,
+            Item::Mod(inner) => &inner.attrs,
+            Item::Impl(inner) => &inner.attrs,
+            Item::Trait(inner) => &inner.attrs,
             _ => return,
         };
         if !self.is_test(attributes) {
@@ -156,17 +156,17 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     }
 
     fn visit_impl_item(&mut self, item: &'ast ImplItem) {
-        if let ImplItem::Fn(of) = item
-            && of.sig.constness.is_none()
-            && of.sig.ident != "fmt"
-            && !self.is_test(&of.attrs)
+        if let ImplItem::Fn(function) = item
+            && function.sig.constness.is_none()
+            && function.sig.ident != "fmt"
+            && !self.is_test(&function.attrs)
         {
-            self.visit_block(&of.block);
+            self.visit_block(&function.block);
         }
     }
 
     fn visit_block(&mut self, block: &'ast Block) {
-        for effect in block.stmts.iter().filter(|of| is_effect(of)) {
+        for effect in block.stmts.iter().filter(|statement| is_effect(statement)) {
             self.add("statement dropped", &[effect], "");
         }
         for two in block.stmts.windows(2).filter(|two| two.iter().all(is_effect)) {
@@ -177,29 +177,29 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_expr(&mut self, expression: &'ast Expr) {
         match expression {
-            Expr::If(of) if is_planted(self.code(&of.cond)) => {
-                return of.else_branch.iter().for_each(|(_, other)| self.visit_expr(other));
+            Expr::If(branch) if is_planted(self.code(&branch.cond)) => {
+                return branch.else_branch.iter().for_each(|(_, other)| self.visit_expr(other));
             }
-            Expr::If(of) => self.drop_condition(&of.cond, "false"),
-            Expr::Binary(of) => {
+            Expr::If(branch) => self.drop_condition(&branch.cond, "false"),
+            Expr::Binary(binary) => {
                 let (left, operator, right) =
-                    (self.code(&of.left), self.code(&of.op), self.code(&of.right));
+                    (self.code(&binary.left), self.code(&binary.op), self.code(&binary.right));
                 let comparisons = ["<", "<=", ">", ">=", "==", "!="];
-                if let Some(at) = comparisons.iter().position(|of| *of == operator) {
+                if let Some(at) = comparisons.iter().position(|other| *other == operator) {
                     self.add(
                         "comparison changed",
-                        &[of],
+                        &[binary],
                         format!("({left}) {} {right}", comparisons[at ^ 1]),
                     );
                 } else if matches!(operator, "&&" | "||") {
                     let neutral = (operator == "&&").to_string();
-                    [&of.left, &of.right]
+                    [&binary.left, &binary.right]
                         .into_iter()
                         .for_each(|side| self.drop_condition(side, &neutral));
                 } else if matches!(operator, "+" | "-" | "+=" | "-=")
                     && let Ok(number) = right.parse::<u64>()
                 {
-                    self.add("off by one", &[&of.right], (number + 1).to_string());
+                    self.add("off by one", &[&binary.right], (number + 1).to_string());
                 }
             }
             _ => {}
@@ -224,8 +224,9 @@ mod tests {
             "fn f() { if a < b && let Some(_) = c { x(); y = z + 1; } if cx.bug(B) { w(); } }
             const fn g() { x(); } #[cfg(test)] mod tests { fn h() { x(); } }";
         let all = mutants_of(text).unwrap();
-        let changes =
-            all.iter().map(|of| format!("{} -> {}", &text[of.bytes.clone()], of.replacement));
+        let changes = all
+            .iter()
+            .map(|mutant| format!("{} -> {}", &text[mutant.bytes.clone()], mutant.replacement));
         let expected = [
             "a < b -> true",
             "a < b -> (a) <= b",

@@ -197,7 +197,7 @@ macro_rules! numbers {
 }
 
 numbers! {
-    bool, 1: |of| u64::from(*of), |n| [false, true].get(n as usize).copied();
+    bool, 1: |value| u64::from(*value), |n| [false, true].get(n as usize).copied();
     u16, 2: |n| u64::from(*n), |n| Some(n as u16);
     u32, 4: |n| u64::from(*n), |n| Some(n as u32);
     u64, 8: |n| *n, Some;
@@ -207,24 +207,24 @@ numbers! {
     NodeId, 4: |node| node.word(), |n| Some(NodeId::new((n >> 16) as u16, n as u16));
     Span, 8: |span| span.as_nanos(), |n| Some(Span::nanos(n));
     Instant, 8: |at| at.nanos(), |n| Some(Instant(n));
-    Attempt, 4: |of| of.0.into(), |n| Some(Attempt(n as u32));
-    CheckpointId, 4: |of| of.0.into(), |n| Some(CheckpointId(n as u32));
-    Child, 4: |of| of.0.into(), |n| Some(Child(n as u32));
-    ComponentId, 2: |of| of.0.into(), |n| Some(ComponentId(n as u16));
-    Generation, 4: |of| of.0.into(), |n| Some(Generation(n as u32));
-    KeyGroup, 2: |of| of.0.into(), |n| Some(KeyGroup(n as u16));
-    Partition, 2: |of| of.0.into(), |n| Some(Partition(n as u16));
-    Root, 8: |of| of.0, |n| Some(Root(n));
-    StreamId, 2: |of| of.0.into(), |n| Some(StreamId(n as u16));
-    TaskId, 2: |of| of.0.into(), |n| Some(TaskId(n as u16));
-    Tree, 4: |of| of.0.into(), |n| Some(Tree(n as u32));
-    Txid, 4: |of| of.0.into(), |n| Some(Txid(n as u32));
+    Attempt, 4: |value| value.0.into(), |n| Some(Attempt(n as u32));
+    CheckpointId, 4: |value| value.0.into(), |n| Some(CheckpointId(n as u32));
+    Child, 4: |value| value.0.into(), |n| Some(Child(n as u32));
+    ComponentId, 2: |value| value.0.into(), |n| Some(ComponentId(n as u16));
+    Generation, 4: |value| value.0.into(), |n| Some(Generation(n as u32));
+    KeyGroup, 2: |value| value.0.into(), |n| Some(KeyGroup(n as u16));
+    Partition, 2: |value| value.0.into(), |n| Some(Partition(n as u16));
+    Root, 8: |value| value.0, |n| Some(Root(n));
+    StreamId, 2: |value| value.0.into(), |n| Some(StreamId(n as u16));
+    TaskId, 2: |value| value.0.into(), |n| Some(TaskId(n as u16));
+    Tree, 4: |value| value.0.into(), |n| Some(Tree(n as u32));
+    Txid, 4: |value| value.0.into(), |n| Some(Txid(n as u32));
     // Tasks are numbered from 1, which leaves 0 for the other case.
-    Sender, 2: |of| of.task().map_or(0, |task| task.0.into()),
+    Sender, 2: |peer| peer.task().map_or(0, |task| task.0.into()),
         |n| Some(if n == 0 { Sender::BROKER } else { TaskId(n as u16).into() });
-    Addressee, 2: |of| if let Addressee::Task(task) = of { task.0.into() } else { 0 },
+    Addressee, 2: |peer| if let Addressee::Task(task) = peer { task.0.into() } else { 0 },
         |n| Some(if n == 0 { Addressee::AllTasks } else { Addressee::Task(TaskId(n as u16)) });
-    ControlSender, 2: |of| if let ControlSender::Task(task) = of { task.0.into() } else { 0 },
+    ControlSender, 2: |peer| if let ControlSender::Task(task) = peer { task.0.into() } else { 0 },
         |n| Some(match n {
             0 => ControlSender::Coordinator,
             _ => ControlSender::Task(TaskId(n as u16)),
@@ -358,7 +358,7 @@ impl<T: Encode> Encode for [T] {
     fn put(&self, to: &mut impl Sink) {
         to.size_hint(size_of_val(self));
         to.number(self.len() as u64, 4);
-        self.iter().for_each(|one| one.put(to));
+        self.iter().for_each(|item| item.put(to));
     }
 }
 impl<T: Encode> Encode for Vec<T> {

@@ -156,7 +156,7 @@ impl Router {
             stream: input.stream,
             first_task: to.first_task.0,
             tasks,
-            input: to.inputs.iter().position(|of| of.from == input.from).unwrap_or(0) as u16,
+            input: to.inputs.iter().position(|other| other.from == input.from).unwrap_or(0) as u16,
             numbers_copies: matches!(rule, Rule::All | Rule::Custom(_))
                 && !topology.is_watermark_input(input),
             groups: topology.groups(),

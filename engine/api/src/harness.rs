@@ -267,7 +267,11 @@ impl BoltHarness {
     /// If the bolt has not declared it.
     pub fn fields(&self, stream: &str) -> &Fields {
         let streams = &self.topology.component(self.component_id).streams;
-        &streams.iter().find(|of| of.name == stream).expect("the bolt declares the stream").fields
+        &streams
+            .iter()
+            .find(|other| other.name == stream)
+            .expect("the bolt declares the stream")
+            .fields
     }
 
     /// Number of keys with state.

@@ -193,7 +193,10 @@ impl PartitionLog {
     #[inline]
     fn locate(&self, number: u64) -> Option<(&Segment, usize)> {
         let (segment, at) = (number as usize / SEGMENT_RECORDS, number as usize % SEGMENT_RECORDS);
-        self.segments.get(segment).filter(|of| at < of.arrivals.len()).map(|of| (of, at))
+        self.segments
+            .get(segment)
+            .filter(|segment| at < segment.arrivals.len())
+            .map(|segment| (segment, at))
     }
     pub const fn end(&self) -> PartitionEnd {
         self.end
@@ -234,7 +237,8 @@ impl PartitionLog {
     }
     /// Like [`PartitionLog::end_at`], but at most `from + limit`.
     pub fn end_within(&self, from: u64, limit: u64, at: Instant) -> u64 {
-        let has_reached = |end: u64| end == 0 || self.arrival(end - 1).is_some_and(|of| of <= at);
+        let has_reached =
+            |end: u64| end == 0 || self.arrival(end - 1).is_some_and(|arrival| arrival <= at);
         match from.saturating_add(limit) {
             end if has_reached(end) => end,
             _ if has_reached(from) => self.end_after(from, at),
@@ -253,7 +257,8 @@ impl PartitionLog {
         while let Some((segment, next)) = self.locate(known)
             && segment.arrivals[next] <= at
         {
-            known += segment.arrivals[next..].iter().take_while(|of| **of <= at).count() as u64;
+            known += segment.arrivals[next..].iter().take_while(|arrival| **arrival <= at).count()
+                as u64;
         }
         known
     }
@@ -297,8 +302,11 @@ mod tests {
         for from in 0..=count {
             let to = count.min(2 * from);
             let expected = Vec::from_iter((from..to).map(record));
-            assert_eq!(Vec::from_iter(log.read(from..to).flat_map(|of| of.to_vec())), expected);
-            assert_eq!(log.size(from, to), expected.iter().map(|of| 16 + of.size()).sum());
+            assert_eq!(
+                Vec::from_iter(log.read(from..to).flat_map(|values| values.to_vec())),
+                expected
+            );
+            assert_eq!(log.size(from, to), expected.iter().map(|record| 16 + record.size()).sum());
             assert_eq!(log.end_at(Instant(from)), count.min(3 * from + 3));
         }
     }

@@ -293,8 +293,8 @@ impl KeyedState {
         }
         self.note_change();
         if let Some(slot) = self.timers_cell().filter(|slot| self.get(*slot).is_some()) {
-            let rest = (0..self.cells).filter(|of| *of != slot);
-            return rest.for_each(|of| self.put(of, Value::Null));
+            let rest = (0..self.cells).filter(|other| *other != slot);
+            return rest.for_each(|other| self.put(other, Value::Null));
         }
         if let Some(position) = self.position.take() {
             self.groups[usize::from(self.current_group)].changed = true;

@@ -370,7 +370,7 @@ impl Topology {
     #[must_use]
     pub fn with_planted_bugs(&self, bugs: &[PlantedBug]) -> Topology {
         let mut copy = self.clone();
-        copy.components.iter_mut().for_each(|of| of.planted_bugs = bugs.to_vec());
+        copy.components.iter_mut().for_each(|component| component.planted_bugs = bugs.to_vec());
         copy
     }
     /// All components, ordered by name.
@@ -383,7 +383,7 @@ impl Topology {
     }
     /// All sinks, ordered by name.
     pub fn sinks(&self) -> impl Iterator<Item = &Component> + Clone {
-        self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Sink(_)))
+        self.components.iter().filter(|component| matches!(component.kind, ComponentKind::Sink(_)))
     }
     pub fn component(&self, id: ComponentId) -> &Component {
         &self.components[id.0 as usize]
@@ -396,7 +396,7 @@ impl Topology {
     }
     /// Service with this name.
     pub fn find_service(&self, name: &str) -> Option<ServiceId> {
-        self.services.iter().position(|of| of.name == name).map(|at| ServiceId(at as u16))
+        self.services.iter().position(|service| service.name == name).map(|at| ServiceId(at as u16))
     }
     /// Returns the topology to which a task belongs.
     pub fn of_host(host: &dyn TaskHost) -> &Topology {
@@ -404,14 +404,14 @@ impl Topology {
     }
     /// The components whose code runs outside of the simulation.
     pub fn externals(&self) -> impl Iterator<Item = &Component> {
-        self.in_order().filter(|of| of.is_external)
+        self.in_order().filter(|component| component.is_external)
     }
     pub fn spouts(&self) -> impl Iterator<Item = &Component> {
-        self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Spout(_)))
+        self.components.iter().filter(|component| matches!(component.kind, ComponentKind::Spout(_)))
     }
     /// Returns the names of the columns that the spouts of a partition expect, if they have any.
     pub fn record_columns(&self, partition: Partition) -> Option<Vec<String>> {
-        let mut readers = self.spouts().filter(|of| of.partitions.contains(&partition.0));
+        let mut readers = self.spouts().filter(|spout| spout.partitions.contains(&partition.0));
         readers.find_map(|reader| {
             let ComponentKind::Spout(spout) = &reader.kind else { return None };
             match spout.record_layout()? {
@@ -530,10 +530,14 @@ impl Topology {
         if !reference.sinks().is_empty() {
             return reference.sinks().contains(&sink.name.as_str());
         }
-        let is_default = |of: &Input| self.component(of.from).default_stream == Some(of.stream);
-        let sinks = self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Sink(_)));
+        let is_default =
+            |input: &Input| self.component(input.from).default_stream == Some(input.stream);
+        let sinks = self
+            .components
+            .iter()
+            .filter(|component| matches!(component.kind, ComponentKind::Sink(_)));
         let first =
-            sinks.min_by_key(|of| (of.name != "publish", !of.inputs.iter().any(is_default)));
+            sinks.min_by_key(|sink| (sink.name != "publish", !sink.inputs.iter().any(is_default)));
         first.is_some_and(|first| first.id == sink.id)
     }
     /// Key groups that task `index` of `parallelism` tasks owns.
@@ -555,7 +559,7 @@ impl Topology {
     }
     /// Name of the topic of a partition. In SQL it is that of the table, if only one reads it.
     pub fn topic_name(&self, partition: Partition) -> &str {
-        let mut readers = self.spouts().filter(|of| of.partitions.contains(&partition.0));
+        let mut readers = self.spouts().filter(|spout| spout.partitions.contains(&partition.0));
         match (readers.next(), readers.next()) {
             (Some(table), None) if self.is_sql() => &table.name,
             _ => self.topic_of(partition).0,
@@ -563,7 +567,7 @@ impl Topology {
     }
     /// Whether the topology was planned from a query.
     pub fn is_sql(&self) -> bool {
-        self.whole_input().is_some_and(|of| !of.column_types().is_empty())
+        self.whole_input().is_some_and(|oracle| !oracle.column_types().is_empty())
     }
     /// The topic of a partition, and the number of the partition within it.
     pub fn topic_of(&self, partition: Partition) -> (&str, u16) {

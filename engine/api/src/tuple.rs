@@ -271,8 +271,8 @@ impl Batch {
             heads = &heads[run_len..];
             // Usually there is only one run.
             if !heads.is_empty() {
-                remaining =
-                    &remaining[run[..run_len].iter().map(|of| usize::from(of.0.arity)).sum()..];
+                remaining = &remaining
+                    [run[..run_len].iter().map(|entry| usize::from(entry.0.arity)).sum()..];
             }
             Some((
                 stream,

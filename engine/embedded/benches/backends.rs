@@ -159,7 +159,7 @@ fn bench_snapshots(state: &KeyedState) -> (Snapshot, Snapshot) {
         increment: Some(Increment { changed: state.delta(keys), ..Increment::default() }),
         ..Snapshot::default()
     };
-    let taken = median_nanos(|| changed(state), |of| drop(black_box(increment(of).encode())));
+    let taken = median_nanos(|| changed(state), |state| drop(black_box(increment(state).encode())));
     print_row("file", "snapshot, increment", taken, CHANGED);
     (groups(), increment(&changed(state)))
 }
@@ -203,7 +203,7 @@ fn bench_log(state: &KeyedState) {
         let (state, keys) = changed(state);
         (log, state, keys)
     };
-    let taken = median_nanos(before, |of| drop(black_box(frames(of))));
+    let taken = median_nanos(before, |state| drop(black_box(frames(state))));
     print_row("log", "changes written to the log", taken, CHANGED);
     let mut file = base.bytes().to_vec();
     frames(&mut before()).iter().for_each(|frame| file.extend_from_slice(frame.bytes()));

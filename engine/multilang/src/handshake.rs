@@ -31,7 +31,7 @@ impl StormJob {
     pub fn tasks(&self, topology: &Topology) -> Vec<Option<TaskId>> {
         let ackers = self.conf.get("topology.acker.executors").and_then(Value::as_u64);
         let ackers = ackers.unwrap_or(self.workers()).min(u16::MAX.into());
-        let visible = topology.components().iter().filter(|of| !self.is_hidden(of));
+        let visible = topology.components().iter().filter(|component| !self.is_hidden(component));
         let mut tasks: Vec<_> =
             visible.flat_map(Component::tasks).map(Some).chain((0..ackers).map(|_| None)).collect();
         tasks.sort_by_key(|task| component_name(topology, *task));
@@ -43,27 +43,27 @@ impl StormJob {
         let (own, tasks) = (topology.component_of(task), self.tasks(topology));
         let [mut outputs, mut targets, mut inputs, mut sources] = [(); 4].map(|()| json!({}));
         for stream in &own.streams {
-            outputs[&*stream.name] = stream.fields.0.iter().map(|of| of.as_str()).collect();
+            outputs[&*stream.name] = stream.fields.0.iter().map(|field| field.as_str()).collect();
         }
         for (to, input) in topology.subscribers(own.id).filter(|(to, _)| !self.is_hidden(to)) {
             let stream = &own.streams[usize::from(input.stream.0)];
             targets[&*stream.name][&*to.name] = grouping(topology, input);
         }
-        for input in own.inputs.iter().filter(|of| !topology.is_watermark_input(of)) {
+        for input in own.inputs.iter().filter(|input| !topology.is_watermark_input(input)) {
             let from = topology.component(input.from);
             let stream = &from.streams[usize::from(input.stream.0)];
             inputs[&*from.name][&*stream.name] =
-                stream.fields.0.iter().map(|of| of.as_str()).collect();
+                stream.fields.0.iter().map(|field| field.as_str()).collect();
             sources[&*from.name][&*stream.name] = grouping(topology, input);
         }
         let names = (1..)
             .zip(&tasks)
-            .map(|(number, of)| (format!("{number}"), component_name(topology, *of)));
+            .map(|(number, other)| (format!("{number}"), component_name(topology, *other)));
         json!({
             "componentid": &*own.name,
-            "taskid": tasks.iter().position(|of| *of == Some(task)).map(|at| at + 1),
+            "taskid": tasks.iter().position(|other| *other == Some(task)).map(|at| at + 1),
             "task->component": names.collect::<Value>(),
-            "streams": own.streams.iter().map(|of| &*of.name).collect::<Value>(),
+            "streams": own.streams.iter().map(|stream| &*stream.name).collect::<Value>(),
             "stream->outputfields": outputs,
             "stream->target->grouping": targets,
             "source->stream->fields": inputs,
@@ -81,7 +81,7 @@ fn grouping(topology: &Topology, input: &Input) -> Value {
     let stream = &from.streams[usize::from(input.stream.0)];
     let by_fields = |names: Vec<String>| json!({ "type": "FIELDS", "fields": names });
     let kind = match &input.grouping {
-        Grouping::Custom(of) if let Some(names) = of.grouped_fields() => {
+        Grouping::Custom(custom) if let Some(names) = custom.grouped_fields() => {
             return by_fields(names.to_vec());
         }
         Grouping::Fields(all) => {

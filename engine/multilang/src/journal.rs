@@ -68,7 +68,9 @@ struct Life {
 }
 
 fn emits(turn: &Turn) -> impl Iterator<Item = &Emit> {
-    turn.answers.iter().filter_map(|of| if let Answer::Emit(emit) = of { Some(emit) } else { None })
+    turn.answers
+        .iter()
+        .filter_map(|answer| if let Answer::Emit(emit) = answer { Some(emit) } else { None })
 }
 
 impl Life {
@@ -83,7 +85,7 @@ impl Life {
         groups.filter_map(|turns| match &turns[0].request {
             Request::Tuple { fields, .. } => Some((
                 &**fields,
-                turns.iter().flat_map(|of| emits(of)).map(|of| &*of.tuple).collect(),
+                turns.iter().flat_map(|turn| emits(turn)).map(|emit| &*emit.tuple).collect(),
             )),
             _ => None,
         })
@@ -129,7 +131,7 @@ impl ChildJournal {
         node: NodeId,
         &ChildEvent { task, ref fact }: &ChildEvent,
     ) {
-        match (fact, self.lives.iter_mut().rfind(|of| (of.task, of.node) == (task, node))) {
+        match (fact, self.lives.iter_mut().rfind(|life| (life.task, life.node) == (task, node))) {
             (Fact::Started(program), _) => self.lives.push(Life {
                 task,
                 node,
@@ -202,10 +204,11 @@ impl ChildJournal {
     /// If that child answers differently, or outside of its turn.
     pub fn verify(&self, component: &Component, extent: SecondRun) -> Result<(), String> {
         let all = self.lives_of(component).map(|life| &life.dialogue);
-        let longest = all.max_by_key(|of| {
-            (of.turns.last().is_some_and(|turn| turn.failure().is_some()), of.turns.len())
+        let longest = all.max_by_key(|life| {
+            (life.turns.last().is_some_and(|turn| turn.failure().is_some()), life.turns.len())
         });
-        let Some(dialogue) = longest.filter(|of| matches!(of.program.programs, Programs::Allowed))
+        let Some(dialogue) =
+            longest.filter(|life| matches!(life.program.programs, Programs::Allowed))
         else {
             return Ok(());
         };
@@ -220,7 +223,7 @@ impl ChildJournal {
         };
         // Late answers also look like different ones.
         let is_hesitant =
-            dialogue.turns.get(FIRST_TURNS - 1).is_some_and(|of| of.answers.is_empty());
+            dialogue.turns.get(FIRST_TURNS - 1).is_some_and(|turn| turn.answers.is_empty());
         result.map_err(|why| {
             is_hesitant
                 .then(|| dialogue.verify(FIRST_TURNS, PATIENCE).err())
@@ -254,8 +257,9 @@ impl ChildJournal {
 
     /// Returns the number of new tuples of a spout's last children, and the time of the last one.
     pub fn taken(&self, spout: &Component) -> (u64, Instant) {
-        self.last_lives(spout)
-            .fold((0, Instant::ZERO), |(sum, last), of| (sum + of.taken.0, last.max(of.taken.1)))
+        self.last_lives(spout).fold((0, Instant::ZERO), |(sum, last), life| {
+            (sum + life.taken.0, last.max(life.taken.1))
+        })
     }
 
     /// Returns the number of new tuples of all spouts so far.
@@ -299,7 +303,7 @@ impl ChildJournal {
             ));
         } else if has_lost_rows
             && is_spout
-            && lives().flat_map(Life::turns).flat_map(emits).any(|of| of.id.is_none())
+            && lives().flat_map(Life::turns).flat_map(emits).any(|emit| emit.id.is_none())
         {
             (2, "emits tuples without an id, so a lost one is not replayed")
         } else if has_lost_rows && lives().any(|life| life.has_unanchored) {

@@ -226,8 +226,10 @@ impl Connection {
         let timeout = self.timeout;
         match error {
             PipeError::Closed => {
-                let status =
-                    self.process.await_exit().map_or("unknown status".into(), |of| of.to_string());
+                let status = self
+                    .process
+                    .await_exit()
+                    .map_or("unknown status".into(), |status| status.to_string());
                 match self.has_greeted {
                     true => {
                         format!("the child has ended ({status}), which in Storm ends its worker")

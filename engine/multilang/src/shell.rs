@@ -104,7 +104,7 @@ impl Shell {
 
     /// Returns Storm's number of a task; `None` for a hidden sink.
     fn number_of(&self, task: TaskId) -> Option<i64> {
-        Some(self.tasks.iter().position(|of| *of == Some(task))? as i64 + 1)
+        Some(self.tasks.iter().position(|other| *other == Some(task))? as i64 + 1)
     }
 
     /// Sends a request, and passes each answer to `handle`, an emission with its targets.
@@ -172,7 +172,7 @@ impl Shell {
                 Vec::from_iter(
                     (1..)
                         .zip(&self.tasks)
-                        .find(|(of, _)| *of == number)
+                        .find(|(other, _)| *other == number)
                         .and_then(|(_, task)| *task),
                 )
             }
@@ -255,7 +255,7 @@ impl ShellBolt {
             match (answer, routed) {
                 (Answer::Emit(emit), Some(Routed { stream, values, tasks, is_result })) => {
                     let anchors = emit.anchors.iter().map(|id| {
-                        open.get(id).map(|of| of.0).ok_or_else(|| closed("anchored to", id))
+                        open.get(id).map(|entry| entry.0).ok_or_else(|| closed("anchored to", id))
                     });
                     let mut anchors = anchors.collect::<Result<Vec<_>, _>>()?;
                     match anchors.iter().all(|id| *id == MessageId::default()) {
@@ -353,7 +353,7 @@ impl ShellSpout {
             let (Answer::Emit(emit), Some(routed)) = (answer, routed) else { return Ok(()) };
             let known = emit.replays.or(failure);
             let at = self.failed.iter().position(|(number, values)| {
-                known.map_or(*values == routed.values, |of| of == *number)
+                known.map_or(*values == routed.values, |known| known == *number)
             });
             let is_replay = at.map(|at| self.failed.remove(at)).is_some() || failure.is_some();
             if is_replay { &mut self.replays } else { &mut self.fresh }

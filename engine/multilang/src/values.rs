@@ -58,13 +58,14 @@ fn parse(json: &str, depth: usize) -> Option<Value> {
         b'[' => {
             let items = serde_json::from_str::<Vec<&RawValue>>(json).ok()?.into_iter();
             Value::List(Arc::new(
-                items.map(|of| parse(of.get(), depth + 1)).collect::<Option<_>>()?,
+                items.map(|item| parse(item.get(), depth + 1)).collect::<Option<_>>()?,
             ))
         }
         b'{' => {
             let entries = entries(json, depth)?.into_iter();
-            let entries: Vec<String> =
-                entries.map(|(key, of)| format!("{}:{}", quoted(&key), to_json(&of))).collect();
+            let entries: Vec<String> = entries
+                .map(|(key, value)| format!("{}:{}", quoted(&key), to_json(&value)))
+                .collect();
             Value::json(&format!("{{{}}}", entries.join(",")))
         }
         _ if json == NAN => Value::Float(f64::NAN),
@@ -75,7 +76,7 @@ fn parse(json: &str, depth: usize) -> Option<Value> {
 
 fn entries(json: &str, depth: usize) -> Option<Vec<(String, Value)>> {
     let all = serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok()?.into_iter();
-    all.map(|(key, of)| Some((key, parse(of.get(), depth + 1)?))).collect()
+    all.map(|(key, value)| Some((key, parse(value.get(), depth + 1)?))).collect()
 }
 
 /// Writes a value as Storm does: `NaN` bare, and infinity as null. Bytes, which Storm refuses, are
@@ -147,7 +148,7 @@ fn hash_code(value: &Value) -> i32 {
         ("JSONObject", _) => {
             let entries = entries(&without_constants(json), 0).unwrap_or_default().into_iter();
             entries
-                .map(|(key, of)| java::hash_code(&key.into()) ^ hash_code(&of))
+                .map(|(key, value)| java::hash_code(&key.into()) ^ hash_code(&value))
                 .fold(0, i32::wrapping_add)
         }
         (_, Value::List(items)) => items.iter().map(hash_code).fold(1, combine),
@@ -205,7 +206,7 @@ mod tests {
         leaf.prop_recursive(3, 12, 3, move |inner| {
             let list = prop::collection::vec(inner.clone(), 0..3);
             let list = list.prop_map(|items| format!("[{}]", items.join(",")));
-            prop_oneof![list, (text(), inner).prop_map(|(key, of)| format!("{{{key}:{of}}}"))]
+            prop_oneof![list, (text(), inner).prop_map(|(key, value)| format!("{{{key}:{value}}}"))]
         })
     }
 

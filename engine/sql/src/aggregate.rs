@@ -237,7 +237,7 @@ impl Accumulators {
         }
         let mut spare = None;
         let value = match call.args.first() {
-            Some(of) => of.eval_ref(row, &FixedEnvironment, &mut spare)?,
+            Some(arg) => arg.eval_ref(row, &FixedEnvironment, &mut spare)?,
             None => &Value::Bool(true),
         };
         if *value == Value::Null && call.function != Aggregate::ArrayAgg {
@@ -293,7 +293,7 @@ impl Accumulators {
         value: Value,
         delta: i64,
     ) -> Result<(), ComponentError> {
-        let arg_type = call.args.first().map_or(SqlType::Null, |of| of.ty);
+        let arg_type = call.args.first().map_or(SqlType::Null, |arg| arg.ty);
         match call.function {
             Aggregate::Count => *state = (state.as_int().unwrap_or(0) + delta).into(),
             Aggregate::Sum | Aggregate::Average => {
@@ -512,7 +512,8 @@ impl Accumulators {
             Aggregate::JsonArray => json::array(values.iter()).into(),
             Aggregate::JsonObject => {
                 let members = cast::entries(state);
-                json::object(members.filter_map(|(key, of)| key.as_str().zip(of.as_str()))).into()
+                json::object(members.filter_map(|(key, value)| key.as_str().zip(value.as_str())))
+                    .into()
             }
             _ => state.clone(),
         }

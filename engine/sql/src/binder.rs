@@ -49,13 +49,15 @@ impl Scope {
 
     /// Returns the merged column with this name. Unless a table is named, it hides its sources.
     pub(crate) fn merged(&self, name: &str) -> Option<usize> {
-        self.0.iter().position(|(of, it)| of.as_deref() == Some(Scope::MERGED) && it.name == name)
+        self.0.iter().position(|(qualifier, other)| {
+            qualifier.as_deref() == Some(Scope::MERGED) && other.name == name
+        })
     }
 
     /// Returns the index of a column, if it exists. Fails if the name is ambiguous.
     pub(crate) fn find(&self, table: Option<&str>, name: &str) -> Result<Option<usize>, String> {
-        let is_match = |(of, column): &(Option<String>, Column)| {
-            column.name == name && table.is_none_or(|table| of.as_deref() == Some(table))
+        let is_match = |(qualifier, column): &(Option<String>, Column)| {
+            column.name == name && table.is_none_or(|table| qualifier.as_deref() == Some(table))
         };
         if let Some(at) = self.merged(name).filter(|_| table.is_none()) {
             return Ok(Some(at));
@@ -78,9 +80,9 @@ impl Binder<'_> {
         let columns = || self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
         let is_column = |at: usize| {
             let table = at.checked_sub(1).map(|before| &parts[before].name);
-            columns().any(|(of, column)| {
+            columns().any(|(qualifier, column)| {
                 column.name == parts[at].name
-                    && table.is_none_or(|table| of.as_ref() == Some(table))
+                    && table.is_none_or(|table| qualifier.as_ref() == Some(table))
                     && (at + 1 == parts.len() || matches!(column.ty, SqlType::Row(_)))
             })
         };
@@ -118,9 +120,9 @@ impl Binder<'_> {
             return Ok(clock);
         }
         // As in Flink, a field of a `ROW` column is found without the name of that column.
-        let mut fields = self.scope.0.iter().enumerate().filter_map(|(at, (of, column))| {
+        let mut fields = self.scope.0.iter().enumerate().filter_map(|(at, (qualifier, column))| {
             let field = special_calls::field(Expression::column(at, column.ty), parts.last()?);
-            field.ok().filter(|_| table.is_none() || of.as_deref() == table)
+            field.ok().filter(|_| table.is_none() || qualifier.as_deref() == table)
         });
         if let (Some(field), None) = (fields.next(), fields.next()) {
             return Ok(field);
@@ -135,8 +137,9 @@ impl Binder<'_> {
             };
             return Err(error_at(location, format!("there is no table `{table}` here"), help));
         }
-        let in_table =
-            |(of, _): &&(Option<String>, Column)| table.is_none() || of.as_deref() == table;
+        let in_table = |(qualifier, _): &&(Option<String>, Column)| {
+            table.is_none() || qualifier.as_deref() == table
+        };
         let names = self.scope.0.iter().filter(in_table).map(|(_, column)| column.name.as_str());
         let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
         let help = suggest(last, names, "columns");
@@ -150,7 +153,7 @@ impl Binder<'_> {
     }
 
     fn bind_all(&self, all: &[Expr]) -> Result<Vec<Expression>, SettingsError> {
-        all.iter().map(|one| self.bind_expr(one)).collect()
+        all.iter().map(|expr| self.bind_expr(expr)).collect()
     }
 
     /// Binds an expression.
@@ -175,7 +178,7 @@ impl Binder<'_> {
 
     fn bind_syntax(&self, expr: &Expr) -> Result<Expression, SettingsError> {
         let location = &expr.location;
-        let predicate = |operation, of| Ok(Expression::predicate(operation, of));
+        let predicate = |operation, args| Ok(Expression::predicate(operation, args));
         match &expr.kind {
             ExprKind::Name(parts) => self.bind_name(parts, location),
             ExprKind::Field(row, name) => special_calls::field(self.bind_expr(row)?, name),
@@ -184,11 +187,11 @@ impl Binder<'_> {
                     Operation::StandIn(StandInName(Box::new(name.clone()), code.clone()));
                 // A stand-in takes any type.
                 let args =
-                    self.bind_all(args)?.into_iter().map(|of| of.typed_if_null(SqlType::STRING));
+                    self.bind_all(args)?.into_iter().map(|arg| arg.typed_if_null(SqlType::STRING));
                 Ok(Expression::call(
                     stand_in,
                     args.collect(),
-                    code.as_ref().map_or(SqlType::Null, |of| of.result),
+                    code.as_ref().map_or(SqlType::Null, |code| code.result),
                 ))
             }
             ExprKind::Typed(SqlType::Bytes, digits) => match functions::text::from_hex(digits) {
@@ -213,12 +216,14 @@ impl Binder<'_> {
                 }
             },
             ExprKind::Interval(text, unit) => interval_literal(text, unit, location),
-            ExprKind::Not(of) => predicate(Operation::Not, vec![self.bind_condition(of)?]),
-            ExprKind::Negative(of) => {
-                if let ExprKind::Number(text) = &of.kind {
+            ExprKind::Not(operand) => {
+                predicate(Operation::Not, vec![self.bind_condition(operand)?])
+            }
+            ExprKind::Negative(operand) => {
+                if let ExprKind::Number(text) = &operand.kind {
                     return number_literal(&format!("-{text}"), location);
                 }
-                let operand = self.bind_expr(of)?;
+                let operand = self.bind_expr(operand)?;
                 let ty = operand.ty;
                 let is_interval = matches!(ty, SqlType::Interval | SqlType::Months);
                 if !(ty.is_number() || is_interval || ty == SqlType::Null) {
@@ -247,18 +252,20 @@ impl Binder<'_> {
                 self.bind_expr(&both[1])?,
                 location,
             ),
-            ExprKind::IsNull(of) => predicate(Operation::IsNull, vec![self.bind_expr(of)?]),
-            ExprKind::Is(what, of) => {
-                predicate(Operation::Is(*what), vec![self.bind_condition(of)?])
+            ExprKind::IsNull(operand) => {
+                predicate(Operation::IsNull, vec![self.bind_expr(operand)?])
+            }
+            ExprKind::Is(what, operand) => {
+                predicate(Operation::Is(*what), vec![self.bind_condition(operand)?])
             }
             ExprKind::Like(all) => {
                 let args = self.bind_all(all)?;
-                match args.iter().find(|one| !one.ty.is_text() && one.ty != SqlType::Null) {
-                    Some(one) => {
-                        Err(error_at(location, format!("LIKE cannot take {}", one.ty), CAST_HELP))
+                match args.iter().find(|arg| !arg.ty.is_text() && arg.ty != SqlType::Null) {
+                    Some(arg) => {
+                        Err(error_at(location, format!("LIKE cannot take {}", arg.ty), CAST_HELP))
                     }
                     None => {
-                        let typed = |one: Expression| one.typed_if_null(SqlType::STRING);
+                        let typed = |arg: Expression| arg.typed_if_null(SqlType::STRING);
                         predicate(Operation::Like, args.into_iter().map(typed).collect())
                     }
                 }
@@ -280,10 +287,10 @@ impl Binder<'_> {
                 ];
                 predicate(Operation::And, both)
             }
-            ExprKind::In(of, list) => {
-                let equals = |other: &Expr| match special_calls::equal_fields(of, other) {
+            ExprKind::In(operand, list) => {
+                let equals = |other: &Expr| match special_calls::equal_fields(operand, other) {
                     Some(equal) => self.bind_expr(&equal),
-                    None => predicate(EQUAL, self.bind_coerced(&[of, other], location)?),
+                    None => predicate(EQUAL, self.bind_coerced(&[operand, other], location)?),
                 };
                 let all = list.iter().map(equals).collect::<Result<Vec<_>, SettingsError>>()?;
                 predicate(Operation::Or, all)
@@ -296,8 +303,8 @@ impl Binder<'_> {
                 let help = "join the query instead";
                 Err(error_at(location, "a query is no value here", help))
             }
-            ExprKind::Cast { operand: of, to, is_try: tries } => {
-                let operand = self.bind_expr(of)?;
+            ExprKind::Cast { operand, to, is_try: tries } => {
+                let operand = self.bind_expr(operand)?;
                 if !cast::can_cast(operand.ty, *to) {
                     let message = format!("{} cannot become {to}", operand.ty);
                     return Err(error_at(location, message, "cast it to STRING first"));
@@ -311,16 +318,16 @@ impl Binder<'_> {
                 let mut args = Vec::new();
                 for (condition, result) in when {
                     args.push(match operand {
-                        Some(of) => Expression::predicate(
+                        Some(operand) => Expression::predicate(
                             EQUAL,
-                            self.bind_coerced(&[of, condition], location)?,
+                            self.bind_coerced(&[operand, condition], location)?,
                         ),
                         None => self.bind_condition(condition)?,
                     });
                     args.push(self.bind_expr(result)?);
                 }
                 args.push(match other {
-                    Some(of) => self.bind_expr(of)?,
+                    Some(otherwise) => self.bind_expr(otherwise)?,
                     None => Expression::literal(Value::Null, SqlType::Null),
                 });
                 self.build_case(args, location)
@@ -390,7 +397,7 @@ impl Binder<'_> {
         exprs: &[&Expr],
         location: &TextRange,
     ) -> Result<Vec<Expression>, SettingsError> {
-        let all = exprs.iter().map(|one| self.bind_expr(one)).collect::<Result<Vec<_>, _>>()?;
+        let all = exprs.iter().map(|expr| self.bind_expr(expr)).collect::<Result<Vec<_>, _>>()?;
         self.coerce_with(SqlType::comparison_type, all, location)
     }
 
@@ -411,11 +418,11 @@ impl Binder<'_> {
     ) -> Result<Vec<Expression>, SettingsError> {
         let mut ty = SqlType::Null;
         // A string literal adopts the type of the other operands.
-        let is_text_literal = |one: &Expression| one.ty.is_text() && one.as_literal().is_some();
+        let is_text_literal = |expr: &Expression| expr.ty.is_text() && expr.as_literal().is_some();
         for expr in exprs
             .iter()
-            .filter(|one| !is_text_literal(one))
-            .chain(exprs.iter().filter(|one| is_text_literal(one)))
+            .filter(|expr| !is_text_literal(expr))
+            .chain(exprs.iter().filter(|expr| is_text_literal(expr)))
         {
             ty = match common_type(ty, expr.ty) {
                 Some(ty) => ty,
@@ -434,7 +441,7 @@ impl Binder<'_> {
             }
             ty => ty,
         };
-        exprs.into_iter().map(|one| fold_constants(one.cast(ty), location)).collect()
+        exprs.into_iter().map(|expr| fold_constants(expr.cast(ty), location)).collect()
     }
 
     /// Builds a `CASE` from (condition, result) pairs and a final `ELSE` result, casting the
@@ -447,12 +454,12 @@ impl Binder<'_> {
         let last = args.len() - 1;
         let is_result = |at: usize| at % 2 == 1 || at == last;
         let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
-        let results = self.coerce(results.map(|(_, one)| one.clone()).collect(), location)?;
+        let results = self.coerce(results.map(|(_, expr)| expr.clone()).collect(), location)?;
         let ty = results[0].ty;
         let mut results = results.into_iter();
-        let all = args.into_iter().enumerate().map(|(at, one)| match is_result(at) {
-            true => results.next().unwrap_or(one),
-            false => one,
+        let all = args.into_iter().enumerate().map(|(at, arg)| match is_result(at) {
+            true => results.next().unwrap_or(arg),
+            false => arg,
         });
         Ok(Expression::call(Operation::Case, all.collect(), ty))
     }
@@ -542,7 +549,7 @@ impl Binder<'_> {
                 ),
             };
         }
-        let unit = |of: &Expr| match &of.kind {
+        let unit = |arg: &Expr| match &arg.kind {
             ExprKind::Name(parts) if parts.len() == 1 => Unit::parse(&parts[0].name),
             _ => None,
         };
@@ -557,8 +564,10 @@ impl Binder<'_> {
             }
         };
         match (name.as_str(), &call.args[..]) {
-            ("TIMESTAMPDIFF" | "TIMESTAMPADD", [of, a, b]) => {
-                let Some(unit) = unit(of) else { return refuse("begins with a unit", UNITS_HELP) };
+            ("TIMESTAMPDIFF" | "TIMESTAMPADD", [unit_arg, a, b]) => {
+                let Some(unit) = unit(unit_arg) else {
+                    return refuse("begins with a unit", UNITS_HELP);
+                };
                 if name == "TIMESTAMPDIFF" {
                     return Ok(timestamp_diff(unit, bind_time(a)?, bind_time(b)?));
                 }
@@ -571,15 +580,16 @@ impl Binder<'_> {
             ("TIMESTAMPDIFF" | "TIMESTAMPADD", _) => {
                 return refuse("takes 3 arguments", "write TIMESTAMPDIFF(SECOND, from, to)");
             }
-            ("FLOOR" | "CEIL" | "CEILING", [of, to]) => {
+            ("FLOOR" | "CEIL" | "CEILING", [time, to]) => {
                 let Some(unit) = unit(to) else {
                     return refuse("rounds a time to a unit", UNITS_HELP);
                 };
-                let of = bind_time(of)?;
-                let (ty, round) = (of.ty, Operation::RoundTime { unit, up: name != "FLOOR" });
-                let of = if ty == SqlType::Date { of.cast(SqlType::Timestamp(3)) } else { of };
-                let timestamp_type = of.ty;
-                return Ok(Expression::call(round, vec![of], timestamp_type).cast(ty));
+                let time = bind_time(time)?;
+                let (ty, round) = (time.ty, Operation::RoundTime { unit, up: name != "FLOOR" });
+                let time =
+                    if ty == SqlType::Date { time.cast(SqlType::Timestamp(3)) } else { time };
+                let timestamp_type = time.ty;
+                return Ok(Expression::call(round, vec![time], timestamp_type).cast(ty));
             }
             ("IF", [condition, yes, no]) => {
                 let all = vec![
@@ -668,13 +678,13 @@ impl Binder<'_> {
             return Err(error_at(location, message, help));
         }
         let all = if function.coerces_args { self.coerce(args, location)? } else { args };
-        let types: Vec<SqlType> = all.iter().map(|one| one.ty).collect();
+        let types: Vec<SqlType> = all.iter().map(|arg| arg.ty).collect();
         let Some((taken, mut ty)) = function.signature(&types) else {
             let types: Vec<String> = types.iter().map(ToString::to_string).collect();
             let message = format!("{name} cannot take ({})", types.join(", "));
             return Err(error_at(location, message, CAST_HELP));
         };
-        let typed = all.into_iter().zip(taken).map(|(one, ty)| one.typed_if_null(ty));
+        let typed = all.into_iter().zip(taken).map(|(arg, ty)| arg.typed_if_null(ty));
         let mut all: Vec<Expression> = typed.collect();
         if function.reads_local_time()
             && let SqlType::TimestampLtz(digits) = all[0].ty

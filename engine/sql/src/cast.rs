@@ -135,8 +135,8 @@ pub(crate) fn to_text_or_null(value: &Value, ty: SqlType) -> String {
 fn nested_text(value: &Value, ty: SqlType) -> String {
     let text = to_text_or_null;
     let (parts, open, close): (Vec<String>, _, _) = match ty {
-        SqlType::Map(of) => {
-            let entry = |(key, value)| format!("{}={}", text(key, of.0), text(value, of.1));
+        SqlType::Map(types) => {
+            let entry = |(key, value)| format!("{}={}", text(key, types.0), text(value, types.1));
             (entries(value).map(entry).collect(), '{', '}')
         }
         _ => {

@@ -80,15 +80,18 @@ impl Script {
                     check.assumed.push(trial);
                 }
             }
-            let shown: Vec<_> =
-                check.findings.iter().filter_map(|of| Some(of.cause.as_ref()?.kind)).collect();
-            let is_resolved = |of: &PlanHazard| {
-                of.is_lookup()
-                    && of.kind == HazardKind::NonDeterministic
+            let shown: Vec<_> = check
+                .findings
+                .iter()
+                .filter_map(|finding| Some(finding.cause.as_ref()?.kind))
+                .collect();
+            let is_resolved = |hazard: &PlanHazard| {
+                hazard.is_lookup()
+                    && hazard.kind == HazardKind::NonDeterministic
                     && insert.settings.try_resolve
             };
             check.unshown = script.hazards();
-            check.unshown.retain(|of| !shown.contains(&of.kind) && !is_resolved(of));
+            check.unshown.retain(|hazard| !shown.contains(&hazard.kind) && !is_resolved(hazard));
             (check.unstable, check.overwrites) = (subject.unstable_names(), subject.overwrites);
             checks.push(check);
         }
@@ -109,21 +112,24 @@ impl SinkCheck {
         subject.work.set(0);
         for seed in seeds.clone().take_while(|_| subject.work.get() < budget) {
             let mut cases =
-                subject.draw(trial, seed).into_iter().map(|of| (subject.compare(&of), of));
+                subject.draw(trial, seed).into_iter().map(|case| (subject.compare(&case), case));
             let Some(first) = cases.next() else { continue };
             // Histories with ties are rare, so each of their events is moved in turn.
             let has_ties = trial == CheckTrial::Reordering
-                && first
-                    .0
-                    .as_ref()
-                    .is_ok_and(|of| of.undetermined.is_some() && of.wrong.is_empty());
-            let other = has_ties
-                .then(|| cases.find(|(of, _)| of.as_ref().is_ok_and(|of| !of.wrong.is_empty())));
+                && first.0.as_ref().is_ok_and(|comparison| {
+                    comparison.undetermined.is_some() && comparison.wrong.is_empty()
+                });
+            let other = has_ties.then(|| {
+                cases.find(|(comparison, _)| {
+                    comparison.as_ref().is_ok_and(|comparison| !comparison.wrong.is_empty())
+                })
+            });
             let (result, case) = other.flatten().unwrap_or(first);
             match result {
-                Ok(of) => {
-                    compared += u64::from(!of.run.found.is_empty() || !of.wrong.is_empty());
-                    wrong.extend((!of.wrong.is_empty()).then_some((case, of)));
+                Ok(comparison) => {
+                    compared +=
+                        u64::from(!comparison.run.found.is_empty() || !comparison.wrong.is_empty());
+                    wrong.extend((!comparison.wrong.is_empty()).then_some((case, comparison)));
                 }
                 Err(Void::Undetermined(why)) if trial == CheckTrial::Changes => {
                     *self.undetermined.entry(why).or_default() += 1

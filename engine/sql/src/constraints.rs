@@ -47,15 +47,17 @@ impl SinkConstraints {
             columns,
             drops_nulls: settings.drops_nulls,
             lengths,
-            needs_whole_rows: declared.any(|(at, of)| of.is_not_null && !table.key.contains(&at)),
+            needs_whole_rows: declared
+                .any(|(at, column)| column.is_not_null && !table.key.contains(&at)),
         })
     }
 
     /// Checks a row, and trims or pads its strings. Returns false if the row is to be dropped.
     pub(crate) fn enforce(&self, row: &mut [Value]) -> Result<bool, ComponentError> {
         let table = &self.table;
-        let is_missing =
-            |(at, of): &&(usize, ColumnDescription)| of.is_not_null && row[*at] == Value::Null;
+        let is_missing = |(at, column): &&(usize, ColumnDescription)| {
+            column.is_not_null && row[*at] == Value::Null
+        };
         match self.columns.iter().find(is_missing) {
             Some(_) if self.drops_nulls => return Ok(false),
             Some((_, ColumnDescription { name, .. })) => {

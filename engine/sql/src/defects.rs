@@ -53,14 +53,17 @@ fn find_joins<'a>(
     part: &'a Relation,
     found: &mut Vec<(Shape, &'a Range<usize>)>,
 ) {
-    let updates =
-        |side: usize| traits_of(job, insert, &part.inputs[side]).is_some_and(|of| of.has_updates);
-    let can_omit =
-        |of| UpsertKeys { tables: &job.tables, is_lenient: false }.can_omit_update_before(of);
+    let updates = |side: usize| {
+        traits_of(job, insert, &part.inputs[side]).is_some_and(|traits| traits.has_updates)
+    };
+    let can_omit = |relation| {
+        UpsertKeys { tables: &job.tables, is_lenient: false }.can_omit_update_before(relation)
+    };
     match (&part.operator, part.inputs.first().map(|input| &input.operator)) {
         (Operator::Join { join_type: JoinType::InnerOrOuter(outer), on, location, .. }, _) => {
-            let has_condition =
-                on.iter().any(|of| as_equi_join(of, part.inputs[0].width()).is_none());
+            let has_condition = on
+                .iter()
+                .any(|condition| as_equi_join(condition, part.inputs[0].width()).is_none());
             if has_condition && (updates(0) || updates(1)) {
                 found.push((JOIN_CONDITION, location));
             }
@@ -108,7 +111,7 @@ impl Script {
             if job.version != FlinkVersion::V1_20
                 && passes_tombstones(job, query)
                 && SinkConstraints::of(table, &insert.settings)
-                    .is_some_and(|of| of.needs_whole_rows)
+                    .is_some_and(|constraints| constraints.needs_whole_rows)
             {
                 found.push((NOT_NULL, &table.location));
             }

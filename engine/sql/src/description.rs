@@ -142,7 +142,9 @@ impl TableDescription {
         &'a self,
         format: &'a TableFormat,
     ) -> impl Iterator<Item = (&'a str, &'a TableOption)> {
-        self.options.iter().filter_map(|one| Some((one.key.strip_prefix(&format.prefix)?, one)))
+        self.options
+            .iter()
+            .filter_map(|option| Some((option.key.strip_prefix(&format.prefix)?, option)))
     }
 
     /// Returns the location of an option, or else of the table's name.
@@ -161,7 +163,7 @@ impl TableDescription {
     /// commits with checkpoints anyway.
     pub fn is_transactional(&self) -> bool {
         let guarantee = self.option("sink.delivery-guarantee").or(self.option("sink.semantic"));
-        let is_asked = |of: &str| of.replace('_', "-").eq_ignore_ascii_case("exactly-once");
+        let is_asked = |name: &str| name.replace('_', "-").eq_ignore_ascii_case("exactly-once");
         matches!(self.connector, TableConnector::Filesystem | TableConnector::TableFormat)
             || guarantee.is_some_and(is_asked)
     }

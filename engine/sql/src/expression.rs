@@ -152,7 +152,7 @@ impl Expression {
     /// Returns the number of nodes, if `column` returns the number that replaces each column.
     pub(crate) fn size_with(&self, column: &dyn Fn(usize) -> usize) -> usize {
         match &self.node {
-            Node::Call(_, args) => 1 + args.iter().map(|of| of.size_with(column)).sum::<usize>(),
+            Node::Call(_, args) => 1 + args.iter().map(|arg| arg.size_with(column)).sum::<usize>(),
             Node::Column(at) => column(*at),
             _ => 1,
         }
@@ -174,8 +174,8 @@ impl Expression {
     /// Splits a condition into the operands of its top-level `AND`s.
     pub(crate) fn conjuncts(self) -> Vec<Expression> {
         match self.node {
-            Node::Call(Operation::And, of) => {
-                of.into_iter().flat_map(Expression::conjuncts).collect()
+            Node::Call(Operation::And, args) => {
+                args.into_iter().flat_map(Expression::conjuncts).collect()
             }
             _ => vec![self],
         }
@@ -197,9 +197,10 @@ impl Expression {
             return changed;
         }
         let node = match &self.node {
-            Node::Call(operation, of) => {
-                Node::Call(operation.clone(), of.iter().map(|one| one.transform(replace)).collect())
-            }
+            Node::Call(operation, args) => Node::Call(
+                operation.clone(),
+                args.iter().map(|arg| arg.transform(replace)).collect(),
+            ),
             other => other.clone(),
         };
         Expression { node, ty: self.ty }
@@ -232,14 +233,14 @@ impl Expression {
     /// Whether `predicate` holds for any column reference or literal in the expression.
     pub(crate) fn any_leaf(&self, predicate: &dyn Fn(&Node) -> bool) -> bool {
         match &self.node {
-            Node::Call(_, of) => of.iter().any(|one| one.any_leaf(predicate)),
+            Node::Call(_, args) => args.iter().any(|arg| arg.any_leaf(predicate)),
             node => predicate(node),
         }
     }
     /// Whether `predicate` holds for the expression or any part of it.
     pub(crate) fn any_part(&self, predicate: &dyn Fn(&Expression) -> bool) -> bool {
         predicate(self)
-            || matches!(&self.node, Node::Call(_, of) if of.iter().any(|of| of.any_part(predicate)))
+            || matches!(&self.node, Node::Call(_, args) if args.iter().any(|arg| arg.any_part(predicate)))
     }
     /// Whether the expression reads neither the clock nor random numbers.
     pub(crate) fn is_deterministic(&self) -> bool {
@@ -250,7 +251,9 @@ impl Expression {
     pub(crate) fn needs_zone(&self) -> bool {
         let is_instant = |ty| matches!(ty, SqlType::TimestampLtz(_));
         match &self.node {
-            Node::Call(Operation::Cast { .. }, of) => is_instant(self.ty) != is_instant(of[0].ty),
+            Node::Call(Operation::Cast { .. }, args) => {
+                is_instant(self.ty) != is_instant(args[0].ty)
+            }
             Node::Call(Operation::RoundTime { .. }, _) => is_instant(self.ty),
             _ => false,
         }
@@ -265,7 +268,7 @@ impl Expression {
         let Node::Call(operation, args) = &self.node else {
             return self.as_column().is_some_and(null_columns);
         };
-        let mut nulls = args.iter().map(|one| one.is_null_given(null_columns));
+        let mut nulls = args.iter().map(|arg| arg.is_null_given(null_columns));
         match operation {
             Operation::And | Operation::Or | Operation::Coalesce => nulls.all(|is| is),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct | Operation::Case => false,
@@ -290,11 +293,13 @@ impl Expression {
     /// are null.
     pub(crate) fn cannot_be(&self, truth: bool, null_columns: &dyn Fn(usize) -> bool) -> bool {
         match &self.node {
-            Node::Call(Operation::Not, of) => of[0].cannot_be(!truth, null_columns),
-            Node::Call(Operation::IsNull, of) => !truth && of[0].is_null_given(null_columns),
-            Node::Call(Operation::Is(what), of) => truth && of[0].cannot_be(*what, null_columns),
-            Node::Call(operation @ (Operation::And | Operation::Or), of) => {
-                let mut parts = of.iter().map(|one| one.cannot_be(truth, null_columns));
+            Node::Call(Operation::Not, args) => args[0].cannot_be(!truth, null_columns),
+            Node::Call(Operation::IsNull, args) => !truth && args[0].is_null_given(null_columns),
+            Node::Call(Operation::Is(what), args) => {
+                truth && args[0].cannot_be(*what, null_columns)
+            }
+            Node::Call(operation @ (Operation::And | Operation::Or), args) => {
+                let mut parts = args.iter().map(|arg| arg.cannot_be(truth, null_columns));
                 match (*operation == Operation::And) == truth {
                     true => parts.any(|is| is),
                     false => parts.all(|is| is),
@@ -319,7 +324,7 @@ impl Expression {
         {
             return Ok(self);
         }
-        let literals = args.iter().filter(|one| one.as_literal().is_some()).count();
+        let literals = args.iter().filter(|arg| arg.as_literal().is_some()).count();
         if literals == args.len() {
             return Ok(Expression::literal(self.eval(&[])?, self.ty));
         }
@@ -366,7 +371,7 @@ impl Expression {
     fn eval_integer(&self, row: &[Value]) -> Option<i64> {
         let Node::Call(operation, args) = &self.node else { return self.leaf(row)?.as_int() };
         let result = match (operation, &args[..]) {
-            (Operation::Cast { .. }, [of]) if of.ty.is_integer() => of.eval_integer(row),
+            (Operation::Cast { .. }, [arg]) if arg.ty.is_integer() => arg.eval_integer(row),
             (Operation::Arithmetic(op), [a, b]) => {
                 let (a, b) = (a.eval_integer(row)?, b.eval_integer(row)?);
                 match op {

@@ -90,7 +90,7 @@ impl ScalarFunction {
             }
             _ => None,
         };
-        let is_pattern_variable = args.get(1).is_some_and(|of| of.as_literal().is_none());
+        let is_pattern_variable = args.get(1).is_some_and(|arg| arg.as_literal().is_none());
         BoundFunction { function: self, compiled, is_pattern_variable }
     }
 }
@@ -404,7 +404,8 @@ fn to_timestamp(pattern: Option<&str>) -> Result<CompiledFn, String> {
 
 /// `TO_DATE`: null for a text that does not fit the pattern, where Flink overflows to 5471-09-27.
 fn to_date(pattern: Option<&str>) -> Result<CompiledFn, String> {
-    let pattern = pattern.map(|it| DatePattern::new(it, PatternUse::ParseLeniently)).transpose()?;
+    let pattern =
+        pattern.map(|pattern| DatePattern::new(pattern, PatternUse::ParseLeniently)).transpose()?;
     Ok(Arc::new(move |args| {
         let text = string_arg(args, 0);
         let days = match &pattern {
@@ -514,7 +515,7 @@ const FUNCTIONS: &[ScalarFunction] = &[
                 let Some(all) = regex.extract_all(string_arg(a, 0), group)? else {
                     return Ok(Value::Null);
                 };
-                Ok(cast::list(all.into_iter().map(|of| of.map_or(Value::Null, Value::from))))
+                Ok(cast::list(all.into_iter().map(|item| item.map_or(Value::Null, Value::from))))
             }))
         },
     ),

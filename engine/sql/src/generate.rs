@@ -134,8 +134,8 @@ impl Script {
         seed: u64,
         count: usize,
     ) -> Result<Vec<GeneratedRecord>, SettingsError> {
-        let mut all = self.generate_where(seed, count, &|of| of.storage == table.storage)?;
-        let own = all.iter().position(|of| of.table == table.name);
+        let mut all = self.generate_where(seed, count, &|other| other.storage == table.storage)?;
+        let own = all.iter().position(|other| other.table == table.name);
         let mut records = own.map_or(Vec::new(), |at| all.remove(at).records);
         for other in all {
             let objects: Vec<Json> = other.records.iter().filter_map(parse).collect();
@@ -177,7 +177,8 @@ impl Script {
                 entities: count.div_ceil(ROWS_PER_ENTITY),
                 is_static: usage.is_looked_up,
                 has_joined_key: table.description.key.iter().any(|column| {
-                    usage.slots[*column].is_some_and(|of| analysis.slots.demands(of).is_identifier)
+                    usage.slots[*column]
+                        .is_some_and(|slot| analysis.slots.demands(slot).is_identifier)
                 }),
                 records: Vec::new(),
             };
@@ -214,7 +215,7 @@ fn read_table_options(
     options: &mut [Option<FieldOptions>],
 ) -> Result<(), SettingsError> {
     let mut pending: Vec<(usize, bool)> =
-        usage.slots.iter().flatten().map(|of| (*of, true)).collect();
+        usage.slots.iter().flatten().map(|slot| (*slot, true)).collect();
     while let Some((at, is_declared)) = pending.pop() {
         let slot = &analysis.slots[at];
         let field = match is_declared {
@@ -345,8 +346,8 @@ impl RowSource<'_> {
                 row.push(match (*slot, old) {
                     (None, _) => Value::Null,
                     (Some(_), Some(old)) if is_key => old[at].clone(),
-                    (Some(of), Some(old)) if values.keeps(of) => old[at].clone(),
-                    (Some(of), _) => values.draw(of, RowDraw { is_key, ..draw }),
+                    (Some(slot), Some(old)) if values.keeps(slot) => old[at].clone(),
+                    (Some(slot), _) => values.draw(slot, RowDraw { is_key, ..draw }),
                 });
             }
             if self.compute(&mut row).is_ok() {
@@ -360,7 +361,7 @@ impl RowSource<'_> {
     /// a null number, or if an expression fails that follows a scan of the table.
     fn compute(&self, row: &mut [Value]) -> Outcome {
         for (at, computed) in self.table.computed.iter().enumerate() {
-            if let Some(computed) = computed.as_ref().filter(|it| it.is_deterministic()) {
+            if let Some(computed) = computed.as_ref().filter(|expr| expr.is_deterministic()) {
                 row[at] = computed.eval(row)?;
             }
         }
@@ -391,11 +392,12 @@ fn add_fields(object: &mut Json, more: &Json) -> bool {
 fn try_steps(steps: &[&Step], mut row: Vec<Value>) -> Outcome {
     for step in steps {
         match step {
-            Step::Filter(one) if one.is_deterministic() && one.holds(&row)? => {}
+            Step::Filter(condition) if condition.is_deterministic() && condition.holds(&row)? => {}
             Step::Project(all) | Step::Extend(all)
-                if all.iter().all(|it| it.is_deterministic()) =>
+                if all.iter().all(|expr| expr.is_deterministic()) =>
             {
-                let values = all.iter().map(|one| one.eval(&row)).collect::<Result<Vec<_>, _>>()?;
+                let values =
+                    all.iter().map(|expr| expr.eval(&row)).collect::<Result<Vec<_>, _>>()?;
                 row.truncate(if let Step::Project(_) = step { 0 } else { row.len() });
                 row.extend(values);
             }

@@ -32,9 +32,10 @@ pub struct StateGrowth {
 /// Returns the size in milliseconds and the number of slices of the nearest windows in a tree.
 fn windows(relation: &Relation) -> Option<(i64, u64)> {
     match &relation.operator {
-        Operator::Step(Step::Windows(_, of)) => {
-            Some((of.size, if of.is_cumulative { 2 } else { (of.size / of.step).max(1) as u64 }))
-        }
+        Operator::Step(Step::Windows(_, windows)) => Some((
+            windows.size,
+            if windows.is_cumulative { 2 } else { (windows.size / windows.step).max(1) as u64 },
+        )),
         Operator::Sessions { gap, .. } => Some((*gap, 1)),
         _ => relation.inputs.iter().find_map(windows),
     }
@@ -63,7 +64,7 @@ impl StateGrowth {
     pub(crate) fn apply_ttl(&mut self, hazards: &[PlanHazard]) {
         let states = hazards.iter().filter_map(|hazard| hazard.state.as_ref());
         let ttls: Vec<Span> =
-            states.filter(|of| of.bolt == self.component).map(|of| of.ttl).collect();
+            states.filter(|state| state.bolt == self.component).map(|state| state.ttl).collect();
         // Each row renews a list of values as a whole.
         if ttls.len() > usize::from(self.operator == JOIN)
             && (self.operator == JOIN || self.entries_per_key.is_some())
@@ -163,8 +164,9 @@ impl StateGrowth {
         };
         Some(StateGrowth {
             operator,
-            horizon: horizon
-                .map(|of| Span::millis(of.saturating_add(delay).clamp(0, MAX_DELAY_MS) as u64)),
+            horizon: horizon.map(|horizon| {
+                Span::millis(horizon.saturating_add(delay).clamp(0, MAX_DELAY_MS) as u64)
+            }),
             entries_per_key: entries,
             has_one_key: keys.is_some_and(|keys| keys.iter().all(is_fixed)),
             ..self

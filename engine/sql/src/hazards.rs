@@ -137,7 +137,9 @@ impl PlanHazard {
     pub(crate) fn can_have_occurred(&self, reports: &[&LateTuple], changes_lookups: bool) -> bool {
         (changes_lookups || !self.is_lookup())
             && self.state.as_ref().is_none_or(|ExpiringState { bolt, side, .. }| {
-                reports.iter().any(|of| of.bolt == **bolt && of.values == expiry_note(*side))
+                reports
+                    .iter()
+                    .any(|report| report.bolt == **bolt && report.values == expiry_note(*side))
             })
     }
 }
@@ -244,7 +246,9 @@ impl DeterminismCheck<'_> {
                 self.visit(&inputs[0], &read.chain(below(width)).collect());
             }
             Operator::Step(_) => self.visit(&inputs[0], &below(inputs[0].width())),
-            _ if self.is_replay => inputs.iter().for_each(|of| self.visit(of, &below(of.width()))),
+            _ if self.is_replay => {
+                inputs.iter().for_each(|input| self.visit(input, &below(input.width())))
+            }
             _ => inputs.iter().for_each(|input| self.visit(input, &all(input))),
         }
     }

@@ -42,7 +42,7 @@ impl LateRow {
     /// Reports the row as late, with event time `time`.
     pub(crate) fn report(self, time: i64, cx: &mut OperatorContext<'_>) {
         let list =
-            |all: Vec<Row>| pack_row(&all.iter().map(|one| pack_row(one)).collect::<Vec<_>>());
+            |all: Vec<Row>| pack_row(&all.iter().map(|row| pack_row(row)).collect::<Vec<_>>());
         let values = [
             Value::Int(self.side as i64),
             encode_kind(self.change),
@@ -69,8 +69,8 @@ impl LateRow {
             _ => false,
         };
         // Strip the key columns that a join appends.
-        let strip_keys = |one: &Value, side: usize| {
-            unpack_row(one).iter().take(operator.inputs[side].width()).cloned().collect()
+        let strip_keys = |row: &Value, side: usize| {
+            unpack_row(row).iter().take(operator.inputs[side].width()).cloned().collect()
         };
         let partners = Some(matches).filter(|all| **all != Value::Null);
         columns.iter().zip(unpack_row(late_row)).any(is_behind).then_some(LateRow {
@@ -80,7 +80,7 @@ impl LateRow {
             watermark: watermark.as_int()?.min(tuple.watermark),
             row: strip_keys(late_row, side),
             matches: partners
-                .map(|all| unpack_row(all).iter().map(|of| strip_keys(of, 1 - side)).collect()),
+                .map(|all| unpack_row(all).iter().map(|row| strip_keys(row, 1 - side)).collect()),
             other_time_column: partner_time.as_int()? as usize,
         })
     }

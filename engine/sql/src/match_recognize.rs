@@ -69,14 +69,14 @@ impl MatchExpr {
         for reference in &self.refs {
             let matched = rows(reference.variable);
             let eval_at =
-                |at: Option<usize>, of: &Expression| match at.and_then(|at| matched.get(at)) {
-                    Some(row) => of.eval(row),
+                |at: Option<usize>, expr: &Expression| match at.and_then(|at| matched.get(at)) {
+                    Some(row) => expr.eval(row),
                     None => Ok(Value::Null),
                 };
             current.push(match &reference.selector {
-                MatchSelector::First(after, one) => eval_at(Some(*after), one)?,
-                MatchSelector::Last(before, one) => {
-                    eval_at(matched.len().checked_sub(before + 1), one)?
+                MatchSelector::First(after, expr) => eval_at(Some(*after), expr)?,
+                MatchSelector::Last(before, expr) => {
+                    eval_at(matched.len().checked_sub(before + 1), expr)?
                 }
                 MatchSelector::Time => time.into(),
                 MatchSelector::Aggregate(call) => {

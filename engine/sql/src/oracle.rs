@@ -144,7 +144,7 @@ impl BatchEvaluator<'_> {
         at: usize,
         late: &[LateRow],
     ) -> BatchResult<Scan<'s>> {
-        let dropped = late.iter().filter(|of| (of.side, of.kind) == (at, LateKind::Dropped));
+        let dropped = late.iter().filter(|late| (late.side, late.kind) == (at, LateKind::Dropped));
         Ok(undo_changes(self.scan(&relation.inputs[at])?, dropped))
     }
 
@@ -181,7 +181,9 @@ impl BatchEvaluator<'_> {
         Ok(match &relation.operator {
             Operator::Table(at) => {
                 let TableContents { rows, records, has_arrivals, .. } = &self.tables[*at];
-                records.as_ref().map_or_else(|| scan_rows(rows), |of| of.scan(*has_arrivals))
+                records
+                    .as_ref()
+                    .map_or_else(|| scan_rows(rows), |records| records.scan(*has_arrivals))
             }
             Operator::Values(rows) => scan_rows(rows),
             Operator::Step(step) => scan_step(step, input(0)?),
@@ -197,7 +199,9 @@ impl BatchEvaluator<'_> {
                     Ok(!open.is_empty())
                 })
             }
-            Operator::Join { on, .. } if on.iter().any(|one| relation.reads_proctime(one)) => {
+            Operator::Join { on, .. }
+                if on.iter().any(|condition| relation.reads_proctime(condition)) =>
+            {
                 return Err(BatchEvalError::TimeDependent("rows are joined by processing time"));
             }
             Operator::Join {
@@ -294,7 +298,7 @@ impl BatchEvaluator<'_> {
             Operator::Sessions { partition, time, gap } => {
                 let mut output = Vec::new();
                 let mut late_by_key: BTreeMap<Row, Vec<&LateRow>> = BTreeMap::new();
-                for late_row in late.iter().filter(|one| one.kind == LateKind::Note) {
+                for late_row in late.iter().filter(|late| late.kind == LateKind::Note) {
                     let key = partition.iter().map(|at| late_row.row[*at].clone()).collect();
                     late_by_key.entry(key).or_default().push(late_row);
                 }
@@ -354,15 +358,15 @@ impl BatchEvaluator<'_> {
     fn arrivals_in(&self, relation: &Relation, column: usize) -> Option<&TableContents> {
         let column = match &relation.operator {
             Operator::Table(at) => {
-                return Some(&self.tables[*at]).filter(|of| {
-                    of.has_arrivals && relation.columns[column].role == Role::Proctime
+                return Some(&self.tables[*at]).filter(|table| {
+                    table.has_arrivals && relation.columns[column].role == Role::Proctime
                 });
             }
             Operator::Step(Step::Project(all)) => all[column].as_column()?,
             Operator::Step(_) | Operator::LookupJoin { .. } => column,
             _ => return None,
         };
-        self.arrivals_in(relation.inputs.first().filter(|of| column < of.width())?, column)
+        self.arrivals_in(relation.inputs.first().filter(|input| column < input.width())?, column)
     }
 
     /// Returns the sort keys before a processing time whose order is unknown. No key after a
@@ -371,7 +375,7 @@ impl BatchEvaluator<'_> {
         let at = order.iter().position(|by| input.columns[by.column].role == Role::Proctime);
         let Some(at) = at.filter(|_| self.is_unordered) else { return order };
         let is_known =
-            self.arrivals_in(input, order[at].column).is_some_and(|of| of.changes.is_none());
+            self.arrivals_in(input, order[at].column).is_some_and(|table| table.changes.is_none());
         &order[..at + usize::from(is_known)]
     }
 
@@ -394,8 +398,9 @@ impl BatchEvaluator<'_> {
         let arrival = (0..left.width()).find(|at| self.arrivals_in(left, *at).is_some());
         let mut output = Vec::new();
         for row in rows {
-            let table =
-                arrival.and_then(|at| snapshots.iter().rfind(|of| Value::Int(of.0) <= row[at]));
+            let table = arrival.and_then(|at| {
+                snapshots.iter().rfind(|snapshot| Value::Int(snapshot.0) <= row[at])
+            });
             let unknown = BatchEvalError::TimeDependent(
                 "a look-up join reads its table when a row is processed",
             );
@@ -414,11 +419,11 @@ impl BatchEvaluator<'_> {
         gap: i64,
         output: &mut Vec<Row>,
     ) -> BatchResult<()> {
-        if late.iter().any(|one| !one.change.adds()) {
+        if late.iter().any(|late| !late.change.adds()) {
             return Err(BatchEvalError::OrderDependent("a late retraction reaches a session"));
         }
         let mut open = without_late(rows, late.iter().copied())?;
-        late.sort_by_key(|one| one.watermark);
+        late.sort_by_key(|late| late.watermark);
         for late_row in late {
             let mut assigned = Vec::new();
             self.sessions(std::mem::take(&mut open), time, gap, &mut assigned)?;
@@ -527,7 +532,7 @@ impl BatchEvaluator<'_> {
         let versions = self.version_changes(&relation.inputs[1])?;
         // Per version: the watermark at its arrival, if it was late.
         let mut arrival_watermarks = vec![i64::MIN; versions.len()];
-        for late_row in late.iter().filter(|one| one.side == 1) {
+        for late_row in late.iter().filter(|late| late.side == 1) {
             let is_match = |at: &usize| {
                 let (kind, row) = &versions[*at];
                 arrival_watermarks[*at] == i64::MIN
@@ -539,14 +544,14 @@ impl BatchEvaluator<'_> {
             let at = (0..versions.len()).rfind(is_match).ok_or(unknown)?;
             arrival_watermarks[at] = late_row.watermark;
         }
-        let late_rows = || late.iter().filter(|one| one.kind == LateKind::Note);
-        if late_rows().any(|one| !one.change.adds()) {
+        let late_rows = || late.iter().filter(|late| late.kind == LateKind::Note);
+        if late_rows().any(|late| !late.change.adds()) {
             return Err(BatchEvalError::OrderDependent(
                 "a late retraction reaches a temporal join",
             ));
         }
         let on_time = without_late(left, late_rows())?.into_iter().map(|row| (row, None));
-        let late_rows = late_rows().map(|one| (one.row.clone(), one.matches.as_ref()));
+        let late_rows = late_rows().map(|late| (late.row.clone(), late.matches.as_ref()));
         let same_key = Expression::conjunction(keys.iter().map(|at| on[*at].clone()).collect());
         let on = Expression::conjunction(on.to_vec());
         let holds =
@@ -623,13 +628,13 @@ fn emit_step(step: &Step, row: &[Value], output: &mut Row, emit: Emit<'_>) -> Ba
         Step::Filter(condition) if !condition.holds(row)? => Ok(()),
         Step::Filter(_) | Step::DropUpdateBefore => emit(row),
         Step::Project(all) => {
-            all.iter().try_for_each(|one| one.eval_onto(row, &FixedEnvironment, output))?;
+            all.iter().try_for_each(|expr| expr.eval_onto(row, &FixedEnvironment, output))?;
             emit(output)
         }
         Step::Extend(more) => {
             push_row(output, row);
-            for one in more {
-                output.push(one.eval(output)?);
+            for expr in more {
+                output.push(expr.eval(output)?);
             }
             emit(output)
         }

@@ -202,10 +202,10 @@ fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
 /// Whether a relation assigns the rows of a join to windows in event time.
 fn is_event_window_after_join(relation: &Relation) -> bool {
     let Operator::Step(Step::Windows(time, _)) = relation.operator else { return false };
-    let mut inputs = std::iter::successors(Some(relation), |of| of.inputs.first());
-    let source = inputs.find(|of| !matches!(of.operator, Operator::Step(_)));
+    let mut inputs = std::iter::successors(Some(relation), |part| part.inputs.first());
+    let source = inputs.find(|part| !matches!(part.operator, Operator::Step(_)));
     relation.inputs[0].columns[time].role == Role::Rowtime
-        && source.is_some_and(|of| matches!(of.operator, Operator::Join { .. }))
+        && source.is_some_and(|part| matches!(part.operator, Operator::Join { .. }))
 }
 
 /// Counts how often a query scans a table.
@@ -307,7 +307,8 @@ impl<'a> PhysicalPlanner<'a> {
         if self.is_probe || self.states.iter().any(|state| state.component == bolt) {
             return;
         }
-        let traits = relation.inputs.first().and_then(|of| traits_of(self.job, self.insert, of));
+        let traits =
+            relation.inputs.first().and_then(|input| traits_of(self.job, self.insert, input));
         let retracts = traits.is_some_and(|traits| traits.has_updates);
         let state = StateGrowth::per_key(bolt, "", self.insert.location.start);
         self.states.extend(state.of(relation, self.tables, interval, retracts));
@@ -337,7 +338,9 @@ impl<'a> PhysicalPlanner<'a> {
         let bolt_name = self.unique_name(name);
         // A time to live is planned just before its bolt.
         let expiring = self.hazards.iter_mut().filter_map(|hazard| hazard.state.as_mut());
-        expiring.filter(|of| of.bolt.is_empty()).for_each(|of| of.bolt.clone_from(&bolt_name));
+        expiring
+            .filter(|state| state.bolt.is_empty())
+            .for_each(|state| state.bolt.clone_from(&bolt_name));
         let fields = output_fields_after(columns.len(), &steps);
         let mut sides = Vec::new();
         let mut subscriptions = Vec::new();
@@ -364,7 +367,7 @@ impl<'a> PhysicalPlanner<'a> {
         let is_keyed = inputs.iter().any(|(_, keys)| !keys.is_empty());
         // An unkeyed changelog needs a single task to preserve the order of changes.
         let is_script =
-            self.tables.iter().any(|of| of.description.connector != TableConnector::Scenario);
+            self.tables.iter().any(|table| table.description.connector != TableConnector::Scenario);
         let tasks = if is_keyed || !inputs[0].0.changes.has_updates && !is_script {
             self.parallelism()
         } else {
@@ -776,7 +779,7 @@ impl<'a> PhysicalPlanner<'a> {
         if !self.is_probe
             && let Some((slicing, input)) = Slicing::find(group)
             && sinks::traits_of(self.job, self.insert, &input)
-                .is_some_and(|of| of.follows_watermark)
+                .is_some_and(|traits| traits.follows_watermark)
         {
             let routing = slicing.partition.is_empty().then(constant_key);
             return Ok((self.plan(&input, routing.unwrap_or_default())?, Some(slicing)));
@@ -936,10 +939,12 @@ impl<'a> PhysicalPlanner<'a> {
         let rows = constant_rows(left)?;
         // The lookup step puts the stream's columns first, so swap the sides and project back.
         let swap = |at: usize| if at < left_width { at + right_width } else { at - left_width };
-        let on = Expression::conjunction(on.iter().map(|one| one.remap_columns(&swap)).collect());
+        let on = Expression::conjunction(
+            on.iter().map(|condition| condition.remap_columns(&swap)).collect(),
+        );
         let join_type = JoinType::InnerOrOuter([outer, false]);
         let projection = relation.columns.iter().enumerate();
-        let back = projection.map(|(at, of)| Expression::column(swap(at), of.ty)).collect();
+        let back = projection.map(|(at, column)| Expression::column(swap(at), column.ty)).collect();
         let look_up = Step::LookUp { rows: rows.into(), on, join_type, width: left_width };
         Some((right, vec![look_up, Step::Project(back)]))
     }
@@ -1017,8 +1022,8 @@ impl<'a> PhysicalPlanner<'a> {
                 None => residual.push(condition.clone()),
             }
         }
-        let role = |of: &Relation, one: &Expression| {
-            one.as_column().map_or(Role::Plain, |at| of.columns[at].role)
+        let role = |side: &Relation, expr: &Expression| {
+            expr.as_column().map_or(Role::Plain, |at| side.columns[at].role)
         };
         let key_with_role = |wanted: Role| {
             let pair = keys[0]
@@ -1058,8 +1063,9 @@ impl<'a> PhysicalPlanner<'a> {
         if let Some((_, _, others)) = &interval {
             residual.clone_from(others);
         }
-        let is_clock_key =
-            |one: &Expression| reads_clock(one) && as_equi_join(one, width).is_some();
+        let is_clock_key = |condition: &Expression| {
+            reads_clock(condition) && as_equi_join(condition, width).is_some()
+        };
         if residual.iter().any(reads_clock) || on.iter().any(is_clock_key) {
             let message =
                 "processing time in ON must limit the distance of both sides in both directions";
@@ -1072,7 +1078,7 @@ impl<'a> PhysicalPlanner<'a> {
             keys: [left_key_columns.clone(), right_key_columns.clone()],
             null_safe,
             on: Expression::conjunction(
-                residual.iter().map(|one| one.remap_columns(&new_index)).collect(),
+                residual.iter().map(|condition| condition.remap_columns(&new_index)).collect(),
             ),
             widths: [left.width(), right.width()],
         };
@@ -1175,14 +1181,14 @@ fn interval_bounds(
     let time_with_offset = |expr: &Expression| -> Option<(usize, usize, i64)> {
         let (at, offset) = match &expr.node {
             Node::Column(at) => (*at, 0),
-            Node::Call(Operation::Arithmetic(op), of) => {
-                let by = of[1].as_literal().and_then(Value::as_int)?;
+            Node::Call(Operation::Arithmetic(op), args) => {
+                let by = args[1].as_literal().and_then(Value::as_int)?;
                 let by = match op {
                     Arithmetic::Plus => by,
                     Arithmetic::Minus => -by,
                     _ => return None,
                 };
-                (of[0].as_column()?, by)
+                (args[0].as_column()?, by)
             }
             _ => return None,
         };
@@ -1193,9 +1199,9 @@ fn interval_bounds(
     let (mut times, mut after, mut residual) = ([None; 2], [None; 2], Vec::new());
     for condition in conditions {
         let found = match &condition.node {
-            Node::Call(Operation::Compare(orders), of) => {
-                time_with_offset(&of[0]).zip(time_with_offset(&of[1])).map(|both| (orders, both))
-            }
+            Node::Call(Operation::Compare(orders), args) => time_with_offset(&args[0])
+                .zip(time_with_offset(&args[1]))
+                .map(|both| (orders, both)),
             _ => None,
         };
         let Some((orders, (a, b))) = found.filter(|(_, (a, b))| a.0 != b.0) else {

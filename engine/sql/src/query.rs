@@ -97,7 +97,7 @@ impl Selection {
             let ExprKind::Name(parts) = &expr.kind else { return None };
             let [name] = &parts[..] else { return None };
             let named = exprs.iter().zip(&columns).filter(|(_, column)| column.name == name.name);
-            let mut named = named.map(|(one, _)| one);
+            let mut named = named.map(|(expr, _)| expr);
             let first = named.next()?;
             Some(match named.all(|other| other == first) {
                 true => Ok(first.clone()),
@@ -126,7 +126,7 @@ impl Selection {
         let mut selection = Selection { exprs, columns, width, order: Vec::new() };
         for (key, by) in keys.into_iter().zip(order) {
             check_uncorrelated(&key, &by.expr.location)?;
-            let existing = selection.exprs.iter().position(|one| *one == key);
+            let existing = selection.exprs.iter().position(|expr| *expr == key);
             selection.order.push(existing.unwrap_or(selection.exprs.len()));
             if existing.is_none() {
                 selection.columns.push(Column::new("", key.ty).with_role(binder.role(&key)));
@@ -148,7 +148,8 @@ fn check_uncorrelated(expression: &Expression, location: &TextRange) -> Result<(
 
 /// Rejects comparing whole rows if they have a processing-time column.
 fn check_comparable(relation: &Relation, location: &TextRange) -> Result<(), SettingsError> {
-    let Some(proctime) = relation.columns.iter().find(|of| of.role == Role::Proctime) else {
+    let Some(proctime) = relation.columns.iter().find(|column| column.role == Role::Proctime)
+    else {
         return Ok(());
     };
     let message = format!("rows cannot be compared by the processing time `{}`", proctime.name);
@@ -164,7 +165,7 @@ fn is_proctime_call(expr: &Expr) -> bool {
 /// Splits an `=` between the outer query and the subquery into its (outer, inner) operands.
 fn split_correlation(condition: &Expression) -> Option<(&Expression, &Expression)> {
     let Node::Call(EQUAL, args) = &condition.node else { return None };
-    let is_outer = |one: &Expression| !one.any_leaf(&|node| matches!(node, Node::Column(_)));
+    let is_outer = |expr: &Expression| !expr.any_leaf(&|node| matches!(node, Node::Column(_)));
     let both = [(&args[0], &args[1]), (&args[1], &args[0])];
     both.into_iter().find(|(theirs, ours)| is_outer(theirs) && !ours.is_correlated())
 }
@@ -185,9 +186,9 @@ struct OverWindow {
 impl OverWindow {
     /// Whether both windows are equal, so that one operator can compute both calls.
     fn is_same_window(&self, other: &OverWindow) -> bool {
-        let order = |of: &OverWindow| -> Vec<(Expression, bool, bool)> {
-            let order = of.order.iter();
-            order.map(|(by, of)| (by.clone(), of.descending, of.nulls_first)).collect()
+        let order = |window: &OverWindow| -> Vec<(Expression, bool, bool)> {
+            let order = window.order.iter();
+            order.map(|(by, key)| (by.clone(), key.descending, key.nulls_first)).collect()
         };
         (&self.partition, order(self), self.frame) == (&other.partition, order(other), other.frame)
     }
@@ -197,10 +198,10 @@ impl OverWindow {
 /// predicate is negated.
 fn as_subquery_predicate(expr: &Expr) -> Option<(Option<&Expr>, &Query, bool)> {
     match &expr.kind {
-        ExprKind::InQuery(of, query) => Some((Some(of), query, false)),
+        ExprKind::InQuery(operand, query) => Some((Some(operand), query, false)),
         ExprKind::Exists(query) => Some((None, query, false)),
-        ExprKind::Not(of) => {
-            as_subquery_predicate(of).map(|(of, query, negated)| (of, query, !negated))
+        ExprKind::Not(inner) => {
+            as_subquery_predicate(inner).map(|(operand, query, negated)| (operand, query, !negated))
         }
         _ => None,
     }
@@ -273,7 +274,8 @@ impl Planner<'_> {
             (None, 0) => Operator::Sort(order),
             (limit, offset) => {
                 // A top-N does not wait for the watermark.
-                let times = relation.columns.iter_mut().filter(|of| of.role == Role::Rowtime);
+                let times =
+                    relation.columns.iter_mut().filter(|column| column.role == Role::Rowtime);
                 times.for_each(|column| column.role = Role::Plain);
                 let to = limit.map_or(i64::MAX, |limit| offset + i64::from(limit));
                 Operator::Rank {
@@ -305,7 +307,7 @@ impl Planner<'_> {
         let mut bound: Vec<Vec<Expression>> = Vec::new();
         for row in rows {
             let values =
-                row.iter().map(|of| binder.bind_expr(of)).collect::<Result<Vec<_>, _>>()?;
+                row.iter().map(|expr| binder.bind_expr(expr)).collect::<Result<Vec<_>, _>>()?;
             if bound.first().is_some_and(|first| first.len() != values.len()) {
                 let help = "give each row the same number of values";
                 return Err(error_at(&row[0].location, "this row has another length", help));
@@ -324,11 +326,12 @@ impl Planner<'_> {
             }
             columns.push(Column::new(format!("EXPR${at}"), ty));
         }
-        if bound.iter().flatten().any(|one| one.as_literal().is_none()) {
+        if bound.iter().flatten().any(|expr| expr.as_literal().is_none()) {
             // The values depend on the session or the clock: each row is a projection.
             let project = |values: Vec<Expression>| {
                 let operator = Operator::Values([Vec::new()].into());
-                let typed = values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty));
+                let typed =
+                    values.into_iter().zip(&columns).map(|(value, column)| value.cast(column.ty));
                 let one_row = Relation { operator, inputs: Vec::new(), columns: Vec::new() };
                 one_row.step(Step::Project(typed.collect()), columns.clone())
             };
@@ -342,7 +345,8 @@ impl Planner<'_> {
         };
         if bound.iter().flatten().any(|value| value.any_part(&is_deferred)) {
             let select = |values: Vec<Expression>| {
-                let typed = values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty));
+                let typed =
+                    values.into_iter().zip(&columns).map(|(value, column)| value.cast(column.ty));
                 Relation::one_row().step(Step::Project(typed.collect()), columns.clone())
             };
             let inputs = bound.into_iter().map(select).collect();
@@ -350,7 +354,10 @@ impl Planner<'_> {
         }
         let mut typed_rows = Vec::new();
         for (row, values) in rows.iter().zip(bound) {
-            let typed = values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty).eval(&[]));
+            let typed = values
+                .into_iter()
+                .zip(&columns)
+                .map(|(value, column)| value.cast(column.ty).eval(&[]));
             let typed = typed.collect::<Result<Vec<_>, _>>().map_err(|error| {
                 error_at(&row[0].location, error.0, "write values that fit their column")
             })?;
@@ -408,8 +415,8 @@ impl Planner<'_> {
         let null = || Some(Ok(Expression::literal(Value::Null, SqlType::Null)));
         let hook = |expr: &Expr| match &expr.kind {
             ExprKind::Call(call) if call.over.is_none() => {
-                let is_aggregate =
-                    Aggregate::find(&call.name.name).is_some_and(|(of, ..)| !of.is_ranking());
+                let is_aggregate = Aggregate::find(&call.name.name)
+                    .is_some_and(|(function, ..)| !function.is_ranking());
                 found.set(found.get() || is_aggregate);
                 if is_aggregate { null() } else { None }
             }
@@ -445,9 +452,11 @@ impl Planner<'_> {
             match as_subquery_predicate(condition) {
                 Some((operand, query, negated)) => {
                     let inner = Binder { hook: &|_| None, ..binder };
-                    let of = operand.map(|of| inner.bind_expr(of)).transpose()?;
-                    of.iter().try_for_each(|of| check_uncorrelated(of, &condition.location))?;
-                    predicates.push(((of, query, negated), &condition.location));
+                    let operand = operand.map(|operand| inner.bind_expr(operand)).transpose()?;
+                    operand
+                        .iter()
+                        .try_for_each(|operand| check_uncorrelated(operand, &condition.location))?;
+                    predicates.push(((operand, query, negated), &condition.location));
                 }
                 None => {
                     let bound = binder.bind_condition(condition)?;
@@ -462,12 +471,13 @@ impl Planner<'_> {
                 }
             }
         }
-        let (deferred, plain): (Vec<_>, Vec<_>) = plain.into_iter().partition(|one| {
-            one.any_leaf(&|node| matches!(node, Node::Column(at) if *at >= SUBQUERY_BASE))
+        let (deferred, plain): (Vec<_>, Vec<_>) = plain.into_iter().partition(|condition| {
+            condition.any_leaf(&|node| matches!(node, Node::Column(at) if *at >= SUBQUERY_BASE))
         });
         relation = relation.filter(plain);
         let (joined, new_index) = self.join_scalar_subqueries(relation, subqueries.into_inner());
-        let with_values = deferred.iter().map(|one| one.remap_columns(&new_index)).collect();
+        let with_values =
+            deferred.iter().map(|condition| condition.remap_columns(&new_index)).collect();
         relation = joined.filter(with_values).truncate(width);
         for ((operand, query, negated), location) in predicates {
             relation = self.plan_semi_join(relation, scope, operand, query, negated, location)?;
@@ -551,17 +561,17 @@ impl Planner<'_> {
                 "compare with the query's value: x = (SELECT ...)",
             ));
         }
-        if let Some(of) = operand {
+        if let Some(operand) = operand {
             if subquery.width != 1 {
                 let message = format!("the query selects {} columns", subquery.width);
                 return Err(error_at(location, message, "select one column"));
             }
             let selected = Expression::column(0, subquery.relation.columns[0].ty);
-            let Some(ty) = of.ty.comparison_type(selected.ty) else {
-                let message = format!("{} and {} have no common type", of.ty, selected.ty);
+            let Some(ty) = operand.ty.comparison_type(selected.ty) else {
+                let message = format!("{} and {} have no common type", operand.ty, selected.ty);
                 return Err(error_at(location, message, "use CAST(... AS ...)"));
             };
-            let outer = of.transform(&|node, ty| match node {
+            let outer = operand.transform(&|node, ty| match node {
                 Node::Column(at) => Some(Expression::new(Node::Outer(*at), ty)),
                 _ => None,
             });
@@ -596,7 +606,9 @@ impl Planner<'_> {
                     for (at, (qualifier, column)) in binder.scope.0.iter().enumerate() {
                         let fits = match table {
                             Some(table) => qualifier.as_deref() == Some(table),
-                            None => binder.scope.merged(&column.name).is_none_or(|of| of == at),
+                            None => {
+                                binder.scope.merged(&column.name).is_none_or(|merged| merged == at)
+                            }
                         };
                         if fits && !column.name.is_empty() {
                             exprs.push(Expression::column(at, column.ty));
@@ -649,8 +661,8 @@ impl Planner<'_> {
             self.join_scalar_subqueries(relation, subqueries.into_inner());
         let (relation, over_index) = add_over(relation, overs.into_inner(), !on.is_empty())?;
         let place =
-            |one: &Expression| one.remap_columns(&subquery_index).remap_columns(&over_index);
-        selection.exprs.iter_mut().for_each(|one| *one = place(one));
+            |expr: &Expression| expr.remap_columns(&subquery_index).remap_columns(&over_index);
+        selection.exprs.iter_mut().for_each(|expr| *expr = place(expr));
         let relation = relation.filter(qualify.iter().map(place).collect());
         Ok(project(relation, selection, on))
     }
@@ -776,7 +788,9 @@ impl Planner<'_> {
                         check_uncorrelated(&bound, &expr.location).err().map(Err)
                     }
                     // `CURRENT_TIMESTAMP`, or a field of a grouped row.
-                    None if is_name && let Some(of) = bound.over_keys(&keys) => Some(Ok(of)),
+                    None if is_name && let Some(over_keys) = bound.over_keys(&keys) => {
+                        Some(Ok(over_keys))
+                    }
                     None if is_name => {
                         let name = match &expr.kind {
                             ExprKind::Name(parts) => parts.last().map(|part| part.name.as_str()),
@@ -814,8 +828,11 @@ impl Planner<'_> {
         let mut selection = self.bind_selection(select, order, &binder)?;
         let qualify = bind_qualify(select, &selection, &binder)?;
         let having_binder = Binder { hook: &subquery_hook, ..inner };
-        let having =
-            select.having.as_ref().map(|of| having_binder.bind_condition(of)).transpose()?;
+        let having = select
+            .having
+            .as_ref()
+            .map(|having| having_binder.bind_condition(having))
+            .transpose()?;
         let (calls, values, overs) =
             (calls.into_inner(), subqueries.into_inner(), overs.into_inner());
         columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
@@ -852,12 +869,12 @@ impl Planner<'_> {
         let relation = from::end_clock_windows(relation);
         let (relation, subquery_index) = self.join_scalar_subqueries(relation, values);
         let having =
-            having.into_iter().flat_map(|of| of.remap_columns(&subquery_index).conjuncts());
+            having.into_iter().flat_map(|having| having.remap_columns(&subquery_index).conjuncts());
         let (relation, over_index) =
             add_over(relation.filter(having.collect()), overs, !correlated_keys.is_empty())?;
         let place =
-            |one: &Expression| one.remap_columns(&subquery_index).remap_columns(&over_index);
-        selection.exprs.iter_mut().for_each(|one| *one = place(one));
+            |expr: &Expression| expr.remap_columns(&subquery_index).remap_columns(&over_index);
+        selection.exprs.iter_mut().for_each(|expr| *expr = place(expr));
         let relation = relation.filter(qualify.iter().map(place).collect());
         let on = correlated_keys.into_iter().map(|(outer_key, at)| {
             let ty = outer_key.ty;
@@ -876,9 +893,10 @@ fn resolve_order(relation: Relation, order: &[SortKey]) -> Result<Subquery, Sett
     if order.is_empty() {
         return Ok(Subquery::uncorrelated(relation));
     }
-    let scope = Scope(relation.columns.iter().map(|of| (None, of.clone())).collect());
+    let scope = Scope(relation.columns.iter().map(|column| (None, column.clone())).collect());
     let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
-    let exprs = relation.columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty));
+    let exprs =
+        relation.columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty));
     let selection = Selection::new(exprs.collect(), relation.columns.clone(), order, &binder)?;
     Ok(project(relation, selection, Vec::new()))
 }
@@ -915,8 +933,9 @@ fn bind_window_property(
     let at = parts.iter().position(|other| *other == part)?;
     let window = select.group.iter().find_map(as_group_window)?;
     let binder = Binder { scope, outer: None, hook: &|_| None };
-    let args =
-        |of: &FunctionCall| of.args.iter().map(|of| binder.bind_expr(of).ok()).collect::<Vec<_>>();
+    let args = |call: &FunctionCall| {
+        call.args.iter().map(|arg| binder.bind_expr(arg).ok()).collect::<Vec<_>>()
+    };
     if !window.name.name.eq_ignore_ascii_case(kind) || args(window) != args(call) {
         let message = format!("{name} names another window than GROUP BY");
         return Some(Err(error_at(
@@ -983,12 +1002,12 @@ fn bind_aggregate(
         return refuse(&format!("has {} arguments", call.args.len()), &help);
     }
     let mut args =
-        call.args.iter().map(|one| binder.bind_expr(one)).collect::<Result<Vec<_>, _>>()?;
+        call.args.iter().map(|arg| binder.bind_expr(arg)).collect::<Result<Vec<_>, _>>()?;
     if function.is_ranking() && (call.distinct || call.filter.is_some()) {
         return refuse("takes neither DISTINCT nor FILTER", "remove it");
     }
     if function == Aggregate::ListAgg
-        && args.get(1).is_some_and(|of| of.as_literal().and_then(Value::as_str).is_none())
+        && args.get(1).is_some_and(|arg| arg.as_literal().and_then(Value::as_str).is_none())
     {
         return refuse("has a fixed text as its separator", "write LISTAGG(column, ', ')");
     }
@@ -1000,12 +1019,14 @@ fn bind_aggregate(
         function = Aggregate::Lag(offset as usize);
         args.truncate(1);
     }
-    let Some(ty) = function.result_type(args.first().map(|of| of.ty)) else {
-        let ty = args.first().map_or(SqlType::Null, |of| of.ty);
+    let Some(ty) = function.result_type(args.first().map(|arg| arg.ty)) else {
+        let ty = args.first().map_or(SqlType::Null, |arg| arg.ty);
         return refuse(&format!("cannot take {ty}"), "cast it to DOUBLE");
     };
     let filter = call.filter.as_ref().map(|filter| binder.bind_condition(filter)).transpose()?;
-    args.iter().chain(&filter).try_for_each(|one| check_uncorrelated(one, &call.name.location))?;
+    args.iter()
+        .chain(&filter)
+        .try_for_each(|expr| check_uncorrelated(expr, &call.name.location))?;
     Ok(AggregateCall { function, args, distinct: call.distinct, filter, ty })
 }
 
@@ -1062,7 +1083,7 @@ fn bind_qualify(
     let hook = |expr: &Expr| {
         if let ExprKind::Name(parts) = &expr.kind
             && let [name] = &parts[..]
-            && let Some(at) = selection.columns.iter().position(|of| of.name == name.name)
+            && let Some(at) = selection.columns.iter().position(|column| column.name == name.name)
             && binder.bind_expr(expr).is_err()
         {
             return Some(Ok(selection.exprs[at].clone()));
@@ -1187,7 +1208,7 @@ fn project(relation: Relation, selection: Selection, on: Vec<Expression>) -> Sub
                 more.len() - 1
             })
     };
-    let on = on.iter().map(|one| one.remap_columns(&new_index)).collect();
+    let on = on.iter().map(|condition| condition.remap_columns(&new_index)).collect();
     for at in extra.into_inner() {
         let column = &relation.columns[at];
         all.push(Expression::column(at, column.ty));
@@ -1204,8 +1225,8 @@ fn project(relation: Relation, selection: Selection, on: Vec<Expression>) -> Sub
 /// Joins a relation with a subquery on its correlated conditions.
 fn join_subquery(left: Relation, right: Subquery, join_type: JoinType) -> Relation {
     let width = left.width();
-    let on = right.on.iter().map(|one| {
-        one.transform(&|node, ty| match node {
+    let on = right.on.iter().map(|condition| {
+        condition.transform(&|node, ty| match node {
             Node::Outer(at) => Some(Expression::column(*at, ty)),
             Node::Column(at) => Some(Expression::column(width + at, ty)),
             _ => None,

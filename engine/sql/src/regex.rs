@@ -65,7 +65,8 @@ impl Regex {
     pub(crate) fn split<'a>(&self, text: &'a str, limit: usize) -> Result<Vec<&'a str>, String> {
         self.check(text)?;
         let (mut parts, mut start) = (Vec::new(), 0);
-        for found in self.compiled.find_iter(text).filter(|of| !of.is_empty()).take(limit - 1) {
+        for found in self.compiled.find_iter(text).filter(|found| !found.is_empty()).take(limit - 1)
+        {
             parts.push(&text[start..found.start()]);
             start = found.end();
         }
@@ -275,7 +276,9 @@ impl<'a> RegexTranslator<'a> {
         if let Some(sign) = ["*", "+", "?", "{"].into_iter().find(|sign| self.at(sign)) {
             return Err(format!("`{sign}` has nothing to repeat; write `\\{sign}` for the sign"));
         }
-        if let Some(same) = ["^", r"\A", r"\z", r"\b", r"\B"].into_iter().find(|it| self.eat(it)) {
+        if let Some(same) =
+            ["^", r"\A", r"\z", r"\b", r"\B"].into_iter().find(|anchor| self.eat(anchor))
+        {
             _ = write!(self.out, "(?:{same})");
             return Ok(ASSERTION);
         }

@@ -196,8 +196,8 @@ impl Step {
     pub(crate) fn is_deterministic(&self) -> bool {
         match self {
             Step::Project(all) | Step::Extend(all) => all.iter().all(Expression::is_deterministic),
-            Step::Filter(one) | Step::Repeat(one) | Step::LookUp { on: Some(one), .. } => {
-                one.is_deterministic()
+            Step::Filter(expr) | Step::Repeat(expr) | Step::LookUp { on: Some(expr), .. } => {
+                expr.is_deterministic()
             }
             _ => true,
         }
@@ -224,7 +224,9 @@ pub(crate) fn has_window(columns: &[Column]) -> bool {
 fn outgrows(conditions: &[Expression], exprs: &[Expression], first: usize) -> bool {
     const MAX_GROWN_SIZE: usize = 1000;
     let replaced = |at: usize| at.checked_sub(first).map_or(1, |at| exprs[at].size());
-    conditions.iter().any(|one| one.size_with(&replaced) > one.size().max(MAX_GROWN_SIZE))
+    conditions
+        .iter()
+        .any(|condition| condition.size_with(&replaced) > condition.size().max(MAX_GROWN_SIZE))
 }
 
 /// Clears the time roles of grouping columns, unless they include a window.
@@ -254,7 +256,9 @@ impl Relation {
 
     /// Whether any operator in the tree may wait for the watermark.
     pub(crate) fn uses_event_time(&self) -> bool {
-        let has_time = |of: &Relation| of.columns.iter().any(|of| of.role == Role::Rowtime);
+        let has_time = |relation: &Relation| {
+            relation.columns.iter().any(|column| column.role == Role::Rowtime)
+        };
         let waits = match &self.operator {
             Operator::Step(step) => matches!(step, Step::Windows(..)),
             Operator::Table(_) | Operator::Values(_) | Operator::Union => false,
@@ -286,7 +290,9 @@ impl Relation {
 
     /// Whether a condition over the columns of all inputs reads a processing time.
     pub(crate) fn reads_proctime(&self, condition: &Expression) -> bool {
-        let role = |at| self.inputs.iter().flat_map(|of| &of.columns).nth(at).map(|of| of.role);
+        let role = |at| {
+            self.inputs.iter().flat_map(|input| &input.columns).nth(at).map(|column| column.role)
+        };
         condition
             .any_leaf(&|node| matches!(node, Node::Column(at) if role(*at) == Some(Role::Proctime)))
     }
@@ -305,7 +311,7 @@ impl Relation {
     /// Appends unnamed columns.
     pub(crate) fn extend(self, exprs: Vec<Expression>) -> Relation {
         let mut columns = self.columns.clone();
-        columns.extend(exprs.iter().map(|one| Column::new("", one.ty)));
+        columns.extend(exprs.iter().map(|expr| Column::new("", expr.ty)));
         self.step(Step::Extend(exprs), columns)
     }
 
@@ -324,7 +330,8 @@ impl Relation {
             return self;
         }
         let columns: Vec<Column> = self.columns[..count].to_vec();
-        let exprs = columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty));
+        let exprs =
+            columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty));
         let project = Step::Project(exprs.collect());
         self.step(project, columns)
     }
@@ -377,13 +384,13 @@ impl Relation {
                 let input = self.inputs.remove(0);
                 let conditions = match step {
                     Step::Project(row) => {
-                        conditions.iter().map(|one| one.substitute(row)).collect()
+                        conditions.iter().map(|condition| condition.substitute(row)).collect()
                     }
                     Step::Extend(more) => {
                         let kept = input.columns.iter().enumerate();
-                        let kept = kept.map(|(at, of)| Expression::column(at, of.ty));
+                        let kept = kept.map(|(at, column)| Expression::column(at, column.ty));
                         let row: Vec<Expression> = kept.chain(more.iter().cloned()).collect();
-                        conditions.iter().map(|one| one.substitute(&row)).collect()
+                        conditions.iter().map(|condition| condition.substitute(&row)).collect()
                     }
                     _ => conditions,
                 };
@@ -501,7 +508,7 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
                 _ => needed[..width].to_vec(),
             };
             match step {
-                Step::Filter(one) | Step::Repeat(one) => mark_used(&mut wanted, one),
+                Step::Filter(expr) | Step::Repeat(expr) => mark_used(&mut wanted, expr),
                 Step::Project(exprs) | Step::Extend(exprs) => {
                     let needed = &needed[needed.len() - exprs.len()..];
                     for (expr, needed) in exprs.iter_mut().zip(needed) {
@@ -530,7 +537,7 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
             let mut wanted = vec![false; widths[0]];
             keys.iter().for_each(|at| wanted[*at] = true);
             for call in calls {
-                call.args.iter().chain(&call.filter).for_each(|one| mark_used(&mut wanted, one));
+                call.args.iter().chain(&call.filter).for_each(|expr| mark_used(&mut wanted, expr));
             }
             input_needed[0] = wanted;
         }
@@ -548,7 +555,7 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
         Operator::Join { on, .. } => {
             let mut wanted = needed.to_vec();
             wanted.resize(widths[0] + widths[1], false);
-            on.iter().for_each(|one| mark_used(&mut wanted, one));
+            on.iter().for_each(|condition| mark_used(&mut wanted, condition));
             // The join strategy can depend on time and window columns.
             let columns = relation.inputs.iter().flat_map(|input| &input.columns);
             let roles = columns.map(|column| column.role != Role::Plain);
@@ -593,9 +600,9 @@ pub(crate) fn as_equi_join(
     left_width: usize,
 ) -> Option<(Expression, Expression, bool)> {
     let (args, null_safe) = match &condition.node {
-        Node::Call(operation, of) if *operation == EQUAL => (of, false),
-        Node::Call(Operation::Not, of) => match &of[0].node {
-            Node::Call(Operation::IsDistinct, of) => (of, true),
+        Node::Call(operation, args) if *operation == EQUAL => (args, false),
+        Node::Call(Operation::Not, args) => match &args[0].node {
+            Node::Call(Operation::IsDistinct, args) => (args, true),
             _ => return None,
         },
         _ => return None,
@@ -612,7 +619,7 @@ pub(crate) fn as_equi_join(
             _ => None,
         }
     };
-    let right = |one: &Expression| one.remap_columns(&|at| at - left_width);
+    let right = |expr: &Expression| expr.remap_columns(&|at| at - left_width);
     match (side(&args[0])?, side(&args[1])?) {
         (0, 1) => Some((args[0].clone(), right(&args[1]), null_safe)),
         (1, 0) => Some((args[1].clone(), right(&args[0]), null_safe)),
@@ -670,8 +677,9 @@ impl ChangelogTraits {
 
     /// Accounts for a filter, which can turn an update into a delete.
     fn apply_filter(&mut self, condition: &Expression) {
-        let changes =
-            |at: &usize| self.monotonicity.get(*at).is_some_and(|of| *of != Monotonicity::Constant);
+        let changes = |at: &usize| {
+            self.monotonicity.get(*at).is_some_and(|trend| *trend != Monotonicity::Constant)
+        };
         let can_change =
             condition.any_leaf(&|node| matches!(node, Node::Column(at) if changes(at)));
         let is_key = |at: &usize| self.key.as_ref().is_some_and(|key| key.contains(at));
@@ -708,13 +716,13 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
             }
             Step::LookUp { on, .. } => on.iter().for_each(|on| changes.apply_filter(on)),
             Step::Project(row) => {
-                let trend = |one: &Expression| {
-                    let at = one.as_column().and_then(|at| changes.monotonicity.get(at).copied());
+                let trend = |expr: &Expression| {
+                    let at = expr.as_column().and_then(|at| changes.monotonicity.get(at).copied());
                     at.unwrap_or(Monotonicity::Unknown)
                 };
                 let monotonicity = row.iter().map(trend).collect();
                 let projected_index =
-                    |at: &usize| row.iter().position(|one| one.as_column() == Some(*at));
+                    |at: &usize| row.iter().position(|expr| expr.as_column() == Some(*at));
                 let key =
                     changes.key.as_ref().and_then(|key| key.iter().map(projected_index).collect());
                 changes = ChangelogTraits { monotonicity, key, ..changes };

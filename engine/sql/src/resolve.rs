@@ -41,7 +41,8 @@ pub(crate) fn resolve_query(
             Role::Proctime => column.clone().with_role(Role::Plain),
             _ => column.clone(),
         };
-        let all = query.columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty));
+        let all =
+            query.columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty));
         let columns = query.columns.iter().map(plain).collect();
         *query = query.clone().step(Step::Project(all.collect()), columns);
     }
@@ -91,7 +92,9 @@ fn read_clock_before_match(spec: &mut MatchSpec, input: &mut Relation) {
         expressions.push(&mut part.expression);
         for reference in &mut part.refs {
             match &mut reference.selector {
-                MatchSelector::First(_, of) | MatchSelector::Last(_, of) => expressions.push(of),
+                MatchSelector::First(_, expr) | MatchSelector::Last(_, expr) => {
+                    expressions.push(expr)
+                }
                 MatchSelector::Aggregate(call) => expressions.extend(arguments(call)),
                 MatchSelector::Time => {}
             }
@@ -100,9 +103,9 @@ fn read_clock_before_match(spec: &mut MatchSpec, input: &mut Relation) {
     let width = input.width();
     let is_clock = |at: usize| at < width && input.columns[at].role == Role::Proctime;
     let reads_clock = |node: &Node| matches!(node, Node::Column(at) if is_clock(*at));
-    if expressions.iter().any(|one| one.any_leaf(&reads_clock)) {
+    if expressions.iter().any(|expr| expr.any_leaf(&reads_clock)) {
         let moved = |at: usize| if is_clock(at) { width } else { at + usize::from(at >= width) };
-        expressions.into_iter().for_each(|one| *one = one.remap_columns(&moved));
+        expressions.into_iter().for_each(|expr| *expr = expr.remap_columns(&moved));
         *input = input.clone().extend(vec![Expression::now()]);
     }
 }
@@ -121,11 +124,11 @@ fn expect_types(expression: &Expression, input: &mut [Column]) {
 /// Gives the untyped columns that an operator passes on, or reads, the types of their consumers.
 fn pass_types_down(Relation { operator, inputs, columns }: &mut Relation) {
     if let Operator::Join { on, .. } | Operator::LookupJoin { on, .. } = operator {
-        on.iter().for_each(|one| expect_types(one, columns));
+        on.iter().for_each(|condition| expect_types(condition, columns));
     }
-    let adopt = |(of, to): (&mut Column, &Column)| {
-        if of.ty == SqlType::Null {
-            of.ty = to.ty;
+    let adopt = |(column, to): (&mut Column, &Column)| {
+        if column.ty == SqlType::Null {
+            column.ty = to.ty;
         }
     };
     match operator {
@@ -136,16 +139,17 @@ fn pass_types_down(Relation { operator, inputs, columns }: &mut Relation) {
             calls
                 .iter_mut()
                 .flat_map(arguments)
-                .for_each(|of| expect_types(of, &mut inputs[0].columns));
+                .for_each(|arg| expect_types(arg, &mut inputs[0].columns));
         }
-        Operator::Union => {
-            inputs.iter_mut().flat_map(|of| of.columns.iter_mut().zip(&*columns)).for_each(adopt)
-        }
+        Operator::Union => inputs
+            .iter_mut()
+            .flat_map(|input| input.columns.iter_mut().zip(&*columns))
+            .for_each(adopt),
         Operator::Join { .. }
         | Operator::LookupJoin { .. }
         | Operator::Over { .. }
         | Operator::Rank { .. } => {
-            inputs.iter_mut().flat_map(|of| &mut of.columns).zip(&*columns).for_each(adopt)
+            inputs.iter_mut().flat_map(|input| &mut input.columns).zip(&*columns).for_each(adopt)
         }
         _ => {}
     }
@@ -208,7 +212,7 @@ impl Resolver<'_> {
             pass_types_down(relation);
         }
         let Relation { operator, inputs, columns } = relation;
-        let visible: Vec<Column> = inputs.iter().flat_map(|of| of.columns.clone()).collect();
+        let visible: Vec<Column> = inputs.iter().flat_map(|input| input.columns.clone()).collect();
         let mut is_supported = true;
         let mut fixed = |expression: &mut Expression, visible: &[Column]| {
             *expression = self.expression(expression, visible);
@@ -217,12 +221,13 @@ impl Resolver<'_> {
         match operator {
             Operator::Step(step) => self.step(step, columns, &mut inputs[0]),
             // Operators treat conditions on processing time themselves.
-            Operator::Join { on, .. } => on.iter_mut().for_each(|one| fixed(one, &[])),
+            Operator::Join { on, .. } => on.iter_mut().for_each(|condition| fixed(condition, &[])),
             Operator::LookupJoin { on, .. } => {
-                on.iter_mut().for_each(|one| *one = self.expression(one, &visible));
+                on.iter_mut()
+                    .for_each(|condition| *condition = self.expression(condition, &visible));
             }
             Operator::Over { calls, .. } => {
-                calls.iter_mut().flat_map(arguments).for_each(|one| fixed(one, &visible));
+                calls.iter_mut().flat_map(arguments).for_each(|arg| fixed(arg, &visible));
             }
             Operator::Group { calls, .. } => {
                 for argument in calls.iter_mut().flat_map(arguments) {
@@ -247,11 +252,11 @@ impl Resolver<'_> {
                     fixed(&mut part.expression, &visible);
                     for reference in &mut part.refs {
                         match &mut reference.selector {
-                            MatchSelector::First(_, of) | MatchSelector::Last(_, of) => {
-                                fixed(of, &visible);
+                            MatchSelector::First(_, expr) | MatchSelector::Last(_, expr) => {
+                                fixed(expr, &visible);
                             }
                             MatchSelector::Aggregate(call) => {
-                                arguments(call).for_each(|one| fixed(one, &visible));
+                                arguments(call).for_each(|arg| fixed(arg, &visible));
                             }
                             MatchSelector::Time => {}
                         }
@@ -290,7 +295,8 @@ impl Resolver<'_> {
     fn step(&self, step: &mut Step, columns: &[Column], input: &mut Relation) {
         if !matches!(step, Step::Project(_)) {
             let kept = columns.iter().zip(&mut input.columns);
-            kept.filter(|(_, of)| of.ty == SqlType::Null).for_each(|(to, of)| of.ty = to.ty);
+            kept.filter(|(_, column)| column.ty == SqlType::Null)
+                .for_each(|(to, column)| column.ty = to.ty);
         }
         let mut resolve = |expression: &mut Expression| {
             expect_types(expression, &mut input.columns);
@@ -307,8 +313,8 @@ impl Resolver<'_> {
                     }
                 }
             }
-            Step::Filter(one) | Step::Repeat(one) | Step::LookUp { on: Some(one), .. } => {
-                resolve(one)
+            Step::Filter(expr) | Step::Repeat(expr) | Step::LookUp { on: Some(expr), .. } => {
+                resolve(expr)
             }
             Step::Unnest(unnest) => {
                 resolve(&mut unnest.collection);
@@ -326,7 +332,9 @@ impl Resolver<'_> {
     fn expression(&self, expression: &Expression, columns: &[Column]) -> Expression {
         let ty = expression.ty;
         let (operation, args) = match &expression.node {
-            Node::Column(at) if columns.get(*at).is_some_and(|of| of.role == Role::Proctime) => {
+            Node::Column(at)
+                if columns.get(*at).is_some_and(|column| column.role == Role::Proctime) =>
+            {
                 return Expression::now();
             }
             Node::Call(operation, args) => (operation.clone(), args),
@@ -360,8 +368,9 @@ impl Resolver<'_> {
         let Some(zone) = self.zone.filter(|_| expression.needs_zone()) else {
             return Expression::call(operation, args, ty);
         };
-        let shift =
-            |of, to_local, ty| Expression::call(Operation::Shift { zone, to_local }, vec![of], ty);
+        let shift = |time, to_local, ty| {
+            Expression::call(Operation::Shift { zone, to_local }, vec![time], ty)
+        };
         if let SqlType::TimestampLtz(digits) = args[0].ty {
             args = vec![shift(args.remove(0), true, SqlType::Timestamp(digits))];
         }

@@ -89,7 +89,7 @@ impl RowCache {
         records: &RecordRange,
     ) -> Arc<ParsedSegment> {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(found) = lock().iter().find(|of| of.contains(partition, records)) {
+        if let Some(found) = lock().iter().find(|rows| rows.contains(partition, records)) {
             return Arc::clone(found);
         }
         let (offset, all) = records.segment();

@@ -84,7 +84,8 @@ impl Job {
     /// Returns the job of these inserts. Tables lose the columns and watermarks that none needs.
     fn new(tables: &[Table], mut inserts: Vec<Insert>, version: FlinkVersion) -> Job {
         let mut tables = tables.to_vec();
-        let mut used: Vec<_> = tables.iter().map(|of| vec![false; of.columns.len()]).collect();
+        let mut used: Vec<_> =
+            tables.iter().map(|table| vec![false; table.columns.len()]).collect();
         let (mut is_read, mut is_timed) = (vec![false; tables.len()], vec![false; tables.len()]);
         for insert in &mut inserts {
             let waits = insert.relation.uses_event_time()
@@ -98,11 +99,13 @@ impl Job {
         }
         // Look-ups see the updates and deletes of a database, of which a scan has only a snapshot.
         for (at, table) in tables.iter_mut().enumerate() {
-            let is_opened =
-                |of: &Insert| of.target == Some(at) || physical::is_streamed(&of.relation, at);
+            let is_opened = |insert: &Insert| {
+                insert.target == Some(at) || physical::is_streamed(&insert.relation, at)
+            };
             // No row of a batch is late: its watermark waits for the end of the input.
-            let mut readers = inserts.iter().filter(|of| physical::is_streamed(&of.relation, at));
-            if readers.all(|of| of.settings.is_batch) {
+            let mut readers =
+                inserts.iter().filter(|insert| physical::is_streamed(&insert.relation, at));
+            if readers.all(|insert| insert.settings.is_batch) {
                 table.watermark = table.watermark.map(|(time, _)| (time, MAX_DELAY_MS));
             }
             let is_database = table.description.connector == crate::TableConnector::Jdbc;
@@ -115,12 +118,14 @@ impl Job {
             table.set_used_columns(used);
         }
         // A table that is declared again takes the name of its first form that is not used.
-        let is_used = |at: usize| is_read[at] || inserts.iter().any(|of| of.target == Some(at));
+        let is_used =
+            |at: usize| is_read[at] || inserts.iter().any(|insert| insert.target == Some(at));
         let (used, mut unused): (Vec<_>, Vec<_>) = (0..tables.len()).partition(|at| is_used(*at));
         for at in used {
             let declared = |at: usize| &tables[at].description.declared_name;
-            let first = unused.iter().position(|of| *of < at && declared(*of) == declared(at));
-            if let Some(first) = first.map(|of| unused.remove(of)) {
+            let first =
+                unused.iter().position(|other| *other < at && declared(*other) == declared(at));
+            if let Some(first) = first.map(|other| unused.remove(other)) {
                 let (old, new) = (tables[at].name.clone(), tables[first].name.clone());
                 tables[at].rename(new);
                 tables[first].rename(old);
@@ -219,7 +224,7 @@ impl Script {
             Err(more) => errors.extend(more),
         }
         for (at, table) in script.job.tables.iter().enumerate() {
-            let reads = |of: &&Insert| of.relation.scanned_tables().contains(&at);
+            let reads = |insert: &&Insert| insert.relation.scanned_tables().contains(&at);
             if let Err(error) = table.description.generator_rows()
                 && let Some(insert) = script.job.inserts.iter().find(reads)
             {
@@ -228,7 +233,7 @@ impl Script {
         }
         script.notes.extend(script.job.cycles());
         for Insert { sink, location, .. } in
-            script.job.inserts.iter().filter(|of| of.settings.is_batch)
+            script.job.inserts.iter().filter(|insert| insert.settings.is_batch)
         {
             let text = format!(
                 "the batch job runs as a stream: `{sink}` receives the changes that lead to its \
@@ -264,8 +269,8 @@ impl Script {
         for parsed in syntax::parse(&redact_secrets(text), is_user_function, &options.functions) {
             if let Err(Refusal::Mistake(error)) = reader.read(&parsed) {
                 let refused = &parsed.findings.refused_by_flink;
-                let is_syntax =
-                    parsed.statement.is_err() || refused.iter().any(|of| of.span == error.span);
+                let is_syntax = parsed.statement.is_err()
+                    || refused.iter().any(|other| other.span == error.span);
                 let phase = if is_syntax { ScriptPhase::Parse } else { ScriptPhase::Plan };
                 errors.push(ScriptError { statement: parsed.number, phase, error });
             }
@@ -345,9 +350,9 @@ impl Script {
     /// Whether the job reads this table only by look-ups.
     pub fn is_looked_up(&self, table: &str) -> bool {
         let is_streamed =
-            |at| self.job.inserts.iter().any(|of| physical::is_streamed(&of.relation, at));
-        let at = self.job.tables.iter().position(|of| of.name == table);
-        self.sources().iter().any(|of| of.name == table) && !at.is_some_and(is_streamed)
+            |at| self.job.inserts.iter().any(|insert| physical::is_streamed(&insert.relation, at));
+        let at = self.job.tables.iter().position(|other| other.name == table);
+        self.sources().iter().any(|source| source.name == table) && !at.is_some_and(is_streamed)
     }
 
     /// Returns the script whose look-up tables have their initial rows before the job starts, or

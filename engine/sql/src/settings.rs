@@ -169,6 +169,6 @@ pub fn flink_duration(text: &str, version: FlinkVersion) -> Option<Span> {
 /// Formats milliseconds in the largest unit that fits, with at most one decimal: `1.5 d`.
 pub fn duration_text(millis: i64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1_000, "s")];
-    let (length, unit) = units.into_iter().find(|of| millis >= of.0).unwrap_or((1, "ms"));
+    let (length, unit) = units.into_iter().find(|unit| millis >= unit.0).unwrap_or((1, "ms"));
     format!("{} {unit}", (millis as f64 * 10.0 / length as f64).round() / 10.0)
 }

@@ -43,9 +43,9 @@ fn slice(relation: &mut Relation) -> Option<(WindowAssigner, Vec<Option<Bound>>)
         return (windows.size % windows.step == 0).then_some((windows, bounds));
     }
     let (windows, bounds) = slice(&mut relation.inputs[0])?;
-    let bound_of = |one: &Expression| match one.as_column() {
+    let bound_of = |expr: &Expression| match expr.as_column() {
         Some(at) => Some(bounds[at]),
-        None => (one.is_deterministic() && !reads_bound(one, &bounds)).then_some(None),
+        None => (expr.is_deterministic() && !reads_bound(expr, &bounds)).then_some(None),
     };
     let kept = bounds.iter().copied().map(Some);
     let after: Option<Vec<_>> = match step {
@@ -73,7 +73,7 @@ impl Slicing {
         };
         let fits = |call: &AggregateCall| {
             call.merges_slices()
-                && !call.args.iter().chain(&call.filter).any(|one| reads_bound(one, &bounds))
+                && !call.args.iter().chain(&call.filter).any(|expr| reads_bound(expr, &bounds))
         };
         (!slicing.is_shared() || calls.iter().all(fits)).then_some((slicing, input))
     }

@@ -51,11 +51,11 @@ impl StateField {
             Node::Call(operation, args) => (operation, args),
         };
         let fields: Vec<StateField> = args.iter().map(|arg| StateField::of(arg, row)).collect();
-        let mut texts: Vec<&str> = fields.iter().map(|of| of.meaning.as_str()).collect();
+        let mut texts: Vec<&str> = fields.iter().map(|field| field.meaning.as_str()).collect();
         if is_commutative(operation) {
             // Literals come last.
-            texts.sort_by_key(|of| {
-                (!of.starts_with(|at: char| at.is_alphabetic() || at == '('), *of)
+            texts.sort_by_key(|text| {
+                (!text.starts_with(|at: char| at.is_alphabetic() || at == '('), *text)
             });
         }
         let infix = |sign: &str| format!("({})", texts.join(&format!(" {sign} ")));
@@ -70,7 +70,7 @@ impl StateField {
             Operation::IsNull => format!("{} IS NULL", texts[0]),
             Operation::Compare([less, equal, greater]) => {
                 let signs = [(less, "<"), (greater, ">"), (equal, "=")];
-                infix(&signs.iter().filter(|of| *of.0).map(|of| of.1).collect::<String>())
+                infix(&signs.iter().filter(|sign| *sign.0).map(|sign| sign.1).collect::<String>())
             }
             Operation::Arithmetic(sign) => infix(match sign {
                 Arithmetic::Plus => "+",
@@ -79,8 +79,8 @@ impl StateField {
                 Arithmetic::Divide => "/",
                 Arithmetic::Remainder => "%",
             }),
-            Operation::Field(at) if let SqlType::Row(of) = args[0].ty => {
-                format!("{}.{}", texts[0], of.fields[*at].0)
+            Operation::Field(at) if let SqlType::Row(row) = args[0].ty => {
+                format!("{}.{}", texts[0], row.fields[*at].0)
             }
             Operation::Function(function) => call(&name_of(function)),
             Operation::StandIn(name) => call(&name.0.name),
@@ -88,11 +88,11 @@ impl StateField {
             other => call(&name_of(other)),
         };
         let is_not_null = match operation {
-            Operation::Case => fields.chunks(2).all(|of| of[of.len() - 1].is_not_null),
-            Operation::Coalesce => fields.iter().any(|of| of.is_not_null),
+            Operation::Case => fields.chunks(2).all(|chunk| chunk[chunk.len() - 1].is_not_null),
+            Operation::Coalesce => fields.iter().any(|field| field.is_not_null),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct => true,
             Operation::Cast { is_try: true } | Operation::StandIn(_) => false,
-            _ => fields.iter().all(|of| of.is_not_null),
+            _ => fields.iter().all(|field| field.is_not_null),
         };
         StateField::new(meaning, ty).not_null(is_not_null)
     }
@@ -130,23 +130,25 @@ fn is_commutative(operation: &Operation) -> bool {
 
 /// Whether a cast only widens a type.
 fn keeps_values(from: SqlType, to: SqlType) -> bool {
-    let family = |of: SqlType| (of.is_text(), of.is_float());
+    let family = |ty: SqlType| (ty.is_text(), ty.is_float());
     from == SqlType::Null || family(from) == family(to) && from.common_type(to) == Some(to)
 }
 
 /// Returns the name of a function with its parameters as one word: `LAG_2`.
 fn name_of(function: &impl std::fmt::Debug) -> String {
     let text = format!("{function:?}").to_uppercase();
-    let words = text.split(|letter: char| !letter.is_alphanumeric()).filter(|of| !of.is_empty());
+    let words =
+        text.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("_")
 }
 
 pub(crate) fn meanings(fields: &[StateField]) -> String {
-    fields.iter().map(|of| of.meaning.as_str()).collect::<Vec<_>>().join(", ")
+    fields.iter().map(|field| field.meaning.as_str()).collect::<Vec<_>>().join(", ")
 }
 
 pub(crate) fn row_type(fields: &[StateField]) -> String {
-    let ty = |of: &StateField| of.ty.clone() + if of.is_not_null { " NOT NULL" } else { "" };
+    let ty =
+        |field: &StateField| field.ty.clone() + if field.is_not_null { " NOT NULL" } else { "" };
     format!("({})", fields.iter().map(ty).collect::<Vec<_>>().join(", "))
 }
 
@@ -213,12 +215,13 @@ impl AccumulatorRow {
             }
         }
         let rows = StateField::new("COUNT(*)", SqlType::BigInt);
-        let is_count = |of: &(StateField, _)| of.0 == rows && matches!(of.1, Some((_, Whole)));
+        let is_count =
+            |entry: &(StateField, _)| entry.0 == rows && matches!(entry.1, Some((_, Whole)));
         if (retracts || counts_rows) && !all.iter().any(is_count) {
             all.push((rows, None));
         }
         let (fields, parts) = all.into_iter().chain(maps).unzip();
-        AccumulatorRow { fields, parts, distinct: calls.iter().map(|of| of.distinct).collect() }
+        AccumulatorRow { fields, parts, distinct: calls.iter().map(|call| call.distinct).collect() }
     }
 
     pub(crate) fn call_count(&self) -> usize {
@@ -231,7 +234,8 @@ impl AccumulatorRow {
         if (&self.parts, &self.distinct) == (&new.parts, &new.distinct) {
             return states.to_vec();
         }
-        let item = |of: &Value, at: usize| cast::items(of).get(at).cloned().unwrap_or(Value::Null);
+        let item =
+            |value: &Value, at: usize| cast::items(value).get(at).cloned().unwrap_or(Value::Null);
         let read = |(at, part): (usize, AccumulatorPart)| {
             let own = if self.distinct[at] { item(&states[at], 0) } else { states[at].clone() };
             match part {

@@ -60,7 +60,7 @@ impl<'a> StepRun<'a> {
         let (job, harness) = (&self.script.job, &mut self.harness);
         let checkpoint = step.crashes.then(|| harness.snapshot());
         self.pending.extend_from_slice(&step.records);
-        self.pending.sort_by_cached_key(|of| !self.script.is_looked_up(&of.table));
+        self.pending.sort_by_cached_key(|event| !self.script.is_looked_up(&event.table));
         harness.processing_time(step.clock)?;
         for StepRecord { table, position, record } in &self.pending {
             harness.record_at(table, *position, record)?;

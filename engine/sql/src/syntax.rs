@@ -327,7 +327,8 @@ pub(crate) fn parse(
 ) -> Vec<ParsedStatement> {
     let mut parser = tokens::Parser::new(text);
     parser.is_user_function = is_user_function;
-    parser.given = given.iter().map(|of| (of.name.clone(), Arc::new(of.clone()))).collect();
+    parser.given =
+        given.iter().map(|function| (function.name.clone(), Arc::new(function.clone()))).collect();
     parser.statements()
 }
 

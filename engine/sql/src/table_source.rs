@@ -70,7 +70,8 @@ impl Spout for TableSpout {
     fn miscased_columns(&self, records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
         // The columns that no record so far has, each with the first field of another case.
         let read = self.table.stored.iter().filter(|column| column.is_read);
-        let mut absent: Vec<(&String, Option<String>)> = read.map(|of| (&of.name, None)).collect();
+        let mut absent: Vec<(&String, Option<String>)> =
+            read.map(|column| (&column.name, None)).collect();
         for record in records {
             let Some(value) = record.value() else { continue };
             let Some(fields) = self.table.format.field_names(value) else { break };
@@ -88,7 +89,7 @@ impl Spout for TableSpout {
     fn read_ahead(&mut self, partition: Partition, records: &RecordRange) {
         let (Some(cache), at) = (&self.cache, usize::from(partition.0)) else { return };
         self.parsed.resize(self.parsed.len().max(at + 1), None);
-        if self.parsed[at].as_ref().is_none_or(|of| !of.contains(partition, records)) {
+        if self.parsed[at].as_ref().is_none_or(|rows| !rows.contains(partition, records)) {
             self.parsed[at] = Some(cache.get(&self.table, partition, records));
         }
     }

@@ -150,7 +150,8 @@ impl SqlType {
         }
         let number = |default: u32| numbers.first().copied().unwrap_or(default);
         let fraction = |default| u8::try_from(number(default)).ok().filter(|digits| *digits <= 9);
-        let length = |default, most| Some(number(default)).filter(|of| (1..=most).contains(of));
+        let length =
+            |default, most| Some(number(default)).filter(|number| (1..=most).contains(number));
         Some(match name.trim() {
             "BOOLEAN" => Boolean,
             "TINYINT" => TinyInt,
@@ -221,7 +222,7 @@ impl SqlType {
     pub(crate) fn common_type(self, other: SqlType) -> Option<SqlType> {
         Some(match (self, other) {
             (a, b) if a == b => a,
-            (Null, one) | (one, Null) => one,
+            (Null, ty) | (ty, Null) => ty,
             (a, b) if a.is_integer() && b.is_integer() => {
                 if a.precision_scale() > b.precision_scale() { a } else { b }
             }

@@ -65,7 +65,7 @@ fn chains(version: &JobVersion) -> Vec<Vec<&'static str>> {
 }
 
 fn unrecorded(version: &JobVersion) -> impl Iterator<Item = String> {
-    version.graph.iter().filter(|of| !of.is_recorded).map(|operator| {
+    version.graph.iter().filter(|operator| !operator.is_recorded).map(|operator| {
         let table = operator.table.filter(|_| operator.key.is_none());
         let connector = table.and_then(|at| version.job.tables[at].description.option("connector"));
         connector.map_or(operator.name.into(), |name| format!("'connector' = '{name}'"))
@@ -75,20 +75,29 @@ fn unrecorded(version: &JobVersion) -> impl Iterator<Item = String> {
 /// Finds the changes of operators and of the options of their tables.
 fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) {
     let [old, new] = both.map(|job| {
-        job.graph
-            .iter()
-            .map(|of| (of.name, &of.key, &of.states, &of.shape, &of.rules, &of.projection))
+        job.graph.iter().map(|operator| {
+            (
+                operator.name,
+                &operator.key,
+                &operator.states,
+                &operator.shape,
+                &operator.rules,
+                &operator.projection,
+            )
+        })
     });
     findings.is_changed = old.ne(new);
     let [old, new] = both.map(|version| {
-        version.graph.iter().filter_map(|of| Some((of, &version.job.tables[of.table?].description)))
+        version.graph.iter().filter_map(|operator| {
+            Some((operator, &version.job.tables[operator.table?].description))
+        })
     });
     for (operator, is) in new {
-        let same = old.clone().filter(|(of, was)| {
-            of.name == operator.name && (was.name == is.name || was.place == is.place)
+        let same = old.clone().filter(|(earlier, was)| {
+            earlier.name == operator.name && (was.name == is.name || was.place == is.place)
         });
         let Some((saved, was)) = same.min_by_key(|(_, was)| was.name != is.name) else { continue };
-        let keys = was.options.iter().chain(&is.options).map(|of| &of.key);
+        let keys = was.options.iter().chain(&is.options).map(|option| &option.key);
         for key in keys.filter(|key| was.option(key) != is.option(key)) {
             findings
                 .changed_options
@@ -113,7 +122,7 @@ pub fn upgrade(
     mut options: UpgradeOptions,
 ) -> Result<UpgradeFindings, UpgradeObstacle> {
     let is_set = |script: &Script, keys: &[&str], value: &str| {
-        setting(script.settings(), keys).is_some_and(|of| of.eq_ignore_ascii_case(value))
+        setting(script.settings(), keys).is_some_and(|found| found.eq_ignore_ascii_case(value))
     };
     if scripts.iter().any(|script| script.settings().is_batch) {
         return Err(UpgradeObstacle::Batch);
@@ -126,7 +135,8 @@ pub fn upgrade(
         return Err(UpgradeObstacle::Setting(key.to_string()));
     }
     options.ignores_unclaimed |= is_set(scripts[1], IGNORE_UNCLAIMED, "true");
-    let [old, new] = scripts.map(|of| JobVersion::new(of, scripts).map_err(UpgradeObstacle::Plan));
+    let [old, new] =
+        scripts.map(|script| JobVersion::new(script, scripts).map_err(UpgradeObstacle::Plan));
     let (old, new, mut findings) = (old?, new?, UpgradeFindings::default());
     findings.chains = [&old, &new].map(chains);
 
@@ -147,12 +157,13 @@ pub fn upgrade(
 
     let runs = findings.input_errors == [None, None];
     findings.attempts.push(restore(&stopped, &new, input, options, runs));
-    let mut saved = old.graph.iter().filter(|of| !of.states.is_empty());
+    let mut saved = old.graph.iter().filter(|operator| !operator.states.is_empty());
     if saved.any(|was| new.graph.iter().all(|is| is.id != was.id)) {
         options.ignores_unclaimed ^= true;
         findings.attempts.push(restore(&stopped, &new, input, options, runs));
     }
-    for (_, sink) in sinks::sinks(&new).filter(|(_, of)| of.has_updates && of.place.is_some()) {
+    for (_, sink) in sinks::sinks(&new).filter(|(_, sink)| sink.has_updates && sink.place.is_some())
+    {
         let (left, meant) = ((&old, &findings.before), (&new, &unwritten));
         if options.drains || sinks::table(sink, &[left]) == sinks::table(sink, &[meant]) {
             continue;
@@ -170,18 +181,24 @@ pub fn upgrade(
         .functions
         .iter()
         .find(|(name, class)| scripts[1].functions.get(*name) != Some(class));
-    let has_state = old.graph.iter().any(|of| of.key.is_some());
-    findings.replaced_function = replaced.filter(|_| has_state).map(|of| of.0.clone());
+    let has_state = old.graph.iter().any(|operator| operator.key.is_some());
+    findings.replaced_function = replaced.filter(|_| has_state).map(|entry| entry.0.clone());
     let mut names: BTreeSet<String> = unrecorded(&old).chain(unrecorded(&new)).collect();
     names.extend(settings[0].iter().map(|(key, _)| format!("'{key}'")));
-    let mut effects = findings.attempts.iter().flat_map(|of| &of.states).flat_map(|of| &of.effects);
-    if effects.any(|of| matches!(of.1, UpgradeCause::GroupOffsets | UpgradeCause::LatestOffsets)) {
+    let mut effects = findings
+        .attempts
+        .iter()
+        .flat_map(|attempt| &attempt.states)
+        .flat_map(|state| &state.effects);
+    if effects
+        .any(|effect| matches!(effect.1, UpgradeCause::GroupOffsets | UpgradeCause::LatestOffsets))
+    {
         names.insert("'scan.startup.mode'".into());
     }
     findings.unrecorded = names.into_iter().collect();
     let read = [IGNORE_UNCLAIMED, CHAINING, MAX_PARALLELISM].concat();
     let keys: BTreeSet<_> =
-        scripts.iter().flat_map(|of| of.settings().passed_over.keys()).collect();
+        scripts.iter().flat_map(|script| script.settings().passed_over.keys()).collect();
     findings.passed_over =
         keys.into_iter().filter(|key| !read.contains(&key.as_str())).cloned().collect();
     Ok(findings)

@@ -89,7 +89,7 @@ fn distribution(input: &Relation, columns: &[usize]) -> ColumnSet {
 /// a column that no upsert key has.
 fn join_columns(on: &[Expression], left_width: usize) -> [ColumnSet; 2] {
     let mut columns = [ColumnSet::new(), ColumnSet::new()];
-    for (left, right, _) in on.iter().filter_map(|one| as_equi_join(one, left_width)) {
+    for (left, right, _) in on.iter().filter_map(|condition| as_equi_join(condition, left_width)) {
         columns[0].insert(source_column(&left).unwrap_or(usize::MAX));
         columns[1].insert(source_column(&right).unwrap_or(usize::MAX));
     }
@@ -173,7 +173,7 @@ impl UpsertKeys<'_> {
         let right: Vec<ColumnSet> =
             right.iter().map(|key| key.iter().map(|at| at + width).collect()).collect();
         let has_one_match =
-            |side: usize| unique[side].iter().any(|of| of.is_subset(&columns[side]));
+            |side: usize| unique[side].iter().any(|key| key.is_subset(&columns[side]));
         let mut keys: Vec<ColumnSet> =
             left.iter().flat_map(|left| right.iter().map(move |right| left | right)).collect();
         if has_one_match(1) && !outer[1] {
@@ -217,7 +217,8 @@ impl UpsertKeys<'_> {
                     !after_shuffle(&self.of(input), &columns).is_empty()
                         && self.can_omit_update_before(input)
                 };
-                on.iter().all(|one| self.is_lenient || as_equi_join(one, width).is_some())
+                on.iter()
+                    .all(|condition| self.is_lenient || as_equi_join(condition, width).is_some())
                     && inputs.iter().zip(join_columns(on, width)).all(is_keyed)
             }
             // An update must find a row whenever the version before it has.

@@ -68,7 +68,8 @@ fn read(json: &str, ty: SqlType) -> Option<Value> {
     match (ty, serde_json::from_str::<Vec<&RawValue>>(json)) {
         (SqlType::Row(row), Ok(items)) if items.len() != row.fields.len() => None,
         (SqlType::Row(_) | SqlType::Array(_), Ok(items)) => {
-            let items = items.iter().enumerate().map(|(at, of)| read(of.get(), ty.item_type(at)));
+            let items =
+                items.iter().enumerate().map(|(at, item)| read(item.get(), ty.item_type(at)));
             items.collect::<Option<Vec<_>>>().map(cast::list)
         }
         (SqlType::Row(row), _) if row.fields.len() == 1 && !json.starts_with(['{', 'n']) => {

@@ -46,7 +46,7 @@ fn run(query: &str, seed: u64) -> Vec<String> {
             harness.record_at(table, Root(position as u64), &record).expect(query);
         }
     }
-    tables.iter().for_each(|of| harness.watermark(&of.table, i64::MAX).unwrap());
+    tables.iter().for_each(|event| harness.watermark(&event.table, i64::MAX).unwrap());
     harness.processing_time(1).unwrap();
     harness.take_published().iter().map(|row| row[0].to_string()).collect()
 }
@@ -111,7 +111,7 @@ fn tables_with_changes_get_updates_and_deletes() {
     for table in ["customers", "stock"] {
         let kinds = run(&format!("SELECT * FROM {table}"), 1);
         for kind in ["+I", "-U", "+U", "-D"] {
-            assert!(kinds.iter().any(|of| of.contains(kind)), "{table} has no {kind}");
+            assert!(kinds.iter().any(|other| other.contains(kind)), "{table} has no {kind}");
         }
     }
 }

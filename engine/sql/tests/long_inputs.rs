@@ -110,7 +110,9 @@ fn a_ranking_keeps_ties_in_the_order_of_arrival() {
         });
         let mut harnesses = topologies.each_ref().map(TopologyHarness::new);
         let (mut model, mut published) = (Vec::<Vec<Value>>::new(), TableChecksum::default());
-        let rank = |row: &[Value]| row[1].as_int().map(|of| if order == "ASC" { of } else { -of });
+        let rank = |row: &[Value]| {
+            row[1].as_int().map(|number| if order == "ASC" { number } else { -number })
+        };
         for n in 0..3_000 {
             let value = if n % 7 == 0 { String::new() } else { (n * n % 5 - 2).to_string() };
             let [changes, ranked] = harnesses.each_mut().map(|harness| {
@@ -121,8 +123,9 @@ fn a_ranking_keeps_ties_in_the_order_of_arrival() {
                 // A null is the smallest value.
                 let key = |row: &[Value]| (order == "DESC" && row[1] == Value::Null, rank(row));
                 match copies {
-                    1 => model.insert(model.partition_point(|of| key(of) <= key(row)), row.into()),
-                    _ => drop(model.remove(model.iter().position(|of| of == row).unwrap())),
+                    1 => model
+                        .insert(model.partition_point(|other| key(other) <= key(row)), row.into()),
+                    _ => drop(model.remove(model.iter().position(|other| other == row).unwrap())),
                 }
             }
             for (copies, row) in ranked.iter().map(|tuple| RowKind::count(tuple)) {

@@ -38,7 +38,8 @@ fn plans_are_as_listed() {
         statements += &format!("{}\n", line.replace("INSERT", "EXPLAIN INSERT"));
         if line.ends_with(';') && !line.starts_with("SET") {
             let script = parse(&std::mem::take(&mut statements), FlinkVersion::V2_3);
-            let text = script.map_or_else(|error| error, |of| of.explanations()[0].1.clone());
+            let text =
+                script.map_or_else(|error| error, |script| script.explanations()[0].1.clone());
             let cut = |line: &str| format!("> {}\n", format!("{line:.98}").trim_end());
             actual.extend(text.lines().map(cut));
         }
@@ -105,12 +106,15 @@ const QUERIES: [&str; 14] = [
 fn check_sink(script: &Script, seed: u64) -> Result<(), String> {
     let topology = script.topology("job").unwrap().build().unwrap();
     let (mut harness, records) = (TopologyHarness::new(&topology), changes(seed));
-    let of_spout = |name| records.iter().filter(move |of| of.0 == name).map(|of| of.1.clone());
+    let of_spout =
+        |name| records.iter().filter(move |record| record.0 == name).map(|record| record.1.clone());
     let input = Vec::from_iter(
-        topology.spouts().map(|of| ReadPartition::only(&of.name, of_spout(of.name.as_str()))),
+        topology
+            .spouts()
+            .map(|spout| ReadPartition::only(&spout.name, of_spout(spout.name.as_str()))),
     );
     for (offset, (spout, record)) in
-        (0..).zip(&records).filter(|of| topology.find(of.1.0).is_some())
+        (0..).zip(&records).filter(|record| topology.find(record.1.0).is_some())
     {
         harness.record_at(spout, Root(offset), record).unwrap();
         if offset % 7 == 0 {

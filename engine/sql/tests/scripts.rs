@@ -16,23 +16,28 @@ fn outcome(statements: &str) -> String {
     let (text, mut lines) = (format!("{PRELUDE}{statements}"), Vec::new());
     match Script::parse(&text, &ScriptOptions { flink_version, ..ScriptOptions::default() }) {
         Err(errors) => {
-            for of in errors {
-                assert!(text.get(of.error.span.clone()).is_some(), "{of:?}");
-                lines.push(format!("{} {:?}: {}", of.statement, of.phase, of.error.message));
+            for error in errors {
+                assert!(text.get(error.error.span.clone()).is_some(), "{error:?}");
+                lines.push(format!(
+                    "{} {:?}: {}",
+                    error.statement, error.phase, error.error.message
+                ));
             }
         }
         Ok(script) => {
-            for of in script.sources() {
+            for source in script.sources() {
                 lines.push(format!(
                     "reads {} {:?} {} {:?}",
-                    of.name, of.connector, of.place, of.mode
+                    source.name, source.connector, source.place, source.mode
                 ));
             }
-            for of in script.outputs() {
-                let columns = of.columns.iter().map(|(name, ty)| format!("{name} {ty}"));
-                lines.push(format!("{}({})", of.sink, columns.collect::<Vec<_>>().join(", ")));
+            for output in script.outputs() {
+                let columns = output.columns.iter().map(|(name, ty)| format!("{name} {ty}"));
+                lines.push(format!("{}({})", output.sink, columns.collect::<Vec<_>>().join(", ")));
             }
-            lines.extend(script.notes().iter().map(|of| format!("{:?}: {}", of.kind, of.text)));
+            lines.extend(
+                script.notes().iter().map(|note| format!("{:?}: {}", note.kind, note.text)),
+            );
             lines.extend(script.settings().applied.iter().map(|(key, to)| format!("{key}={to}")));
             lines.extend(script.explanations().iter().map(|(at, text)| format!("{at}: {text}")));
         }

@@ -40,7 +40,7 @@ fn run(query: &str, format: &str, start: i64) -> (Vec<Vec<Value>>, usize) {
     harness.watermark("t", END).unwrap();
     let sink = script.outputs()[0].sink;
     let mut rows =
-        Vec::from_iter(harness.take_published_by(sink).iter().map(|of| of[1..].to_vec()));
+        Vec::from_iter(harness.take_published_by(sink).iter().map(|row| row[1..].to_vec()));
     let (input, late) = ([ReadPartition::only("t", records)], harness.late());
     let oracle = topology.whole_input_of(topology.find(sink).unwrap()).unwrap();
     let mut meant =

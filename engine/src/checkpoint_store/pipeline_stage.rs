@@ -153,13 +153,13 @@ impl Store {
     /// Aborts a write and removes its partial file.
     fn abort_write(&mut self, name: WriteId, cx: &mut Cx) -> Option<PipelineWrite> {
         let write = self.writes.active.remove(&name)?;
-        self.writes.tickets.retain(|_, (of, step)| match *step {
-            DiskStep::Append(bytes) if *of == name => {
+        self.writes.tickets.retain(|_, (owner, step)| match *step {
+            DiskStep::Append(bytes) if *owner == name => {
                 *step = DiskStep::AbortedAppend(bytes);
                 true
             }
             DiskStep::AbortedAppend(_) => true,
-            _ => *of != name,
+            _ => *owner != name,
         });
         cx.disk(MAIN, DiskOp::Remove { file: partial_path(name) });
         Some(write)

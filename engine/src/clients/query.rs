@@ -269,7 +269,9 @@ impl QueryClient {
     fn on_redirect(&mut self, number: u32, leader: Option<NodeId>, cx: &mut Cx) {
         let phase = self.query.as_ref().map(|pending| &pending.phase);
         let is_expected = match phase {
-            Some(QueryPhase::Placement(of) | QueryPhase::Confirmation(of, ..)) => *of == number,
+            Some(QueryPhase::Placement(request) | QueryPhase::Confirmation(request, ..)) => {
+                *request == number
+            }
             _ => false,
         };
         if is_expected {

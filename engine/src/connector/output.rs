@@ -67,7 +67,7 @@ impl SinkRecord {
 pub(crate) fn for_each_transaction(ids: &[OutputId], report: impl FnMut(&[OutputId])) {
     let mut ids: Vec<_> = ids.iter().copied().filter(|id| id.delivery.is_transactional()).collect();
     ids.sort_by_key(OutputId::transaction);
-    ids.chunk_by(|one, next| one.transaction() == next.transaction()).for_each(report);
+    ids.chunk_by(|id, next| id.transaction() == next.transaction()).for_each(report);
 }
 
 fn observe_staged(ids: &[OutputId], cx: &mut Cx) {

@@ -193,7 +193,8 @@ impl Env<'_, '_> {
     pub(crate) fn send_to_tasks(&mut self, is_target: fn(&Component) -> bool, message: &Message) {
         let Some(assignment) = self.metadata().assignment().cloned() else { return };
         let cluster = self.log.cluster.clone();
-        let components = cluster.topology.components().iter().filter(|of| is_target(of));
+        let components =
+            cluster.topology.components().iter().filter(|component| is_target(component));
         let tasks = components.flat_map(|component| component.tasks());
         for node in ascending(tasks.map(|task| assignment.tasks[usize::from(task.0) - 1])) {
             self.send(self.job.workers.get(&node).copied(), message.clone());

@@ -373,7 +373,10 @@ impl Leader {
             || env.job.stage == Stage::Deploying && !env.job.deploying.contains_key(&reporter);
         let is_spared = |(task, since)| {
             since == generation
-                && env.metadata().assignment().is_some_and(|of| of.worker_of(task) == reporter)
+                && env
+                    .metadata()
+                    .assignment()
+                    .is_some_and(|assignment| assignment.worker_of(task) == reporter)
         };
         let is_current = has_deployed && env.job.survivors.spared.iter().any(is_spared);
         let generation = if is_current { env.generation() } else { generation };
@@ -773,7 +776,8 @@ fn checkpoint_to_restore(env: &mut Env) -> Option<Arc<CompletedCheckpoint>> {
 fn is_fencing_complete(env: &Env) -> bool {
     let (cluster, current) = (env.cluster(), env.generation());
     let count_fenced = |nodes: &[NodeId]| {
-        let resources = env.job.resources.iter().filter(|of| of.fenced_generation == current);
+        let resources =
+            env.job.resources.iter().filter(|resources| resources.fenced_generation == current);
         resources.filter(|resource| nodes.contains(&resource.node)).count()
     };
     count_fenced(&cluster.stores) >= cluster.fence_quorum()

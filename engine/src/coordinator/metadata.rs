@@ -115,7 +115,8 @@ impl Encode for ClientValues {
         let registers = self.registers.iter().map(|(key, value)| (u32::from(*key), *value));
         let status = self.status.map(|status| (STATUS_TAG, status as u64));
         let leaders = self.leaders.iter();
-        let leaders = leaders.map(|(at, of)| (FIRST_LEADER_TAG + u32::from(at.0), of.to_answer()));
+        let leaders =
+            leaders.map(|(at, leader)| (FIRST_LEADER_TAG + u32::from(at.0), leader.to_answer()));
         registers.chain(status).chain(leaders).collect::<Vec<_>>().put(to);
     }
 }
@@ -126,8 +127,11 @@ impl Decode for ClientValues {
         let mut values = ClientValues::default();
         for (tag, value) in Vec::<(u32, u64)>::take(reader)? {
             if tag == STATUS_TAG {
-                values.status =
-                    Some([Inactive, Active, Killed].into_iter().find(|of| *of as u64 == value)?);
+                values.status = Some(
+                    [Inactive, Active, Killed]
+                        .into_iter()
+                        .find(|status| *status as u64 == value)?,
+                );
             } else if let Some(partition) = tag.checked_sub(FIRST_LEADER_TAG) {
                 let partition = Partition(partition.try_into().ok()?);
                 values.leaders.insert(partition, LeaderAndIsr::from_answer(value));
@@ -229,7 +233,9 @@ impl Metadata {
     }
     /// Whether the current generation has failed and has not been replaced yet.
     pub fn has_failed(&self) -> bool {
-        self.assignment.as_ref().is_some_and(|of| of.generation == self.failures.generation)
+        self.assignment
+            .as_ref()
+            .is_some_and(|assignment| assignment.generation == self.failures.generation)
     }
     /// Whether `generation` is current, has not failed, and the topology was not killed.
     fn is_current(&self, generation: Generation) -> bool {
@@ -518,7 +524,7 @@ impl Metadata {
         let is_older = |file: &FileRef| file.id.checkpoint() != Some(id);
         for (index, part) in completed.parts.iter_mut().enumerate() {
             let has_same_files = |older: &Arc<CompletedCheckpoint>| {
-                older.parts.get(index).is_some_and(|of| of.files == part.files)
+                older.parts.get(index).is_some_and(|older| older.files == part.files)
             };
             // An idle task reports the same files as last time.
             if !part.files.iter().any(is_older) || self.completed.last().is_some_and(has_same_files)

@@ -261,7 +261,7 @@ impl Replica {
                 _ => Err(RaftLogError),
             };
         }
-        if let Some((_, previous)) = self.reread.take_if(|(of, _)| *of == ticket) {
+        if let Some((_, previous)) = self.reread.take_if(|(awaited, _)| *awaited == ticket) {
             return match result {
                 Ok(DiskReply::Data(log)) => self.recover(&log, Some(previous), cx),
                 _ => Err(RaftLogError),
@@ -270,8 +270,8 @@ impl Replica {
         if result.is_err() {
             return Err(RaftLogError);
         }
-        self.pending_seal.take_if(|of| *of == ticket);
-        if let Some((_, through)) = self.pending_sync.take_if(|(of, _)| *of == ticket) {
+        self.pending_seal.take_if(|awaited| *awaited == ticket);
+        if let Some((_, through)) = self.pending_sync.take_if(|(awaited, _)| *awaited == ticket) {
             self.on_persisted(through, cx);
         }
         let Some((mut rewrite, through)) = self.pending_rewrite.take() else { return Ok(()) };

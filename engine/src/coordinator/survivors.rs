@@ -56,8 +56,8 @@ impl Survivors {
     /// Spares the healthy regions that stay in place. A restart without a failure spares none.
     pub(super) fn on_granted(&mut self, new: &Assignment, cluster: &Cluster, cx: &mut Cx) {
         let is_planned = cluster.tasks().all(|task| self.healthy.get(task).is_some());
-        let incarnation = |of: &Assignment, task| {
-            of.workers.iter().copied().find(|(node, _)| *node == of.worker_of(task))
+        let incarnation = |assignment: &Assignment, task| {
+            assignment.workers.iter().copied().find(|(node, _)| *node == assignment.worker_of(task))
         };
         self.fail_regions(cluster, |old, task| {
             is_planned

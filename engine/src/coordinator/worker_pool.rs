@@ -125,8 +125,10 @@ impl WorkerPool {
     /// death only when heartbeat calls fail.
     pub(super) fn on_disconnected(&mut self, node: NodeId, env: &mut Env) {
         let (regions, control) = (&env.cluster().regions, env.cluster().control);
-        let has_no_peer = |of: &Arc<Assignment>| {
-            of.tasks_of(node).all(|task| regions.peers(regions.of(task), node, of).next().is_none())
+        let has_no_peer = |assignment: &Arc<Assignment>| {
+            assignment
+                .tasks_of(node)
+                .all(|task| regions.peers(regions.of(task), node, assignment).next().is_none())
         };
         let is_unnoticed = control.replacement.heartbeat_failures > 0
             && env.is_running()
@@ -201,8 +203,8 @@ impl WorkerPool {
         let usable = usable_slots(env.log);
         let sorted = ascending(usable.iter().copied());
         let assignment = env.metadata().assignment();
-        let granted: SortedMap<NodeId, u32> =
-            assignment.map_or_else(SortedMap::new, |of| of.workers.iter().copied().collect());
+        let granted: SortedMap<NodeId, u32> = assignment
+            .map_or_else(SortedMap::new, |assignment| assignment.workers.iter().copied().collect());
         let facts = |node: &NodeId, usable: bool| {
             let slot = &self.slots[node];
             let granted = granted.get(node).copied();

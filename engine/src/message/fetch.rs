@@ -51,6 +51,8 @@ impl Records {
 
     /// The records of all ranges.
     pub fn roots(&self) -> impl Iterator<Item = Root> {
-        self.ranges.iter().flat_map(|&(of, from, to)| (from..to).map(move |at| Root::new(of, at)))
+        self.ranges
+            .iter()
+            .flat_map(|&(partition, from, to)| (from..to).map(move |at| Root::new(partition, at)))
     }
 }

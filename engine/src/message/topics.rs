@@ -93,7 +93,7 @@ impl MessageBody for ChangelogRequest {
 
 impl MessageBody for TopicRead {
     fn size(&self) -> u64 {
-        let missed = self.missed.iter().map(|of| of.changes.changed_size());
+        let missed = self.missed.iter().map(|update| update.changes.changed_size());
         let batches = self.batches.iter().map(|data| data.batch.size());
         24 + self.chunk_size + missed.chain(batches).sum::<u64>()
     }

@@ -90,14 +90,16 @@ impl node::Message for Message {
                 Message::Credit(credits) => 12 * credits.len() as u64,
                 Message::Records(records) => MessageBody::size(&**records),
                 Message::Placement { assignment, .. } => {
-                    8 + assignment.as_ref().map_or(0, |of| 12 + 8 * of.tasks.len() as u64)
+                    8 + assignment
+                        .as_ref()
+                        .map_or(0, |assignment| 12 + 8 * assignment.tasks.len() as u64)
                 }
                 Message::Query(query) => query.wire_size(),
                 Message::QueryReply { row, .. } => {
                     12 + row.iter().flat_map(|row| row.iter()).map(Value::size).sum::<u64>()
                 }
                 Message::Acks(acks) => 16 + 20 * acks.acks.len() as u64,
-                Message::Offsets(of) => of.size(),
+                Message::Offsets(offsets) => offsets.size(),
                 Message::Frame { bytes, .. } => bytes.size(),
                 Message::SlowDown(_) => 40,
                 Message::Service(envelope) => envelope.size(),

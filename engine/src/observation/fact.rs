@@ -114,32 +114,32 @@ macro_rules! facts {
 }
 
 facts! {
-    TaskId: "task", |of| Fact::Task(*of);
-    Sender: "task", |of| of.task().map_or_else(|| Fact::Text(of.to_string()), Fact::Task);
-    ComponentId: "component", |of| Fact::Component(*of);
-    NodeId: "process", |of| Fact::Processes([*of].into());
-    Generation: "generation", |of| Fact::Id(of.0.into(), of.to_string());
-    Attempt: "attempt", |of| Fact::Id(of.0.into(), of.to_string());
-    CheckpointId: "checkpoint", |of| Fact::Id(of.0.into(), of.to_string());
-    Txid: "transaction", |of| Fact::Id(of.0.into(), of.to_string());
-    KeyGroup: "group", |of| Fact::Id(of.0.into(), of.to_string());
-    Partition: "partition", |of| Fact::Partition(*of);
-    Root: "record", |of| Fact::Record(*of);
-    Child: "place", |of| Fact::Number(of.0.into());
-    Hex: "print", |of| Fact::Hex(of.0);
-    u64: "number", |of| Fact::Number(*of);
-    u32: "count", |of| Fact::Number((*of).into());
-    CommitNumber: "count", |of| Fact::Number(of.0.into());
-    u16: "few", |of| Fact::Number((*of).into());
-    i64: "sum", |of| Fact::Text(of.to_string());
-    i32: "hash", |of| Fact::Number(u64::from(*of as u32));
-    bool: "flag", |of| Fact::Flag(*of);
-    Span: "duration", |of| Fact::Duration(*of);
-    Term: "term", |of| Fact::Number(of.0.into());
-    Index: "index", |of| Fact::Number(of.0);
-    ReplicaId: "replica", |of| Fact::Replica(*of);
-    OperationId: "operation", |of| Fact::Operation(*of);
-    RegisterOp: "call", |of| Fact::Text(match of {
+    TaskId: "task", |task| Fact::Task(*task);
+    Sender: "task", |sender| sender.task().map_or_else(|| Fact::Text(sender.to_string()), Fact::Task);
+    ComponentId: "component", |component| Fact::Component(*component);
+    NodeId: "process", |node| Fact::Processes([*node].into());
+    Generation: "generation", |id| Fact::Id(id.0.into(), id.to_string());
+    Attempt: "attempt", |id| Fact::Id(id.0.into(), id.to_string());
+    CheckpointId: "checkpoint", |id| Fact::Id(id.0.into(), id.to_string());
+    Txid: "transaction", |id| Fact::Id(id.0.into(), id.to_string());
+    KeyGroup: "group", |id| Fact::Id(id.0.into(), id.to_string());
+    Partition: "partition", |partition| Fact::Partition(*partition);
+    Root: "record", |root| Fact::Record(*root);
+    Child: "place", |value| Fact::Number(value.0.into());
+    Hex: "print", |value| Fact::Hex(value.0);
+    u64: "number", |value| Fact::Number(*value);
+    u32: "count", |value| Fact::Number((*value).into());
+    CommitNumber: "count", |value| Fact::Number(value.0.into());
+    u16: "few", |value| Fact::Number((*value).into());
+    i64: "sum", |value| Fact::Text(value.to_string());
+    i32: "hash", |value| Fact::Number(u64::from(*value as u32));
+    bool: "flag", |flag| Fact::Flag(*flag);
+    Span: "duration", |span| Fact::Duration(*span);
+    Term: "term", |value| Fact::Number(value.0.into());
+    Index: "index", |value| Fact::Number(value.0);
+    ReplicaId: "replica", |replica| Fact::Replica(*replica);
+    OperationId: "operation", |operation| Fact::Operation(*operation);
+    RegisterOp: "call", |operation| Fact::Text(match operation {
         RegisterOp::Read => "read".into(),
         RegisterOp::Set(value) => format!("set {value}"),
         RegisterOp::Add(value) => format!("add {value}"),

@@ -169,14 +169,14 @@ pub fn tuple_step(
 /// Returns a value for each keyed cell and then each operator cell, with long lists cut short. The
 /// watermarks of inputs, and cells that `row` or `operator` lacks, are null.
 pub fn copy_state(component: &Component, row: &[Value], operator: &[Value]) -> Vec<Value> {
-    let keyed = component.cells.iter().map(|of| row.get(usize::from(of.slot)));
-    let others = component.operator_cells.iter().map(|of| {
+    let keyed = component.cells.iter().map(|cell| row.get(usize::from(cell.slot)));
+    let others = component.operator_cells.iter().map(|cell| {
         operator
-            .get(usize::from(of.slot))
-            .filter(|_| Some(of.slot) != component.timing.watermark_slot)
+            .get(usize::from(cell.slot))
+            .filter(|_| Some(cell.slot) != component.timing.watermark_slot)
     });
     let copy = |value: Option<&Value>| {
-        value.map_or(Value::Null, |of| abridged(of, &mut { MAX_CELL_VALUES }))
+        value.map_or(Value::Null, |value| abridged(value, &mut { MAX_CELL_VALUES }))
     };
     keyed.chain(others).map(copy).collect()
 }
@@ -185,8 +185,9 @@ pub fn copy_state(component: &Component, row: &[Value], operator: &[Value]) -> V
 fn abridged(value: &Value, budget: &mut usize) -> Value {
     *budget = budget.saturating_sub(1);
     let Value::List(items) = value else { return value.clone() };
-    let mut copy =
-        Vec::from_iter(items.iter().map_while(|of| (*budget > 0).then(|| abridged(of, budget))));
+    let mut copy = Vec::from_iter(
+        items.iter().map_while(|item| (*budget > 0).then(|| abridged(item, budget))),
+    );
     if copy.len() < items.len() {
         copy.push(format!("{} more", items.len() - copy.len()).into());
     }

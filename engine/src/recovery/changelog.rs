@@ -108,7 +108,7 @@ impl ChangelogTask {
         if let Role::Bolt(bolt) = &runtime.role
             && let Some(keyed) = &bolt.states.keyed
         {
-            let changed = changes.increment.iter().flat_map(|of| &of.changed);
+            let changed = changes.increment.iter().flat_map(|increment| &increment.changed);
             let largest =
                 changed.map(|group| group.data.size() / u64::from(group.keys.max(1))).max();
             progress.bytes_per_key = key_weight.or(largest).unwrap_or(progress.bytes_per_key);
@@ -230,7 +230,7 @@ impl TaskRecovery for ChangelogTask {
         let Some(progress) = &mut runtime.progress else { return false };
         let was_standby = is_starting && progress.incarnation == TaskIncarnation::default();
         let is_new = read.state.is_some() || !read.missed.is_empty() || was_standby;
-        let confirmed = progress.unconfirmed.iter().take_while(|of| of.number < read.durable);
+        let confirmed = progress.unconfirmed.iter().take_while(|write| write.number < read.durable);
         for durable in progress.unconfirmed.drain(..confirmed.count()).collect::<Vec<_>>() {
             append_local(progress, &durable, env);
         }

@@ -81,7 +81,7 @@ impl FileReplacement {
         result: Result<&DiskReply, &DiskError>,
         mut disk: impl FnMut(DiskOp) -> DiskTicket,
     ) -> ReplacementProgress {
-        let Some(at) = self.pending.iter().position(|of| *of == ticket) else {
+        let Some(at) = self.pending.iter().position(|pending| *pending == ticket) else {
             return ReplacementProgress::Pending;
         };
         self.pending.remove(at);

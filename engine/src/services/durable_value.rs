@@ -89,7 +89,7 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         result: Result<&DiskReply, &DiskError>,
         cx: &mut Cx,
     ) -> Result<Option<T>, UnknownDiskState> {
-        if self.reading.take_if(|of| *of == ticket).is_some() {
+        if self.reading.take_if(|awaited| *awaited == ticket).is_some() {
             match result {
                 Ok(DiskReply::Data(data)) => {
                     let found = decode(data.bytes()).ok_or(UnknownDiskState)?;
@@ -104,7 +104,7 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         if result.is_err() {
             return Err(UnknownDiskState);
         }
-        if let Some((_, found)) = self.loaded.take_if(|(of, _)| *of == ticket) {
+        if let Some((_, found)) = self.loaded.take_if(|(awaited, _)| *awaited == ticket) {
             return Ok(Some(core::mem::replace(&mut self.value, found)));
         }
         let Some((mut file, value)) = self.writing.take() else { return Ok(None) };

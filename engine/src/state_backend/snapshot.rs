@@ -60,7 +60,7 @@ impl Snapshot {
     pub fn state_size(&self) -> u64 {
         let operator = self.operator.as_ref().map_or(0, Payload::size);
         let groups = self.groups.iter().map(|group| group.data.size());
-        self.increment.as_ref().map_or_else(|| groups.sum(), |of| of.size) + operator
+        self.increment.as_ref().map_or_else(|| groups.sum(), |increment| increment.size) + operator
     }
 
     /// Returns the logical size in bytes of the state in this snapshot, excluding base files.
@@ -70,12 +70,12 @@ impl Snapshot {
 
     /// Returns the earlier files that an incremental snapshot depends on.
     pub fn base(&self) -> &[FileRef] {
-        self.increment.as_ref().map_or(&[], |of| &of.base)
+        self.increment.as_ref().map_or(&[], |increment| &increment.base)
     }
 
     /// Returns all state payloads in file order.
     fn payloads(&self) -> impl Iterator<Item = &Payload> {
-        let changed = self.increment.as_ref().map_or(&[][..], |of| &of.changed);
+        let changed = self.increment.as_ref().map_or(&[][..], |increment| &increment.changed);
         self.groups.iter().chain(changed).map(|group| &group.data).chain(&self.operator)
     }
 
@@ -95,7 +95,9 @@ impl Snapshot {
             if !file.groups.is_empty() {
                 return None;
             }
-            merger.apply_deltas(file.increment.as_ref().map_or(&[], |of| &of.changed))?;
+            merger.apply_deltas(
+                file.increment.as_ref().map_or(&[], |increment| &increment.changed),
+            )?;
         }
         let last = files.into_iter().next_back()?;
         Some(Snapshot { groups: merger.finish().into(), increment: None, ..last })

@@ -430,7 +430,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         stream: &str,
         values: &[Value],
     ) {
-        let mut numbers: Vec<u64> = anchors.iter().map(|of| self.number_of(*of)).collect();
+        let mut numbers: Vec<u64> = anchors.iter().map(|anchor| self.number_of(*anchor)).collect();
         numbers.sort_unstable();
         numbers.dedup();
         numbers.retain(|number| match self.outbox.unacked.get_mut(*number) {
@@ -464,7 +464,9 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
         self.input.used_streams |= 1 << stream.0.min(15);
         self.note(|step| step.emitted.push((stream, values.to_vec())));
-        if let Some((_, field)) = self.time_field.filter(|(of, _)| *of == stream) {
+        if let Some((_, field)) =
+            self.time_field.filter(|(timed_stream, _)| *timed_stream == stream)
+        {
             match &values[usize::from(field)] {
                 Value::Int(time) => self.max_time = self.max_time.max(Some(*time)),
                 other => self.missing_time_error = Some(self.component.no_event_time(other)),

@@ -102,7 +102,7 @@ impl ForeignReads {
                     continue;
                 }
                 let component = read.component;
-                let same = |of: &RowQuery| of.component == component && of.key == key;
+                let same = |query: &RowQuery| query.component == component && query.key == key;
                 let existing = queries.iter().position(same);
                 query_indexes.push(existing.or(Some(queries.len())));
                 if existing.is_none() {
@@ -120,7 +120,7 @@ impl ForeignReads {
     pub(crate) fn send_queries(&mut self, task: TaskId, env: &mut Env) {
         let open = self.batch.iter().flat_map(|batch| &batch.queries);
         let mut has_sent = false;
-        for RowQuery { number, component, key, .. } in open.filter(|of| of.row.is_none()) {
+        for RowQuery { number, component, key, .. } in open.filter(|query| query.row.is_none()) {
             let (number, generation, key) = (*number, env.generation, key.clone());
             let owner = owner_of(&env.cluster.topology, *component, &key);
             let query = Query { number, task: owner, generation, key };
@@ -152,7 +152,8 @@ impl ForeignReads {
         if outdated && !env.cx.bug(bugs::OLD_OWNER_ANSWERS) {
             return;
         }
-        let awaited = |of: &&mut RowQuery| of.row.is_none() && (of.number == number || outdated);
+        let awaited =
+            |query: &&mut RowQuery| query.row.is_none() && (query.number == number || outdated);
         let Some(query) = open.find(awaited) else { return };
         let Some(row) = row else {
             return self.reset_timer(Some(REFUSED_RETRY_DELAY), task, env);

@@ -83,7 +83,8 @@ impl Inputs {
             let emitter = topology.component(input.from);
             let from_emitter = component.inputs.iter().filter(|other| other.from == input.from);
             let write_stream = write_stream_name(&component.name);
-            let mut streams = from_emitter.map(|of| &emitter.streams[usize::from(of.stream.0)]);
+            let mut streams =
+                from_emitter.map(|input| &emitter.streams[usize::from(input.stream.0)]);
             let writes = streams.all(|stream| stream.name == write_stream);
             for from in topology.senders(task, input) {
                 let slot = &mut channel_from[usize::from(from.0) - 1];
@@ -145,7 +146,7 @@ impl Inputs {
 
     /// Returns the queued batches from sequence number `number` on.
     pub(crate) fn queued_from(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<Data>)> {
-        let later = self.queue.iter().filter(move |(of, _)| *of >= number);
+        let later = self.queue.iter().filter(move |(queued, _)| *queued >= number);
         later.map(|(number, data)| (*number, data))
     }
 
@@ -294,7 +295,10 @@ impl Inputs {
         }
         assert!(
             arrived < self.channels.len()
-                || self.channels.iter().all(|of| of.is_blocked || of.carries_state_writes),
+                || self
+                    .channels
+                    .iter()
+                    .all(|channel| channel.is_blocked || channel.carries_state_writes),
             "an aligned snapshot has a barrier from every channel"
         );
         (arrived == self.channels.len()).then_some(checkpoint)
@@ -303,7 +307,7 @@ impl Inputs {
     /// Counts a barrier without blocking (Flink's `CheckpointBarrierTracker`). Returns the
     /// checkpoint if this was its last barrier.
     fn track(&mut self, checkpoint: CheckpointId) -> Option<CheckpointId> {
-        let found = self.tracked.binary_search_by_key(&checkpoint, |of| of.checkpoint);
+        let found = self.tracked.binary_search_by_key(&checkpoint, |tracked| tracked.checkpoint);
         let at = found.unwrap_or_else(|at| {
             self.tracked.insert(at, BarrierCount { checkpoint, arrived: 0 });
             at
@@ -316,8 +320,8 @@ impl Inputs {
     pub(crate) fn finish_checkpoint(&mut self, checkpoint: CheckpointId) {
         self.last_finished = self.last_finished.max(checkpoint);
         self.aborted.retain(|aborted| *aborted >= self.last_finished);
-        self.tracked.retain(|of| of.checkpoint > checkpoint);
-        self.unaligned.take_if(|of| of.checkpoint() <= checkpoint);
+        self.tracked.retain(|tracked| tracked.checkpoint > checkpoint);
+        self.unaligned.take_if(|unaligned| unaligned.checkpoint() <= checkpoint);
         if self.aligning.is_some_and(|aligning| aligning.checkpoint <= checkpoint) {
             self.unblock();
         }
@@ -335,8 +339,8 @@ impl Inputs {
         if self.aborted.len() > MAX_ABORTED {
             self.aborted.pop_first();
         }
-        self.tracked.retain(|of| of.checkpoint != checkpoint);
-        self.unaligned.take_if(|of| of.checkpoint() == checkpoint);
+        self.tracked.retain(|tracked| tracked.checkpoint != checkpoint);
+        self.unaligned.take_if(|unaligned| unaligned.checkpoint() == checkpoint);
         if self.aligning.is_some_and(|aligning| aligning.checkpoint == checkpoint) {
             self.unblock();
         }

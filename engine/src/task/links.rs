@@ -215,7 +215,7 @@ impl Env<'_, '_> {
             for run in self.observations.chunk_by(same_kind) {
                 match run[0] {
                     Observation::Executed { .. } => self.cx.observe_all(run),
-                    _ => run.iter().for_each(|one| self.cx.observe(*one)),
+                    _ => run.iter().for_each(|observation| self.cx.observe(*observation)),
                 }
             }
         } else {

@@ -66,12 +66,12 @@ impl SnapshotUploads {
 
     /// Drops the acknowledged snapshots before `checkpoint`, on which nothing will build.
     pub(crate) fn forget_before(&mut self, checkpoint: CheckpointId) {
-        self.acknowledged.retain(|of| of.checkpoint >= checkpoint);
+        self.acknowledged.retain(|snapshot| snapshot.checkpoint >= checkpoint);
     }
 
     /// Drops the acknowledged snapshots after `version`, which were rolled back.
     pub(crate) fn forget_after(&mut self, version: Option<CheckpointId>) {
-        self.acknowledged.retain(|of| Some(of.checkpoint) <= version);
+        self.acknowledged.retain(|snapshot| Some(snapshot.checkpoint) <= version);
     }
 
     /// Uploads the task's snapshot, or declines the checkpoint if it cannot.
@@ -88,7 +88,7 @@ impl SnapshotUploads {
             "a savepoint shares no files"
         );
         assert!(
-            snapshot.increment.as_ref().is_none_or(|of| !of.needs_merge),
+            snapshot.increment.as_ref().is_none_or(|increment| !increment.needs_merge),
             "an increment is merged before its upload"
         );
         if let Some(base) = barrier.base {
@@ -102,8 +102,9 @@ impl SnapshotUploads {
         }
         let (state, checksum) = (snapshot.state_size(), snapshot.checksum());
         let base = barrier.base.filter(|_| !barrier.kind.is_savepoint());
-        let unchanged =
-            |of: &&DurableSnapshot| Some(of.checkpoint) == base && of.checksum == checksum;
+        let unchanged = |snapshot: &&DurableSnapshot| {
+            Some(snapshot.checkpoint) == base && snapshot.checksum == checksum
+        };
         // An unchanged snapshot reuses the file of the base checkpoint, which is retained.
         let (data, bytes, mut part) = match self.acknowledged.iter().find(unchanged) {
             Some(last) => (None, last.bytes, Arc::clone(&last.part)),
@@ -228,14 +229,14 @@ impl SnapshotUploads {
 
     /// Returns the files of the task's snapshot for a checkpoint, if this attempt acknowledged it.
     pub(crate) fn files_of(&self, checkpoint: CheckpointId) -> Option<&[FileRef]> {
-        let part = self.acknowledged.iter().find(|of| of.checkpoint == checkpoint);
-        part.map(|of| &of.part.files[..])
+        let part = self.acknowledged.iter().find(|snapshot| snapshot.checkpoint == checkpoint);
+        part.map(|snapshot| &snapshot.part.files[..])
     }
 
     /// Returns the files of the newest snapshot that this attempt acknowledged.
     pub(crate) fn newest_files(&self) -> Option<&[FileRef]> {
-        let newest = self.acknowledged.iter().max_by_key(|of| of.checkpoint);
-        newest.map(|of| &of.part.files[..])
+        let newest = self.acknowledged.iter().max_by_key(|snapshot| snapshot.checkpoint);
+        newest.map(|snapshot| &snapshot.part.files[..])
     }
 
     /// Drops the upload of an aborted checkpoint.

@@ -132,7 +132,9 @@ impl Source {
             self.seek(self.positions.clone());
         } else if let Some(tracker) = &self.tracker {
             let done = tracker.pending.positions().into_iter();
-            self.reader.code.restore(&done.map(|(of, at)| Root::new(of, at)).collect::<Vec<_>>());
+            self.reader
+                .code
+                .restore(&done.map(|(partition, at)| Root::new(partition, at)).collect::<Vec<_>>());
         }
     }
 
@@ -292,7 +294,7 @@ impl Source {
     /// partition, is not subject to watermark alignment or waiting for a batch, and is below
     /// `max_pending`.
     pub(crate) fn may_read(&self, recovery: &Recovery) -> bool {
-        let max_pending = recovery.acking().map_or(u32::MAX, |of| of.max_pending);
+        let max_pending = recovery.acking().map_or(u32::MAX, |acking| acking.max_pending);
         let pending = self.tracker.as_ref().map_or(0, |tracker| tracker.pending.in_flight_count());
         let waits = self.time.as_ref().is_some_and(|time| time.is_aligned());
         let waits = waits || self.awaits_batch(recovery);
@@ -480,7 +482,7 @@ impl Source {
     /// Records an aborted checkpoint, so that a late trigger for it is ignored.
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId) {
         self.last_checkpoint = self.last_checkpoint.max(checkpoint);
-        self.reader.snapshots.retain(|(of, _)| *of != checkpoint);
+        self.reader.snapshots.retain(|(id, _)| *id != checkpoint);
     }
 
     #[inline(never)]

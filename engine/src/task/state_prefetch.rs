@@ -64,7 +64,7 @@ impl BoltTask {
     fn prefetch_foreign_rows(&mut self, task: TaskId, env: &mut Env) {
         let BoltTask { reads: Some(reads), inputs, states, .. } = self else { return };
         let has_rows = |number| states.remote_ref().is_none_or(|remote| remote.is_ready(number));
-        let may_be_next = |number| inputs.find_ready(|of| of == number, false).is_some();
+        let may_be_next = |number| inputs.find_ready(|other| other == number, false).is_some();
         if reads.current_batch().is_some_and(may_be_next) {
             return;
         }

@@ -102,9 +102,11 @@ impl States {
         env: &mut Env,
     ) -> bool {
         let cluster = env.cluster;
-        let origin =
-            cluster.origin.as_ref().filter(|of| Some(of.completed.checkpoint) == env.restored);
-        let drops_unclaimed = origin.is_some_and(|of| of.drops_unclaimed);
+        let origin = cluster
+            .origin
+            .as_ref()
+            .filter(|origin| Some(origin.completed.checkpoint) == env.restored);
+        let drops_unclaimed = origin.is_some_and(|origin| origin.drops_unclaimed);
         let (keyed, operator) = match mappings(&snapshot.states, component, drops_unclaimed) {
             Ok(mappings) => mappings,
             // Incompatible states are the user's mistake.
@@ -188,7 +190,7 @@ impl States {
         component: &Component,
         env: &mut Env,
     ) -> bool {
-        let changed = changes.increment.as_ref().map_or(&[][..], |of| &of.changed);
+        let changed = changes.increment.as_ref().map_or(&[][..], |increment| &increment.changed);
         let is_valid = self.keyed().is_none_or(|keyed| {
             let fits = keyed.apply_delta(changed);
             // These changes are already in the changelog.
@@ -315,7 +317,9 @@ impl States {
         env: &mut Env,
     ) {
         match &mut self.backing.remote {
-            Some(remote) if snapshot.increment.as_ref().is_some_and(|of| of.needs_merge) => {
+            Some(remote)
+                if snapshot.increment.as_ref().is_some_and(|increment| increment.needs_merge) =>
+            {
                 remote.merges.add(barrier, snapshot, env);
             }
             _ => uploads.upload(barrier, &snapshot, None, env),

@@ -178,7 +178,7 @@ fn skip_value<P: ThriftProtocol>(ty: ThriftType, from: &mut &[u8], depth: u32) -
         Map => {
             let (types, len) = P::read_map(from)?;
             let skip_entry = |from: &mut &[u8]| {
-                types.into_iter().try_for_each(|of| skip_value::<P>(of, from, depth_left))
+                types.into_iter().try_for_each(|ty| skip_value::<P>(ty, from, depth_left))
             };
             (0..len).try_for_each(|_| skip_entry(from))
         }

@@ -30,7 +30,7 @@ pub(crate) struct InboundConnection {
 impl InboundConnection {
     /// Whether a frame is newer than all earlier frames for its thread. Records its id if so.
     fn advance_if_new(&mut self, lane: Lane, number: FrameId) -> bool {
-        match self.last_ids.iter_mut().find(|(of, _)| *of == lane) {
+        match self.last_ids.iter_mut().find(|(other, _)| *other == lane) {
             Some((_, last)) if number <= *last => return false,
             Some((_, last)) => *last = number,
             None => self.last_ids.push((lane, number)),

@@ -333,7 +333,7 @@ impl Task {
     /// Planted bug: the task is not woken for batches that a barrier has just unblocked.
     fn misses_wakeup(&mut self, data: &Data, env: &mut Env) -> bool {
         let has_next =
-            data.barrier.is_some() && self.runtime.inputs().is_some_and(|of| of.has_next());
+            data.barrier.is_some() && self.runtime.inputs().is_some_and(|inputs| inputs.has_next());
         has_next && env.cx.bug(bugs::INPUT_UNNOTICED)
     }
 

@@ -37,7 +37,8 @@ impl SeedTally {
             own.iter().for_each(|(name, count)| *sum.entry(name).or_default() += count);
         }
         let faults = outcome.case.plan().iter().zip(&outcome.effects);
-        let kinds = BTreeSet::from_iter(faults.filter(|of| of.1.took_effect).map(|of| of.0.kind));
+        let kinds =
+            BTreeSet::from_iter(faults.filter(|pair| pair.1.took_effect).map(|pair| pair.0.kind));
         self.runs_with_faults += u64::from(!kinds.is_empty());
         kinds.into_iter().for_each(|kind| *self.faults.entry(kind).or_default() += 1);
         if let Some(reason) = outcome.reason() {
@@ -52,8 +53,9 @@ impl SeedTally {
     /// or has given a monitor or a history anything to check.
     pub fn verdict(&self, name: &str, terminal: Terminal) -> (ExitStatus, String) {
         let runs = format!("{} of {name}", plural(self.runs, "run"));
-        let unused =
-            |of: &BTreeMap<&'static str, u64>| of.iter().find(|of| *of.1 == 0).map(|of| *of.0);
+        let unused = |counts: &BTreeMap<&'static str, u64>| {
+            counts.iter().find(|entry| *entry.1 == 0).map(|entry| *entry.0)
+        };
         let (status, headline) =
             match (&self.unjudged, unused(&self.counts.sometimes), unused(&self.counts.checks)) {
                 _ if self.broken > 0 => {

@@ -35,7 +35,7 @@ pub fn write(path: &Path, protocol: &str, outcome: &ProtocolOutcome) -> Result<(
         "settings": case.settings,
         "bugs": case.bugs,
         "faults": Vec::from_iter(case.plan().iter().map(ToString::to_string)),
-        "breaks": outcome.failure.as_ref().map(|of| of.check),
+        "breaks": outcome.failure.as_ref().map(|failure| failure.check),
         "digest": outcome.digest.to_string(),
     });
     path.parent()
@@ -64,7 +64,8 @@ fn parse(text: &str) -> Result<SavedCase, String> {
         };
     }
     let (protocol, faults): (String, Vec<String>) = (take!("protocol"), take!("faults"));
-    let faults = Some(faults.iter().map(|of| ProtocolFault::parse(of)).collect::<Result<_, _>>()?);
+    let faults =
+        Some(faults.iter().map(|fault| ProtocolFault::parse(fault)).collect::<Result<_, _>>()?);
     let case = ProtocolCase {
         seed: take!("seed"),
         fork: take!("fork"),

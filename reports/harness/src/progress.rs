@@ -187,13 +187,13 @@ impl Progress {
 
     /// Formats the summary line. Vacuous runs tested nothing, so the rate excludes them.
     fn summary(&self) -> String {
-        let Progress { name, runs, total: of, vacuous, .. } = self;
+        let Progress { name, runs, total, vacuous, .. } = self;
         let (broken, judged) = (self.failures_text(), runs - vacuous);
         let rate = judged as f64 / self.started_at.elapsed().as_secs_f64().max(1e-9);
         let vacuous_note = match vacuous {
             0 => String::new(),
             vacuous => format!(" ({vacuous} vacuous runs not counted)"),
         };
-        format!("{name}: {runs} of {of} runs, {broken}, {rate:.1} seeds/s{vacuous_note}")
+        format!("{name}: {runs} of {total} runs, {broken}, {rate:.1} seeds/s{vacuous_note}")
     }
 }

@@ -136,8 +136,8 @@ impl Harness {
             tally
                 .failures
                 .values()
-                .map(|of| &of.0)
-                .find(|of| of.failure.iter().any(|of| of.check == check))
+                .map(|entry| &entry.0)
+                .find(|outcome| outcome.failure.iter().any(|failure| failure.check == check))
                 .cloned()
         };
         let tally =
@@ -300,8 +300,13 @@ impl Harness {
             );
             return Err(HarnessError { status: ExitStatus::CouldNotJudge, text });
         }
-        let changed = |of: &ProtocolOutcome| {
-            of.case.settings.iter().filter(|(name, value)| of.defaults[*name] != **value).count()
+        let changed = |outcome: &ProtocolOutcome| {
+            outcome
+                .case
+                .settings
+                .iter()
+                .filter(|(name, value)| outcome.defaults[*name] != **value)
+                .count()
         };
         let sizes = [
             (failed.effects.len(), shrunk.effects.len(), "fault"),
@@ -309,7 +314,7 @@ impl Harness {
         ];
         let sizes = sizes
             .iter()
-            .filter(|of| of.0 > 0)
+            .filter(|size| size.0 > 0)
             .map(|(from, to, noun)| format!("{} to {to}, ", plural(*from as u64, noun)));
         let limit = if runs >= budget.runs { ", which is the limit" } else { "" };
         Ok((shrunk, format!("{}in {}{limit}", String::from_iter(sizes), plural(runs, "run"))))
@@ -323,10 +328,10 @@ impl Harness {
 
     fn check_folder(&self, folder: &Path) -> Result<(), HarnessError> {
         let files =
-            std::fs::read_dir(folder).and_then(|all| all.map(|of| Ok(of?.path())).collect());
+            std::fs::read_dir(folder).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
         let mut files: Vec<PathBuf> = files
             .map_err(|error| format!("{}: {}", folder.display(), describe_io_error(&error)))?;
-        files.retain(|of| of.extension().is_some_and(|of| of == "json"));
+        files.retain(|file| file.extension().is_some_and(|extension| extension == "json"));
         files.sort();
         if files.is_empty() {
             return Err(format!("{} has no case file", folder.display()).into());
@@ -350,10 +355,10 @@ impl Harness {
                     .runner
                     .run(&case)?
                     .failure
-                    .is_some_and(|of| Some(of.check) == breaks.as_deref());
+                    .is_some_and(|failure| Some(failure.check) == breaks.as_deref());
             case.bugs.clear();
             let outcome = self.runner.run(&case)?;
-            has_effect |= outcome.effects.iter().any(|of| of.took_effect);
+            has_effect |= outcome.effects.iter().any(|effect| effect.took_effect);
             if !outcome.holds() {
                 return Err(HarnessError {
                     status: ExitStatus::Broken,

@@ -86,8 +86,10 @@ pub fn seeds(text: &str) -> Result<Range<u64>, String> {
 pub fn shard(text: &str) -> Result<Shard, String> {
     let parts = text.split_once('/').and_then(|(k, n)| Some((k.parse().ok()?, n.parse().ok()?)));
     match parts {
-        Some((number, of)) if (1..=of).contains(&number) => Ok(Shard { number, total: of }),
-        Some((_, of)) if of > 0 => Err(format!("shards run from 1/{of} to {of}/{of}")),
+        Some((number, total)) if (1..=total).contains(&number) => Ok(Shard { number, total }),
+        Some((_, total)) if total > 0 => {
+            Err(format!("shards run from 1/{total} to {total}/{total}"))
+        }
         _ => Err("write a shard as K/N, e.g. 2/5 for the second of five".to_string()),
     }
 }

@@ -128,7 +128,11 @@ impl ScriptArgs {
                 let problem = Diagnostic::new("--input", format!("`{table}` has two files"));
                 return Err(problem.help("put its records into one file"));
             }
-            let kind = if file.extension().is_some_and(|of| of == "csv") { "csv" } else { "jsonl" };
+            let kind = if file.extension().is_some_and(|extension| extension == "csv") {
+                "csv"
+            } else {
+                "jsonl"
+            };
             let setting = Override::at(&["topics", table, kind, "file"], relative(file));
             add(&format!("--input {table}={}", file.display()), setting);
         }

@@ -67,13 +67,15 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
     let path = args.out.as_deref().or(args.resume.as_deref());
     let budget = failures::budget(args.no_shrink, args.jobs);
     let mut explainer = Explainer { registry, bugs: &request.bugs, folder: path, budget };
-    for results in scenarios.iter().filter(|one| one.last_row.is_some()) {
+    for results in scenarios.iter().filter(|scenario| scenario.last_row.is_some()) {
         explainer.verify_last_row(results)?;
     }
     let mut limits = Limits::new(args, &scenarios);
-    let name = if let [one] = &scenarios[..] { &one.scenario.name } else { "campaign" };
-    let mut progress =
-        Progress::new(name, scenarios.iter().map(|one| request.remaining_runs(one)).sum());
+    let name = if let [only] = &scenarios[..] { &only.scenario.name } else { "campaign" };
+    let mut progress = Progress::new(
+        name,
+        scenarios.iter().map(|scenario| request.remaining_runs(scenario)).sum(),
+    );
     for at in 0..scenarios.len() {
         limits.start_scenario(scenarios.len() - at);
         request.run(&mut scenarios[at], folder.as_mut(), &mut limits, &mut progress)?;

@@ -12,25 +12,25 @@ use stormglass_harness::text::forks;
 use stormglass_scenarios::checkers::finding::{Invariant, Violation};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
+use stormglass_studies::failure::explain::chain::{self, CausalChain, ChainEvent};
+use stormglass_studies::failure::explain::critical::{self, FaultSensitivity, TIME_SHIFT};
+use stormglass_studies::failure::explain::likelihood::{self, ForkResults};
 use stormglass_studies::failure::explain::{RerunResult, lives, state};
-use stormglass_studies::failure::explain::chain::{CausalChain, ChainEvent, self};
-use stormglass_studies::failure::explain::critical::{FaultSensitivity, TIME_SHIFT, self};
-use stormglass_studies::failure::explain::likelihood::{ForkResults, self};
 use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_topologies::Registry;
 
-use crate::shell;
-use crate::cli::values;
+use super::progress::StatusLine;
 use crate::cli::script::ScriptArgs;
+use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
-use crate::files::{Files, self};
+use crate::files::{self, Files};
 use crate::page::{Align, Style, Table, Terminal, labelled};
+use crate::shell;
 use crate::summary::{Report, failure};
 use crate::text;
-use crate::text::lives::{LifeLine, LifeWriter};
 use crate::text::lives::difference::Difference;
-use crate::text::words::{Names, join_with_and, self};
-use super::progress::StatusLine;
+use crate::text::lives::{LifeLine, LifeWriter};
+use crate::text::words::{self, Names, join_with_and};
 
 mod query;
 
@@ -160,7 +160,7 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
         shrunk,
         terminal,
     };
-    let of_data = outcome.violations().iter().find(|of| lives::is_about_data(of));
+    let of_data = outcome.violations().iter().find(|violation| lives::is_about_data(violation));
     let (differences, lives, is_guess) = LifeWriter::new(&report, args.all)
         .zip(of_data)
         .map(|(writer, violation)| {
@@ -203,7 +203,7 @@ fn rerun_command(args: &ExplainArgs) -> String {
     let seed = args.seed.unwrap_or(0).to_string();
     let mut words = vec!["run", &args.scenario, "--seed", &seed];
     words.extend(args.settings.iter().flat_map(|setting| ["--set", &**setting]));
-    words.extend(args.bugs.iter().flat_map(|of| ["--bug", of]));
+    words.extend(args.bugs.iter().flat_map(|bug| ["--bug", bug]));
     shell::command(&Vec::from_iter(words.into_iter().map(str::to_string)))
 }
 
@@ -283,7 +283,8 @@ impl Explanation<'_> {
     fn page(&self) -> String {
         let ((title, lines), terminal) = (&self.lives, self.report.terminal);
         let differences =
-            Vec::from_iter(self.differences.iter().map(|of| of.render(terminal))).join("\n");
+            Vec::from_iter(self.differences.iter().map(|difference| difference.render(terminal)))
+                .join("\n");
         let is_told = lives::is_about_data(self.violation)
             && (!self.differences.is_empty() || !lines.is_empty() && !self.is_guess)
             && self.violation.invariant() != Invariant::Progress;
@@ -310,7 +311,8 @@ impl Explanation<'_> {
     /// Names the mechanism, the guarantee and the components, which a shrunk case does not show.
     fn job_line(&self) -> String {
         let Report { scenario, topology, terminal, .. } = self.report;
-        let components = Vec::from_iter(topology.in_order().map(|of| of.name.as_str())).join(", ");
+        let components =
+            Vec::from_iter(topology.in_order().map(|component| component.name.as_str())).join(", ");
         let text = format!("{components}; {} by {}", scenario.guarantee, scenario.recovery.name());
         labelled("job", &text, 2, 12, terminal)
     }
@@ -425,7 +427,8 @@ impl Explanation<'_> {
             RerunResult::Passes | RerunResult::Same => None,
         });
         if let Some((fault, invariant)) = other_failure {
-            let numbers: Vec<String> = needed.iter().map(|one| one.fault.to_string()).collect();
+            let numbers: Vec<String> =
+                needed.iter().map(|needed| needed.fault.to_string()).collect();
             let faults = if numbers.len() == 1 { "fault" } else { "faults" };
             return format!(
                 "This failure needs {faults} {}, but the run also fails without fault {fault}: \
@@ -440,12 +443,14 @@ impl Explanation<'_> {
             [] => "No single fault is required: it fails without any one of them, but not without \
                    all."
                 .to_string(),
-            [one] => {
-                let timing = if one.is_timing_critical() { ", and its timing matters" } else { "" };
-                format!("Fault {} is required{timing}.", one.fault)
+            [only] => {
+                let timing =
+                    if only.is_timing_critical() { ", and its timing matters" } else { "" };
+                format!("Fault {} is required{timing}.", only.fault)
             }
             many => {
-                let numbers: Vec<String> = many.iter().map(|one| one.fault.to_string()).collect();
+                let numbers: Vec<String> =
+                    many.iter().map(|needed| needed.fault.to_string()).collect();
                 format!("Faults {} are required together.", join_with_and(&numbers))
             }
         }

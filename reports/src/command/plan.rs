@@ -67,7 +67,7 @@ fn page(scenario: &Scenario, plan: &Plan, terminal: Terminal) -> String {
     let coordinators = scenario.cluster.coordinators.min;
     let plural = if coordinators == 1 { "" } else { "s" };
     out.push_str(&format!(": {coordinators} coordinator{plural}"));
-    drawn_choices.iter().for_each(|one| out.push_str(&format!(", {one}")));
+    drawn_choices.iter().for_each(|choice| out.push_str(&format!(", {choice}")));
     out.push_str("\n\n");
     let columns = [
         ("#", Align::Right),

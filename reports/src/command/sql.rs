@@ -78,8 +78,8 @@ pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnos
             let selected = select(&tables, query).map_err(|error| {
                 let table_name =
                     query.get(error.span.clone()).unwrap_or_default().trim_matches('`');
-                let needs_state =
-                    !has_state && topology.find(table_name).is_some_and(|of| of.is_keyed());
+                let needs_state = !has_state
+                    && topology.find(table_name).is_some_and(|component| component.is_keyed());
                 let help = if needs_state { no_state_hint.to_string() } else { error.help };
                 let problem = Diagnostic::new("the query", error.message).help(help);
                 problem.at(SourceLocation::from_range(query, error.span))

@@ -20,22 +20,28 @@ mod tests;
 type LoadMetric = (&'static str, &'static str, &'static str, fn(&LoadFacts) -> String);
 
 const LOAD_METRICS: [LoadMetric; 6] = [
-    ("busy_ratio", "gauge", "Share of time spent on tuples.", |of| ppm_as_ratio(of.busy)),
+    ("busy_ratio", "gauge", "Share of time spent on tuples.", |load| ppm_as_ratio(load.busy)),
     (
         "back_pressured_ratio",
         "gauge",
         "Share of time in which a task was held up by those that it sends to.",
-        |of| ppm_as_ratio(of.back_pressured),
+        |load| ppm_as_ratio(load.back_pressured),
     ),
-    ("waiting_tuples", "gauge", "Average number of waiting tuples.", |of| of.waiting.to_string()),
+    ("waiting_tuples", "gauge", "Average number of waiting tuples.", |load| {
+        load.waiting.to_string()
+    }),
     (
         "wait_seconds",
         "gauge",
         "Average time that a tuple waits, estimated by Little's law.",
-        |of| nanos_as_seconds(of.wait.as_nanos()),
+        |load| nanos_as_seconds(load.wait.as_nanos()),
     ),
-    ("tuples_per_second", "gauge", "Tuples executed per second.", |of| thousandths(of.throughput)),
-    ("tuples_total", "counter", "Tuples executed, replays included.", |of| of.executed.to_string()),
+    ("tuples_per_second", "gauge", "Tuples executed per second.", |load| {
+        thousandths(load.throughput)
+    }),
+    ("tuples_total", "counter", "Tuples executed, replays included.", |load| {
+        load.executed.to_string()
+    }),
 ];
 
 /// Renders the metrics of a run.
@@ -178,7 +184,7 @@ fn write_recoveries(writer: &mut MetricsWriter, outcome: &RunOutcome) {
     let name = "recovery_seconds_total";
     writer.family(name, "counter", "Time of all recoveries, by phase.");
     for (index, (phase, _)) in PHASES.iter().enumerate() {
-        let time: u64 = recoveries.iter().map(|one| one.phases()[index].as_nanos()).sum();
+        let time: u64 = recoveries.iter().map(|recovery| recovery.phases()[index].as_nanos()).sum();
         writer.sample(name, &[("phase", phase)], &nanos_as_seconds(time));
     }
 }

@@ -14,7 +14,7 @@ use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle};
 pub fn plot(input: &FigureInput<'_>, measures: &[Measure], subject: Option<TitleSubject>) -> Plot {
     let data = collect_panels(input, measures);
     let axis = &with_readable_name(&input.swept.grid.axes[0]);
-    let mut panels: Vec<Panel> = data.iter().map(|one| panel(axis, one, &data)).collect();
+    let mut panels: Vec<Panel> = data.iter().map(|shown| panel(axis, shown, &data)).collect();
     let mut legend = Vec::new();
     // Panels with the same lines share a legend.
     if panels.len() > 1 && data[0].series.len() > 1 {
@@ -52,8 +52,8 @@ const COMPLEMENT_THRESHOLD: f64 = 0.8;
 fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelData> {
     let is_nearly_one = |measure: Measure| {
         let all = input.swept.points.iter().map(|point| point.summary(measure));
-        all.filter(|of| of.samples > 0)
-            .all(|of| centre_and_band(measure, &of).0 >= COMPLEMENT_THRESHOLD)
+        all.filter(|summary| summary.samples > 0)
+            .all(|summary| centre_and_band(measure, &summary).0 >= COMPLEMENT_THRESHOLD)
     };
     let plotted_measure = |measure: &Measure| match measure.complement() {
         Some(missing) if is_nearly_one(*measure) => missing,
@@ -114,20 +114,25 @@ fn subtitle(input: &FigureInput<'_>, measures: &[Measure]) -> String {
 /// compared.
 fn panel(axis: &GridAxis, data: &PanelData, all_panels: &[PanelData]) -> Panel {
     let same_measure = || all_panels.iter().filter(|other| other.measure == data.measure);
-    let points = || same_measure().flat_map(|one| &one.series).flat_map(|series| &series.points);
+    let points =
+        || same_measure().flat_map(|panel| &panel.series).flat_map(|series| &series.points);
     let unit = data.measure.unit();
-    let stats = |of: &Summary| centre_and_band(data.measure, of);
-    let heights = || points().flat_map(|(_, of)| <[f64; 3]>::from(stats(of)));
+    let stats = |summary: &Summary| centre_and_band(data.measure, summary);
+    let heights = || points().flat_map(|(_, summary)| <[f64; 3]>::from(stats(summary)));
     let log = Axis::suits_log_scale(heights());
     let has_many_series = data.series.len() > 1;
     let mut layers = Vec::new();
     for (number, series) in data.series.iter().enumerate() {
         let look = SeriesStyle::nth(number);
-        let band = series.points.iter().map(|(x, of)| (*x, stats(of).1, stats(of).2)).collect();
+        let band = series
+            .points
+            .iter()
+            .map(|(x, summary)| (*x, stats(summary).1, stats(summary).2))
+            .collect();
         layers.push(Layer::Band { points: band, look });
     }
     for (number, series) in data.series.iter().enumerate() {
-        let points = series.points.iter().map(|(x, of)| (*x, stats(of).0)).collect();
+        let points = series.points.iter().map(|(x, summary)| (*x, stats(summary).0)).collect();
         let label = if has_many_series { series.label.clone() } else { String::new() };
         layers.push(Layer::Line { points, look: SeriesStyle::nth(number), label });
     }

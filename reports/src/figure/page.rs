@@ -42,8 +42,9 @@ pub fn html(page: &Page<'_>) -> String {
 
 fn numbers(swept: &SweepResults, measures: &[Measure]) -> Section {
     let axes = swept.grid.axes.iter().map(|axis| (axis.name.as_str(), Left));
-    let columns =
-        axes.chain([("runs", Right)]).chain(measures.iter().map(|of| (of.label(), Right)));
+    let columns = axes
+        .chain([("runs", Right)])
+        .chain(measures.iter().map(|measure| (measure.label(), Right)));
     let rows = swept.points.iter().enumerate().map(|(cell, point)| {
         let labels = swept.grid.cell(cell).into_iter().map(|point| point.label.clone());
         let runs = match point.failed() {

@@ -81,7 +81,9 @@ fn panel(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> Panel {
         let label = measure.label().to_string();
         layers.push(Layer::Bars { points: points.collect(), look, label });
     }
-    let totals = breakdowns.iter().map(|one| (one.x, one.total.p50, one.total.p5, one.total.p95));
+    let totals = breakdowns.iter().map(|breakdown| {
+        (breakdown.x, breakdown.total.p50, breakdown.total.p5, breakdown.total.p95)
+    });
     let look = SeriesStyle::new(Colour::Ink, Dash::Solid, Mark::Diamond, Hatch::Plain);
     layers.push(Layer::Marks { points: totals.collect(), look, label: String::new() });
     let numbers = || breakdowns.iter().map(|recoveries| recoveries.x);
@@ -106,7 +108,10 @@ pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
     }
     let format_x = |x: f64| quantity(x, axis.unit);
     let measure = Measure::RecoveryTime;
-    let line: Vec<_> = breakdowns.iter().map(|one| to_point(measure, one.x, &one.total)).collect();
+    let line: Vec<_> = breakdowns
+        .iter()
+        .map(|breakdown| to_point(measure, breakdown.x, &breakdown.total))
+        .collect();
     let trend = capitalize(&describe_line(measure.label(), measure.unit(), axis, &line));
     let first_dominant =
         breakdowns.iter().position(|recoveries| recoveries.reprocessing_share() > 0.5);
@@ -120,8 +125,9 @@ pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
             format!("{trend}; from {x} on most of it is replay and catch-up")
         }
         _ => {
-            let sums: Vec<f64> =
-                (0..5).map(|phase| breakdowns.iter().map(|one| one.phases[phase]).sum()).collect();
+            let sums: Vec<f64> = (0..5)
+                .map(|phase| breakdowns.iter().map(|breakdown| breakdown.phases[phase]).sum())
+                .collect();
             let (longest, _) = sums
                 .iter()
                 .enumerate()

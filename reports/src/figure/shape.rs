@@ -65,7 +65,8 @@ impl LineShape {
         // Index of the highest (`sign` 1) or lowest (-1) point, optionally only among the points
         // that exceed both ends.
         let extreme = |sign: f64, interior_only: bool| {
-            let all = indexed().filter(|(_, one)| !interior_only || exceeds_both_ends(one, sign));
+            let all =
+                indexed().filter(|(_, point)| !interior_only || exceeds_both_ends(point, sign));
             all.max_by(|a, b| (sign * a.1.y).total_cmp(&(sign * b.1.y))).map(|(at, _)| at)
         };
         match (extreme(-1.0, true), extreme(1.0, true)) {

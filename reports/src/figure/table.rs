@@ -76,7 +76,7 @@ pub fn runs_csv(swept: &SweepResults) -> String {
     let header = axis_headers(&swept.grid).into_iter().chain(["seed".to_string()]).chain(names);
     let mut out = csv_line(header);
     for run in swept.points.iter().flat_map(|point| &point.runs) {
-        let facts = COLUMNS.iter().map(|(_, of)| of(&run.facts));
+        let facts = COLUMNS.iter().map(|(_, column)| column(&run.facts));
         let coordinates = axis_values(&swept.grid, run.cell).into_iter();
         out += &csv_line(coordinates.chain([run.seed.to_string()]).chain(facts));
     }

@@ -60,7 +60,7 @@ fn find_series<'a>(panels: &'a [PanelData], measure: Measure, prefix: &str) -> O
 }
 
 fn series_points(series: &Series, measure: Measure) -> Vec<DataPoint> {
-    series.points.iter().map(|(x, of)| to_point(measure, *x, of)).collect()
+    series.points.iter().map(|(x, summary)| to_point(measure, *x, summary)).collect()
 }
 
 /// Returns the points at which two series differ most. Without a significant difference, returns
@@ -68,10 +68,10 @@ fn series_points(series: &Series, measure: Measure) -> Vec<DataPoint> {
 fn widest_gap(a: &Series, b: &Series, measure: Measure) -> Option<(DataPoint, DataPoint)> {
     let (a, b) = (series_points(a, measure), series_points(b, measure));
     let pair_up =
-        |one: &DataPoint| b.iter().find(|other| other.x == one.x).map(|other| (*one, *other));
+        |point: &DataPoint| b.iter().find(|other| other.x == point.x).map(|other| (*point, *other));
     let pairs = || a.iter().filter_map(pair_up);
     let gap = |pair: &(DataPoint, DataPoint)| (pair.0.y - pair.1.y).abs();
-    let significant = pairs().filter(|(one, other)| differ(one, other));
+    let significant = pairs().filter(|(point, other)| differ(point, other));
     significant.max_by(|p, q| gap(p).total_cmp(&gap(q))).or_else(|| pairs().next_back())
 }
 
@@ -100,7 +100,7 @@ fn state_size_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         for full in panel.series.iter().filter(|series| series.label.starts_with("full")) {
             let links = full.label.trim_start_matches("full, ").to_string();
             let incremental_label = format!("increments, {links}");
-            let Some(increments) = panel.series.iter().find(|of| of.label == incremental_label)
+            let Some(increments) = panel.series.iter().find(|line| line.label == incremental_label)
             else {
                 continue;
             };
@@ -162,7 +162,7 @@ fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         });
         let Some((timeout, _)) = few.last() else { continue };
         let Some(delay) = find_series(panels, detection, &series.label)
-            .and_then(|of| value_at(of, detection, *timeout))
+            .and_then(|line| value_at(line, detection, *timeout))
         else {
             continue;
         };
@@ -226,7 +226,7 @@ fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let share = |share: f64| quantity(share, expired.unit());
     if aligned.y > unaligned.y {
         let in_flight = find_series(panels, Measure::InFlight, "unaligned");
-        let held = in_flight.and_then(|of| value_at(of, Measure::InFlight, aligned.x));
+        let held = in_flight.and_then(|line| value_at(line, Measure::InFlight, aligned.x));
         let in_flight = held.map_or(String::new(), |bytes| {
             format!(", which store {} of in-flight data", quantity(bytes, Unit::Bytes))
         });
@@ -264,7 +264,7 @@ fn headroom_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let ratio = |x: f64| {
         let ratios = panel.series.iter().filter_map(|series| {
             let down_seconds = find_series(panels, downtime, &series.label)
-                .and_then(|of| value_at(of, downtime, x))?;
+                .and_then(|line| value_at(line, downtime, x))?;
             Some((value_at(series, catch_up, x)? / down_seconds.max(1e-9), series.label.as_str()))
         });
         ratios.max_by(|a, b| a.0.total_cmp(&b.0))
@@ -337,9 +337,9 @@ fn lateness_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
 /// Returns the x value at which `upper` falls below `lower`, interpolated logarithmically. Returns
 /// the last x value if it never does, and `None` if it does not start above `lower`.
 fn crossing(upper: &[DataPoint], lower: &[DataPoint]) -> Option<f64> {
-    let log_ratio = |one: &DataPoint| {
-        let other = lower.iter().find(|other| other.x == one.x)?;
-        Some((one.x, libm::log(one.y / other.y)))
+    let log_ratio = |point: &DataPoint| {
+        let other = lower.iter().find(|other| other.x == point.x)?;
+        Some((point.x, libm::log(point.y / other.y)))
     };
     let log_ratios: Vec<(f64, f64)> = upper.iter().filter_map(log_ratio).collect();
     let ahead = log_ratios.iter().take_while(|(_, lead)| *lead > 0.0).count();

@@ -85,8 +85,8 @@ pub fn analyse(input: &FigureInput<'_>) -> Option<MeasuredWork> {
 
 /// Returns the shares of time lost to checkpoints, to downtime and to replay (the remainder).
 fn overhead(assumptions: FormulaParameters, point: &CellResults) -> [f64; 3] {
-    let mean_over_runs = |of: &dyn Fn(&SweepFacts) -> f64| {
-        mean(&point.runs.iter().map(|run| of(&run.facts)).collect::<Vec<_>>()).0
+    let mean_over_runs = |measure: &dyn Fn(&SweepFacts) -> f64| {
+        mean(&point.runs.iter().map(|run| measure(&run.facts)).collect::<Vec<_>>()).0
     };
     let run_seconds = |facts: &SweepFacts| facts.ended_ns as f64 / 1e9;
     let checkpoints =
@@ -150,10 +150,10 @@ impl MeasuredWork {
     /// Describes whether the measurements agree with the formula and its optimum, and if not, the
     /// size and causes of the difference.
     pub fn verdict(&self) -> String {
-        let outliers = self.compared.iter().filter(|one| one.z_score() > 3.0).count();
-        let max_error = self.compared.iter().map(|one| one.error).fold(0.0, f64::max);
-        let max_of = |of: &dyn Fn(&UsefulWorkComparison) -> f64| {
-            self.compared.iter().map(of).fold(0.0, f64::max)
+        let outliers = self.compared.iter().filter(|point| point.z_score() > 3.0).count();
+        let max_error = self.compared.iter().map(|point| point.error).fold(0.0, f64::max);
+        let max_of = |measure: &dyn Fn(&UsefulWorkComparison) -> f64| {
+            self.compared.iter().map(measure).fold(0.0, f64::max)
         };
         let agreement = match outliers {
             0 => format!(
@@ -166,9 +166,9 @@ impl MeasuredWork {
                  up to \
                  {} is downtime beyond the restart.",
                 self.compared.len(),
-                percent(max_of(&|one| (one.measured - one.formula).abs())),
-                percent(max_of(&|one| one.gap.during_checkpoint)),
-                percent(max_of(&|one| one.gap.extra_downtime)),
+                percent(max_of(&|point| (point.measured - point.formula).abs())),
+                percent(max_of(&|point| point.gap.during_checkpoint)),
+                percent(max_of(&|point| point.gap.extra_downtime)),
             ),
         };
         let exact = self.assumptions.optimal_period();
@@ -219,7 +219,7 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
 }
 
 fn interval_axis(axis: &GridAxis, analysis: &MeasuredWork) -> Axis {
-    let numbers = || analysis.compared.iter().map(|one| one.interval);
+    let numbers = || analysis.compared.iter().map(|point| point.interval);
     Axis::covering(&axis.name, axis.unit, true, numbers())
 }
 
@@ -236,9 +236,10 @@ fn useful_work_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
         label: "exact formula".to_string(),
     });
     let needs_correction =
-        analysis.compared.iter().any(|one| one.formula - one.adjusted_formula() > 0.01);
+        analysis.compared.iter().any(|point| point.formula - point.adjusted_formula() > 0.01);
     if needs_correction {
-        let points = analysis.compared.iter().map(|one| (one.interval, one.adjusted_formula()));
+        let points =
+            analysis.compared.iter().map(|point| (point.interval, point.adjusted_formula()));
         let look = SeriesStyle::line(Colour::Purple, Dash::Dots);
         let label = "corrected formula".to_string();
         layers.push(Layer::Line { points: points.collect(), look, label });
@@ -259,8 +260,13 @@ fn useful_work_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
         let label = format!("{name} {}", time(x));
         layers.push(Layer::Vertical { x, look: SeriesStyle::line(colour, dash), label });
     }
-    let measured = analysis.compared.iter().map(|one| {
-        (one.interval, one.measured, one.measured - 2.0 * one.error, one.measured + 2.0 * one.error)
+    let measured = analysis.compared.iter().map(|point| {
+        (
+            point.interval,
+            point.measured,
+            point.measured - 2.0 * point.error,
+            point.measured + 2.0 * point.error,
+        )
     });
     let look = SeriesStyle::new(Colour::Blue, Dash::Solid, Mark::Circle, Hatch::Plain);
     let label = "measured".to_string();
@@ -282,9 +288,9 @@ fn overhead_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
     ];
     let mut layers = Vec::new();
     for (index, (name, colour, hatch)) in parts.into_iter().enumerate() {
-        let points = analysis.compared.iter().zip(&analysis.overhead).map(|(one, overhead)| {
+        let points = analysis.compared.iter().zip(&analysis.overhead).map(|(point, overhead)| {
             let below: f64 = overhead[..index].iter().sum();
-            (one.interval, below, below + overhead[index])
+            (point.interval, below, below + overhead[index])
         });
         let look = SeriesStyle::new(colour, Dash::Solid, Mark::None, hatch);
         layers.push(Layer::Bars { points: points.collect(), look, label: name.to_string() });
@@ -303,10 +309,10 @@ fn overhead_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
 /// States which interval gives the most useful work.
 pub fn title(analysis: &MeasuredWork) -> String {
     // Compare the lost share, because shares near 1 have only tiny relative differences.
-    let loss = |one: &UsefulWorkComparison| DataPoint {
-        x: one.interval,
-        y: 1.0 - one.measured,
-        error: one.error,
+    let loss = |point: &UsefulWorkComparison| DataPoint {
+        x: point.interval,
+        y: 1.0 - point.measured,
+        error: point.error,
     };
     let line: Vec<DataPoint> = analysis.compared.iter().map(loss).collect();
     let (Some(first), Some(last)) = (line.first(), line.last()) else {

@@ -28,14 +28,17 @@ pub(crate) fn settings(
     let checkpoints = config.checkpoints()?;
     let mut settings = vec![Override::new("cluster.profile", "flink").with_origin(&source)];
     let mut options: Vec<String> = Vec::new();
-    for of in checkpoints.translate().into_iter().chain(config.translate(config.state_backend()?)?)
+    for setting in
+        checkpoints.translate().into_iter().chain(config.translate(config.state_backend()?)?)
     {
-        if is_script && is_script_option(&of.option) {
-            options.push(of.option);
+        if is_script && is_script_option(&setting.option) {
+            options.push(setting.option);
         } else {
-            let key = config.written_key(&of.option).unwrap_or(&of.option);
-            settings
-                .push(Override::new(of.key, of.value).with_origin(&format!("{source}, `{key}`")));
+            let key = config.written_key(&setting.option).unwrap_or(&setting.option);
+            settings.push(
+                Override::new(setting.key, setting.value)
+                    .with_origin(&format!("{source}, `{key}`")),
+            );
         }
     }
     let unused = config.unused_keys();

@@ -26,8 +26,9 @@ pub(super) fn implied_scenario(
     settings: &[Override],
     read: &dyn Fn(&str) -> Result<String, Diagnostic>,
 ) -> Result<Scenario, Diagnostic> {
-    let value =
-        |key: &str| settings.iter().rev().find_map(|of| of.strip_prefix(key)?.strip_prefix('='));
+    let value = |key: &str| {
+        settings.iter().rev().find_map(|setting| setting.strip_prefix(key)?.strip_prefix('='))
+    };
     let variables = std::env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     let environment = (value(ENV_FILTER) == Some("true")).then(|| variables.collect());
@@ -41,12 +42,16 @@ pub(super) fn implied_scenario(
     if folder_of(file).join("resources").is_dir() {
         keys.set("topology.storm.folder", "resources");
     }
-    let given = settings.iter().filter(|of| !of.starts_with(FILTER) && !of.starts_with(ENV_FILTER));
+    let given = settings
+        .iter()
+        .filter(|setting| !setting.starts_with(FILTER) && !setting.starts_with(ENV_FILTER));
     let all = flux.settings().chain(given.cloned());
     let all = all.map(|setting| setting.moved(&["topics", flux.first_spout()], "input"));
     let scenario = Scenario::from_tree(keys, file, &Vec::from_iter(all))?;
     flux.notes.iter().for_each(|text| note!("note: {text}"));
-    for (id, _) in flux.components.iter().filter(|(_, of)| of.kind == ComponentRole::KafkaSpout) {
+    for (id, _) in
+        flux.components.iter().filter(|(_, component)| component.kind == ComponentRole::KafkaSpout)
+    {
         if let InputSource::Words { .. } = scenario.topic_of(id).source {
             note!("note: `{id}` reads generated words; `--input {id}=FILE` gives it your records");
         }

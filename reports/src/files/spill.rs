@@ -68,7 +68,9 @@ impl SegmentStore for SpillFile {
             return Arc::clone(records);
         }
         let mut ages = 0..;
-        loaded.retain(|(_, of)| ages.next() < Some(CACHED_SEGMENTS) || Arc::strong_count(of) > 1);
+        loaded.retain(|(_, segment)| {
+            ages.next() < Some(CACHED_SEGMENTS) || Arc::strong_count(segment) > 1
+        });
         let Range { start, end } = places[segment];
         buffer.resize((end - start) as usize, 0);
         let read = file.seek(SeekFrom::Start(start)).and_then(|_| file.read_exact(buffer));

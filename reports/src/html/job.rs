@@ -79,14 +79,14 @@ struct LivesJson {
 impl JobData {
     pub(super) fn new(report: &Report<'_>, tables: &RowTables<'_>) -> JobData {
         let (topology, samples) =
-            (report.topology, report.outcome.trace.as_ref().map_or(&[][..], |of| &of.gauges));
+            (report.topology, report.outcome.trace.as_ref().map_or(&[][..], |trace| &trace.gauges));
         let mut edges = Vec::new();
         for (to, reader) in topology.in_order().enumerate() {
             for (from, writer) in topology.in_order().enumerate() {
                 let inputs = reader
                     .inputs
                     .iter()
-                    .filter(|of| of.from == writer.id && !topology.is_watermark_input(of));
+                    .filter(|input| input.from == writer.id && !topology.is_watermark_input(input));
                 let label =
                     Vec::from_iter(inputs.map(|input| edge_label(topology, input))).join("; ");
                 edges.extend((!label.is_empty()).then_some(EdgeJson { from, to, label }));
@@ -96,9 +96,9 @@ impl JobData {
         serde_json::to_writer(std::io::BufWriter::new(&mut packed), &tables.json)
             .expect("it is plain data");
         JobData {
-            components: topology.in_order().map(|of| component(of, samples)).collect(),
+            components: topology.in_order().map(|spec| component(spec, samples)).collect(),
             edges,
-            times: samples.iter().map(|of| of.at.nanos() / 1_000).collect(),
+            times: samples.iter().map(|sample| sample.at.nanos() / 1_000).collect(),
             lives: BASE64_STANDARD.encode(packed.finish().expect("it is written to memory")),
         }
     }
@@ -108,12 +108,13 @@ fn edge_label(topology: &Topology, input: &Input) -> String {
     let from = topology.component(input.from);
     let stream = &from.streams[usize::from(input.stream.0)];
     let field = |at: &u16| {
-        let label =
-            topology.whole_input().and_then(|of| of.label(&from.name, (*at).into(), &Value::Null));
-        label.map_or(stream.fields.0[usize::from(*at)].as_str(), |of| of.0)
+        let label = topology
+            .whole_input()
+            .and_then(|oracle| oracle.label(&from.name, (*at).into(), &Value::Null));
+        label.map_or(stream.fields.0[usize::from(*at)].as_str(), |label| label.0)
     };
     let grouping = match Vec::from_iter(
-        input.key.iter().map(field).filter(|of| !["", HIDDEN_FIELD].contains(of)),
+        input.key.iter().map(field).filter(|name| !["", HIDDEN_FIELD].contains(name)),
     ) {
         fields if fields.is_empty() => input.grouping.to_string(),
         fields => format!("by {}", fields.join(", ")),
@@ -144,12 +145,12 @@ fn component(component: &Component, samples: &[GaugeSample]) -> ComponentJson {
         },
         first: component.first_task.0 - 1,
         tasks: component.parallelism,
-        received: samples.iter().map(|of| own(of).received).collect(),
-        emitted: samples.iter().map(|of| own(of).emitted).collect(),
-        busy: shares(|of| of.busy),
-        blocked: shares(|of| of.back_pressured),
-        watermark: samples.iter().map(|of| own(of).watermark).collect(),
-        state: samples.iter().map(|of| own(of).state_bytes).collect(),
+        received: samples.iter().map(|sample| own(sample).received).collect(),
+        emitted: samples.iter().map(|sample| own(sample).emitted).collect(),
+        busy: shares(|gauge| gauge.busy),
+        blocked: shares(|gauge| gauge.back_pressured),
+        watermark: samples.iter().map(|sample| own(sample).watermark).collect(),
+        state: samples.iter().map(|sample| own(sample).state_bytes).collect(),
     }
 }
 
@@ -176,9 +177,9 @@ fn listed(all: usize, limit: usize, noun: &str) -> String {
 fn field_columns(rows: &SinkRows) -> impl Iterator<Item = (&str, Align)> {
     rows.fields.iter().map(|field| {
         let mut values =
-            rows.changes.iter().take(TRACED_ROWS).filter_map(|of| of.row.get(&field.name));
-        let is_number =
-            field.is_decimal() || values.any(|of| matches!(of, Value::Int(_) | Value::Float(_)));
+            rows.changes.iter().take(TRACED_ROWS).filter_map(|change| change.row.get(&field.name));
+        let is_number = field.is_decimal()
+            || values.any(|value| matches!(value, Value::Int(_) | Value::Float(_)));
         (field.name.as_str(), if is_number { Right } else { Left })
     })
 }
@@ -213,7 +214,8 @@ impl<'a> RowTables<'a> {
     /// Returns the tables of wrong rows, of each sink, and of late and dropped records.
     pub(super) fn sections(&mut self) -> Vec<Section> {
         let outcome = self.report.outcome;
-        let wrong = self.writer.map(|of| wrong_tables(of.trace, outcome)).unwrap_or_default();
+        let wrong =
+            self.writer.map(|writer| wrong_tables(writer.trace, outcome)).unwrap_or_default();
         let mut sections = Vec::from_iter(wrong.iter().filter_map(|table| self.wrong_rows(table)));
         sections.extend(outcome.rows.iter().enumerate().map(|(at, rows)| self.sink(at, rows)));
         sections.extend([self.late(), self.dropped()]);
@@ -223,7 +225,7 @@ impl<'a> RowTables<'a> {
     fn wrong_rows(&mut self, table: &TableDifference) -> Option<Section> {
         let name = self.report.topology.component(table.component).name.as_str();
         let (sink, pairs, mut rows) = (
-            self.report.outcome.rows.iter().find(|of| of.sink == name)?,
+            self.report.outcome.rows.iter().find(|rows| rows.sink == name)?,
             paired(table),
             Vec::new(),
         );
@@ -237,8 +239,8 @@ impl<'a> RowTables<'a> {
                 let differs = |at| other.is_some_and(|other| other.get(at) != values.get(at));
                 let mut row = TableRow::default();
                 row.cells.push(TableCell::new(labels[usize::from(other.is_some())], class));
-                row.cells.extend(values.iter().enumerate().map(|(at, of)| {
-                    TableCell::new(cell_text(of), if differs(at) { "differs" } else { "" })
+                row.cells.extend(values.iter().enumerate().map(|(at, value)| {
+                    TableCell::new(cell_text(value), if differs(at) { "differs" } else { "" })
                 }));
                 self.link(&mut row, |finder| finder.of_wrong_row(table.component, values));
                 rows.push(row);
@@ -261,7 +263,7 @@ impl<'a> RowTables<'a> {
     fn sink(&mut self, number: usize, sink: &SinkRows) -> Section {
         let (changes, own) =
             (&sink.changes[sink.inherited..], self.report.topology.find(&sink.sink));
-        let has_kinds = changes.iter().any(|of| of.kind != RowKind::Insert);
+        let has_kinds = changes.iter().any(|change| change.kind != RowKind::Insert);
         let rows =
             Vec::from_iter(changes.iter().take(MAX_SINK_ROWS).enumerate().map(|(at, change)| {
                 let values = sink
@@ -273,7 +275,8 @@ impl<'a> RowTables<'a> {
                     [words::instant(change.at)].into_iter().chain(kind).chain(values),
                 );
                 if let Some(own) = own.filter(|_| at < TRACED_ROWS) {
-                    let copy = changes[..at].iter().filter(|of| of.row == change.row).count();
+                    let copy =
+                        changes[..at].iter().filter(|earlier| earlier.row == change.row).count();
                     self.link(&mut row, |finder| finder.of_change(own.id, change, copy));
                 }
                 row
@@ -297,8 +300,10 @@ impl<'a> RowTables<'a> {
     }
 
     fn record_row(&mut self, root: Root, cells: impl IntoIterator<Item = String>) -> TableRow {
-        let (name, text) =
-            (self.report.topology.record_name(root), self.writer.map(|of| of.record_text(root)));
+        let (name, text) = (
+            self.report.topology.record_name(root),
+            self.writer.map(|writer| writer.record_text(root)),
+        );
         let mut row = TableRow::from_iter([name].into_iter().chain(cells).chain(text));
         self.link(&mut row, |finder| finder.of_records([root].into()));
         row
@@ -309,26 +314,26 @@ impl<'a> RowTables<'a> {
         let steps = self
             .writer
             .into_iter()
-            .flat_map(|of| of.trace.steps())
-            .filter(|(_, of)| of.late.is_some() && of.feeds.is_some());
+            .flat_map(|writer| writer.trace.steps())
+            .filter(|(_, step)| step.late.is_some() && step.feeds.is_some());
         let partial = BTreeSet::from_iter(
-            steps.map(|(_, of)| (topology.component_of(of.task).name.as_str(), of.input.0)),
+            steps.map(|(_, step)| (topology.component_of(step.task).name.as_str(), step.input.0)),
         );
-        let rows = late.iter().take(MAX_LISTED).map(|of| {
-            let fate = match of.dropped {
-                true if partial.contains(&(of.component.as_str(), of.root)) => {
+        let rows = late.iter().take(MAX_LISTED).map(|late| {
+            let fate = match late.dropped {
+                true if partial.contains(&(late.component.as_str(), late.root)) => {
                     "missed some windows"
                 }
                 true => "dropped",
                 false => "processed",
             };
             self.record_row(
-                of.root,
+                late.root,
                 [
-                    of.component.clone(),
+                    late.component.clone(),
                     fate.to_string(),
-                    event_time(of.time),
-                    event_time(of.watermark),
+                    event_time(late.time),
+                    event_time(late.watermark),
                 ],
             )
         });

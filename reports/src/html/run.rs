@@ -41,13 +41,13 @@ pub fn page(report: &Report<'_>) -> String {
     let history = outcome.recording.as_ref().unwrap_or(&empty);
     let writer = LifeWriter::new(report, false);
     let mut tables = RowTables::new(report, writer.as_ref());
-    let violation = |of: &Violation| {
+    let violation = |violation: &Violation| {
         context! {
-            name => of.invariant().name(),
-            statement => of.invariant().statement(),
-            sentence => format!("At {}: {}", words::instant(of.at), names.finding(&of.finding)),
-            events => witnesses(report, of),
-            life => tables.life_of_violation(of),
+            name => violation.invariant().name(),
+            statement => violation.invariant().statement(),
+            sentence => format!("At {}: {}", words::instant(violation.at), names.finding(&violation.finding)),
+            events => witnesses(report, violation),
+            life => tables.life_of_violation(violation),
         }
     };
     let violations = Vec::from_iter(outcome.violations().iter().map(violation));

@@ -61,7 +61,7 @@ pub(super) fn draw(plot: &Plot) -> Picture {
     let notes: Vec<String> = plot.notes.iter().flat_map(wrapped).collect();
     let columns = plot.columns.max(1);
     let rows = plot.panels.len().div_ceil(columns);
-    let bars = plot.panels.iter().map(|of| of.bar_names().count()).max().unwrap_or(0);
+    let bars = plot.panels.iter().map(|panel| panel.bar_names().count()).max().unwrap_or(0);
     let row_height = match (columns, rows) {
         _ if bars > 0 => 48.0 + bars as f64 * BAR_ROW_HEIGHT,
         (1, 1) => 430.0,

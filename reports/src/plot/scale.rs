@@ -120,11 +120,18 @@ fn linear_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
     // Long times have ticks at whole minutes or hours.
     let long = [(7_200.0, 3_600.0, "h"), (600.0, 60.0, "min")]
         .into_iter()
-        .find(|of| axis.unit == Unit::Seconds && axis.to >= of.0);
-    if let Some((_, one, name)) = long {
-        let scaled =
-            Axis { unit: Unit::Number, from: axis.from / one, to: axis.to / one, ..axis.clone() };
-        let tick = |of: Tick| Tick { value: of.value * one, label: format!("{} {name}", of.label) };
+        .find(|unit| axis.unit == Unit::Seconds && axis.to >= unit.0);
+    if let Some((_, unit_size, name)) = long {
+        let scaled = Axis {
+            unit: Unit::Number,
+            from: axis.from / unit_size,
+            to: axis.to / unit_size,
+            ..axis.clone()
+        };
+        let tick = |tick: Tick| Tick {
+            value: tick.value * unit_size,
+            label: format!("{} {name}", tick.label),
+        };
         return linear_ticks(&scaled, max_labels).into_iter().map(tick).collect();
     }
     let min_step = span / max_labels.max(1) as f64;
@@ -156,7 +163,7 @@ pub fn quantity(value: f64, unit: Unit) -> String {
     let with_best_unit = |units: &[(f64, &str)]| {
         let (factor, name) = units
             .iter()
-            .find(|(one, _)| round_significant(value) >= *one)
+            .find(|(size, _)| round_significant(value) >= *size)
             .unwrap_or_else(|| units.last().expect("there are units"));
         format!("{} {name}", format_number(value / factor))
     };

@@ -70,13 +70,18 @@ fn outline_data(outline: &Path) -> String {
 
 fn write_shape(out: &mut String, shape: &Shape, used: &mut UsedGlyphs) {
     let _ = match shape {
-        Shape::Fill { points: of, paint } => {
-            writeln!(out, "<path d=\"M{}Z\" {}/>", path_data(of), paint_attributes(*paint, "fill"))
+        Shape::Fill { points, paint } => {
+            writeln!(
+                out,
+                "<path d=\"M{}Z\" {}/>",
+                path_data(points),
+                paint_attributes(*paint, "fill")
+            )
         }
-        Shape::Stroke { points: of, width, paint } => writeln!(
+        Shape::Stroke { points, width, paint } => writeln!(
             out,
             "<path d=\"M{}\" fill=\"none\" {} stroke-width=\"{}\" stroke-linejoin=\"round\"/>",
-            path_data(of),
+            path_data(points),
             paint_attributes(*paint, "stroke"),
             format_coord(*width)
         ),

@@ -127,7 +127,7 @@ pub fn describe_shrinkage(shrinkage: &Shrinkage) -> String {
         ("planted bug", |size| size.bugs),
     ];
     let mut parts: Vec<String> = (sizes.iter())
-        .map(|(name, of)| (name, of(before), of(after)))
+        .map(|(name, measure)| (name, measure(before), measure(after)))
         .filter(|(_, before, after)| before != after)
         .map(|(name, before, after)| format!("{} to {}", plural(before, name), count(after)))
         .collect();

@@ -37,8 +37,8 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
     for (first, topic) in scenario.script_topics() {
         let InputSource::Rows { count, .. } = topic.source else { continue };
         let more = format!("`topics.{}.rows.count` sets their number", first.name);
-        let is_json = first.format.as_ref().is_some_and(|of| of.name == "json");
-        for table in script.sources().into_iter().filter(|of| of.storage == first.storage) {
+        let is_json = first.format.as_ref().is_some_and(|format| format.name == "json");
+        for table in script.sources().into_iter().filter(|source| source.storage == first.storage) {
             let mut note =
                 |text| lines.push(("stand-in", format!("table `{}`: {text}", table.name)));
             if let Ok(Some(rows)) = table.generator_rows()

@@ -51,7 +51,8 @@ fn a_snapshot_follows_the_results_and_nothing_else() {
     // Change the last row, which the snapshot does not list.
     let mut run = Simulation::set("word-count", &SMALL).run(3);
     assert_eq!(run.redacted(), same);
-    let last = run.outcome.rows[0].changes.iter_mut().max_by_key(|of| of.row.clone()).unwrap();
+    let last =
+        run.outcome.rows[0].changes.iter_mut().max_by_key(|change| change.row.clone()).unwrap();
     last.row.values = [last.row.values[0].clone(), i64::MAX.into()].into();
     assert_ne!(run.redacted(), same);
 }

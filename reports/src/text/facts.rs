@@ -37,7 +37,9 @@ fn fact_to_json(fact: Fact, names: &Names<'_>) -> Value {
         Fact::Hex(word) => format!("{word:016x}").into(),
         Fact::Flag(flag) => flag.into(),
         Fact::Duration(span) => span.as_nanos().into(),
-        Fact::Operation(of) => format!("{}#{}", names.node(of.client), of.number).into(),
+        Fact::Operation(operation) => {
+            format!("{}#{}", names.node(operation.client), operation.number).into()
+        }
         other => names.format_default(&other).into(),
     }
 }

@@ -64,10 +64,13 @@ impl Names<'_> {
                 )
             }
             Finding::Unfinished { what } => self.unfinished_run(what),
-            Finding::Submitted { of, finding } => {
-                let names =
-                    Names { places: of.places.clone(), topology: &of.topology, trace: None };
-                format!("{}: {}", of.name, names.finding(finding))
+            Finding::Submitted { of: submitted, finding } => {
+                let names = Names {
+                    places: submitted.places.clone(),
+                    topology: &submitted.topology,
+                    trace: None,
+                };
+                format!("{}: {}", submitted.name, names.finding(finding))
             }
             Finding::Panicked { message, event, seed, executing } => {
                 let origin = match executing {

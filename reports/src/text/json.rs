@@ -30,12 +30,12 @@ pub struct OutcomeJson<'a> {
 impl<'a> OutcomeJson<'a> {
     pub fn new(outcome: &'a RunOutcome, names: &Names<'_>) -> Self {
         let bottleneck = outcome.bottleneck();
-        let bottleneck =
-            bottleneck.map(|of| json!({ "component": of.component, "busy_ppm": of.busiest }));
+        let bottleneck = bottleneck
+            .map(|facts| json!({ "component": facts.component, "busy_ppm": facts.busiest }));
         OutcomeJson {
             verdict: verdict(&outcome.verdict, names),
-            checks: outcome.checks.iter().map(|of| check(of, names)).collect(),
-            warnings: outcome.warnings.iter().map(|of| warning(of, names)).collect(),
+            checks: outcome.checks.iter().map(|result| check(result, names)).collect(),
+            warnings: outcome.warnings.iter().map(|found| warning(found, names)).collect(),
             script: Vec::new(),
             bottleneck,
             outcome,

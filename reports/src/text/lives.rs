@@ -13,8 +13,8 @@ use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::step::{HeldUse, SnapshotScope, StepKind, TaskStep};
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::trace::{Trace, TraceEvent, shown_key};
 use stormglass_scenarios::trace::lineage::Concern;
+use stormglass_scenarios::trace::{Trace, TraceEvent, shown_key};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_sql::timestamp_text;
@@ -23,7 +23,7 @@ use stormglass_studies::failure::explain::lives::{LifeEvent, LifeFinder, Lives};
 use crate::page::printable;
 use crate::summary::report::Report;
 use crate::text::recovery::restart_reason;
-use crate::text::words::{Names, count, plural, self};
+use crate::text::words::{self, Names, count, plural};
 
 pub(crate) mod difference;
 
@@ -106,11 +106,16 @@ impl<'a> LifeWriter<'a> {
 
     fn value(&self, value: &Value) -> String {
         match value {
-            Value::Int(time) if self.event_times.as_ref().is_some_and(|of| of.contains(time)) => {
+            Value::Int(time)
+                if self.event_times.as_ref().is_some_and(|times| times.contains(time)) =>
+            {
                 event_time(*time)
             }
             Value::List(items) => {
-                format!("[{}]", Vec::from_iter(items.iter().map(|of| self.value(of))).join(", "))
+                format!(
+                    "[{}]",
+                    Vec::from_iter(items.iter().map(|item| self.value(item))).join(", ")
+                )
             }
             other => other.to_string(),
         }
@@ -128,9 +133,13 @@ impl<'a> LifeWriter<'a> {
         for (at, (name, value)) in
             from.streams[usize::from(stream.0)].fields.0.iter().zip(values).enumerate()
         {
-            let label =
-                self.trace.topology.whole_input().and_then(|of| of.label(&from.name, at, value));
-            let text = label.as_ref().map_or_else(|| self.value(value), |of| of.1.to_string());
+            let label = self
+                .trace
+                .topology
+                .whole_input()
+                .and_then(|oracle| oracle.label(&from.name, at, value));
+            let text =
+                label.as_ref().map_or_else(|| self.value(value), |label| label.1.to_string());
             let (name, value) = label.unwrap_or((name, value.clone()));
             match value.as_str().and_then(RowKind::named) {
                 Some(change) if (at, name) == (0, "change") => kind = format!("{} ", change.name()),
@@ -144,7 +153,7 @@ impl<'a> LifeWriter<'a> {
 
     fn key(&self, step: &TaskStep, key: &[Value]) -> String {
         let values = Vec::from_iter(
-            shown_key(&self.trace.topology, step, key).iter().map(|of| self.value(of)),
+            shown_key(&self.trace.topology, step, key).iter().map(|value| self.value(value)),
         );
         format!("({})", shortened(&values.join(", ")))
     }
@@ -157,8 +166,8 @@ impl<'a> LifeWriter<'a> {
             .map(|(at, cell)| {
                 let name =
                     if Some(at) == component.timing.timer_slot { "timers" } else { cell.name };
-                let value = state.get(usize::from(at)).filter(|of| **of != Value::Null);
-                (name, value.map_or("empty".to_string(), |of| shortened(&self.value(of))))
+                let value = state.get(usize::from(at)).filter(|value| **value != Value::Null);
+                (name, value.map_or("empty".to_string(), |value| shortened(&self.value(value))))
             })
             .collect()
     }
@@ -195,8 +204,8 @@ impl<'a> LifeWriter<'a> {
         match &step.kind {
             StepKind::Read => {
                 let same_spout = |at: &usize| {
-                    self.trace.step(*at).is_some_and(|of| {
-                        topology.component_of(of.task).id == topology.component_of(step.task).id
+                    self.trace.step(*at).is_some_and(|other| {
+                        topology.component_of(other.task).id == topology.component_of(step.task).id
                     })
                 };
                 let is_again =
@@ -281,15 +290,17 @@ impl<'a> LifeWriter<'a> {
             )
         }));
         let cells = self.cells(step, &step.before).into_iter().zip(self.cells(step, &step.after));
-        parts.extend((0..).zip(cells).filter(|of| step.changes_cell(of.0)).map(|of| of.1).map(
-            |((name, old), (_, new))| match new.as_str() {
-                _ if old != new && (self.shows_state || name == "timers" && new.len() < 80) => {
-                    format!("{name}: {old} → {new}")
-                }
-                "empty" => format!("clears `{name}`"),
-                _ => format!("changes `{name}`"),
-            },
-        ));
+        parts.extend(
+            (0..).zip(cells).filter(|cell| step.changes_cell(cell.0)).map(|cell| cell.1).map(
+                |((name, old), (_, new))| match new.as_str() {
+                    _ if old != new && (self.shows_state || name == "timers" && new.len() < 80) => {
+                        format!("{name}: {old} → {new}")
+                    }
+                    "empty" => format!("clears `{name}`"),
+                    _ => format!("changes `{name}`"),
+                },
+            ),
+        );
         parts.push(format!("emits {}", self.emitted(step)));
         parts.extend(
             index
@@ -346,21 +357,23 @@ impl<'a> LifeWriter<'a> {
                 checkpoint.0
             ),
             O::TransactionAborted { task: by, checkpoint, records, .. } => {
-                let of = checkpoint.map_or("in an open transaction".to_string(), |of| {
-                    format!("for checkpoint {}", of.0)
-                });
-                format!("discards {} of {} {of}", rows(records), task(by))
+                let transaction = checkpoint
+                    .map_or("in an open transaction".to_string(), |checkpoint| {
+                        format!("for checkpoint {}", checkpoint.0)
+                    });
+                format!("discards {} of {} {transaction}", rows(records), task(by))
             }
             O::Appended { task: by, print, .. } | O::Upserted { task: by, print, .. } => {
                 let row = self
                     .trace
                     .values
                     .get(&print)
-                    .map_or("a row".to_string(), |of| shortened(&words::tuple(of)));
+                    .map_or("a row".to_string(), |values| shortened(&words::tuple(values)));
                 format!("publishes {row} of {}", task(by))
             }
             O::Granted { generation, restore, .. } => {
-                let restart = self.outcome.restarts.iter().find(|of| of.generation == generation.0);
+                let restart =
+                    self.outcome.restarts.iter().find(|restart| restart.generation == generation.0);
                 let from = match restore {
                     Some(checkpoint) => format!(" from checkpoint {}", checkpoint.0),
                     None if self.outcome.checkpoints.triggered > 0 => {
@@ -368,8 +381,8 @@ impl<'a> LifeWriter<'a> {
                     }
                     None => String::new(),
                 };
-                let reason =
-                    restart.map_or(String::new(), |of| format!(" ({})", restart_reason(of)));
+                let reason = restart
+                    .map_or(String::new(), |restart| format!(" ({})", restart_reason(restart)));
                 format!("restarts the job{from}, as generation {}{reason}", generation.0)
             }
             O::Queue(QueueBrokerEvent::Delivered { task: to, root, returns, .. }) => format!(
@@ -440,14 +453,14 @@ impl<'a> LifeWriter<'a> {
                 .map(|at| &self.trace.entries[*at]);
             starts
                 .rev()
-                .find(|of| of.at <= at)
-                .is_some_and(|of| self.names.node(of.node) == fault.target.0)
+                .find(|start| start.at <= at)
+                .is_some_and(|start| self.names.node(start.node) == fault.target.0)
         };
         let tasks = Vec::from_iter(
             (1..=self.trace.topology.tasks())
                 .map(TaskId)
                 .filter(is_there)
-                .map(|of| self.names.task(of)),
+                .map(|task| self.names.task(task)),
         );
         let tasks = if tasks.is_empty() {
             String::new()
@@ -483,21 +496,27 @@ impl<'a> LifeWriter<'a> {
             LifeEvent::Entry(index) => match &self.trace.entries[index].event {
                 TraceEvent::Step(step, _) => {
                     let (place, text) = (self.names.task(step.task), self.step(step, Some(index)));
-                    match self.trace.divergence.as_ref().is_some_and(|of| of.found == Some(index)) {
+                    match self
+                        .trace
+                        .divergence
+                        .as_ref()
+                        .is_some_and(|divergence| divergence.found == Some(index))
+                    {
                         true => (LineKind::Wrong, (place, text + " ← the first difference")),
                         false => (LineKind::Data, (place, text)),
                     }
                 }
                 TraceEvent::Error(error) => {
-                    let place = self.trace.step(index - 1).map(|of| self.names.task(of.task));
+                    let place = self.trace.step(index - 1).map(|step| self.names.task(step.task));
                     (
                         LineKind::Fault,
                         (place.unwrap_or_default(), format!("fails: {}", shortened(error))),
                     )
                 }
-                TraceEvent::Observed(of) => {
-                    let (place, mut text) = self.observation(self.trace.entries[index].node, of);
-                    if let Observation::Acking(AckingEvent::Failed { root, .. }) = *of
+                TraceEvent::Observed(observation) => {
+                    let (place, mut text) =
+                        self.observation(self.trace.entries[index].node, observation);
+                    if let Observation::Acking(AckingEvent::Failed { root, .. }) = *observation
                         && self.trace.full_at.is_none()
                         && self.finder.lineage.readings(root).all(|read| read < index)
                     {

@@ -120,12 +120,15 @@ fn render(columns: &[Column], indent: usize, terminal: Terminal) -> String {
 pub fn change_lines(sinks: &[SinkRows], window: &Range<Instant>) -> impl Iterator<Item = String> {
     let mut changes = Vec::new();
     for rows in sinks {
-        let within = rows.changes.iter().enumerate().filter(|(_, of)| window.contains(&of.at));
+        let within =
+            rows.changes.iter().enumerate().filter(|(_, change)| window.contains(&change.at));
         changes.extend(within.map(|(at, change)| (at >= rows.inherited, &rows.sink, change)));
     }
     // Time restarts from zero after a savepoint, so sort the earlier run's changes first.
     changes.sort_by_key(|(is_own, _, change)| (*is_own, change.at));
-    changes.into_iter().map(|(_, sink, of)| of.row.change_line(sink, of.at, of.kind))
+    changes
+        .into_iter()
+        .map(|(_, sink, change)| change.row.change_line(sink, change.at, change.kind))
 }
 
 /// Returns the changes of all sinks as the keys and values of their records. A sink that cannot be
@@ -155,7 +158,7 @@ fn encode_sink(script: Option<&Script>, mut rows: SinkRows) -> Result<SinkRows, 
     for change in &mut rows.changes {
         let tuple = [&[change.kind.name().into()], &change.row.values[..]].concat();
         let record = codec.write(&tuple).map_err(|why| why.0)?;
-        let values = [record.key(), record.value()].map(|of| of.map_or(Value::Null, shown));
+        let values = [record.key(), record.value()].map(|bytes| bytes.map_or(Value::Null, shown));
         change.row = PublishedRow { values: values.into(), fields: fields.clone() };
     }
     Ok(rows)

@@ -89,7 +89,7 @@ fn every_finding_has_its_sentence() {
     let [words, count, publish] = ["words", "count", "publish"].map(|name| cluster.task(name));
     let [counts, sink] = ["count", "publish"].map(|name| cluster.component(name));
     let (name, places) = (Name("page-views".to_string()), ClusterLayout::new(&cluster.scenario));
-    let of = FindingTopology { name, places, topology: Arc::clone(&cluster.topology) };
+    let submitted = FindingTopology { name, places, topology: Arc::clone(&cluster.topology) };
     let (worker, leader) = (cluster.node(Role::Worker, 2), cluster.node(Role::Coordinator, 1));
     let client = cluster.node(Role::Client, 1);
     let (generation, checkpoint, key, root) = (G2, CHECKPOINT, KEY, root(7));
@@ -369,7 +369,7 @@ fn every_finding_has_its_sentence() {
         },
         R::EarlyChange { index: Index(7), term: Term(2) }.for_replica(leader),
         C::RestartedInVain { generation }.for_process(leader),
-        F::Submitted { of, finding: Box::new(F::SinkFailed { task: publish }) },
+        F::Submitted { of: submitted, finding: Box::new(F::SinkFailed { task: publish }) },
     ];
     assert_all(F::NAMES, all.iter().map(F::name));
     let names = cluster.names();
@@ -611,7 +611,7 @@ fn every_reason_has_its_sentence() {
         LossProof::Outputs { log: copy("receiver", DamageKind::Overwritten) },
         LossProof::Assumption { outage, timeout },
     ];
-    let proofs = proofs.map(|of| describe_proof(&of) + "\n");
+    let proofs = proofs.map(|proof| describe_proof(&proof) + "\n");
     insta::assert_snapshot!(lines.concat() + &proofs.concat());
 }
 
@@ -743,6 +743,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
     assert_all(Warning::NAMES, warnings.iter().map(Warning::name));
     let names = cluster.names();
     let skipped = skipped.iter().map(|why| format!("{}: {}\n", why.name(), names.skip_reason(why)));
-    let warnings = warnings.iter().map(|of| format!("{}: {}\n", of.name(), names.warning(of)));
+    let warnings =
+        warnings.iter().map(|warning| format!("{}: {}\n", warning.name(), names.warning(warning)));
     insta::assert_snapshot!(skipped.chain(warnings).collect::<String>());
 }

@@ -133,10 +133,10 @@ impl Names<'_> {
     }
 
     fn failing_processes(&self, failing: &CrashLoop) -> String {
-        let CrashLoop { role, processes, total: of, node, exits: times } = *failing;
+        let CrashLoop { role, processes, total, node, exits: times } = *failing;
         let subject = match node {
             Some(node) => self.node(node),
-            None => format!("{processes} of {of} {role} processes"),
+            None => format!("{processes} of {total} {role} processes"),
         };
         format!("{subject} exited {}", plural(times.into(), "time"))
     }

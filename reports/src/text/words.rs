@@ -32,7 +32,11 @@ pub fn amount(amount: MetricValue) -> String {
 pub fn tuple(values: &[Value]) -> String {
     let kind = values.first().and_then(Value::as_str).and_then(RowKind::named);
     let texts = Vec::from_iter(values[usize::from(kind.is_some())..].iter().map(Value::to_string));
-    format!("{}({})", kind.map_or(String::new(), |of| format!("{} ", of.name())), texts.join(", "))
+    format!(
+        "{}({})",
+        kind.map_or(String::new(), |kind| format!("{} ", kind.name())),
+        texts.join(", ")
+    )
 }
 
 /// Resolves the IDs of a run's processes and tasks to names.
@@ -83,7 +87,7 @@ impl Names<'_> {
     pub fn observation_in_words(&self, observer: NodeId, observation: &Observation) -> String {
         let (mut facts, mut kinds) = (Vec::new(), observation.kind().facts.iter());
         observation.facts(&mut |name, fact| {
-            let fact = match (kinds.next().map_or("", |of| of.form), fact) {
+            let fact = match (kinds.next().map_or("", |kind| kind.form), fact) {
                 ("generation", Fact::Id(0, _)) => Fact::Id(0, "no generation".to_string()),
                 ("checkpoint", Fact::Id(n, _)) if name == "version" => {
                     Fact::Id(n, format!("version {n}"))
@@ -118,7 +122,7 @@ impl Names<'_> {
         while let (Some(placeholder), Some(text)) = (pieces.next(), pieces.next()) {
             let (hole, fallback) = placeholder.split_once('|').unwrap_or((placeholder, ""));
             let (name, spec) = hole.split_once(':').unwrap_or((hole, ""));
-            let (_, fact) = facts.iter().find(|(one, _)| *one == name).expect("a test has it");
+            let (_, fact) = facts.iter().find(|(known, _)| *known == name).expect("a test has it");
             let subject = match fact {
                 Fact::Processes(nodes) => nodes.first().copied(),
                 Fact::Operation(OperationId { client, .. }) => Some(*client),
@@ -140,8 +144,8 @@ impl Names<'_> {
         let number = match fact {
             Fact::Missing => return fallback.to_string(),
             Fact::Flag(flag) => return if *flag { spec } else { fallback }.to_string(),
-            Fact::Operation(of) if spec == "by" => return self.node(of.client),
-            Fact::Operation(of) => of.number.into(),
+            Fact::Operation(operation) if spec == "by" => return self.node(operation.client),
+            Fact::Operation(operation) => operation.number.into(),
             Fact::Number(n) | Fact::Hex(n) | Fact::Id(n, _) => *n,
             Fact::Partition(partition) => partition.0.into(),
             _ => 0,
@@ -152,7 +156,7 @@ impl Names<'_> {
             ("root", Fact::Tuple(root, _) | Fact::Record(root)) => self.topology.record_name(*root),
             _ if spec.contains('@') => self
                 .values(number)
-                .map_or_else(|| fallback.to_string(), |of| spec.replace('@', &of)),
+                .map_or_else(|| fallback.to_string(), |text| spec.replace('@', &text)),
             (",", _) => count(number),
             (_, Fact::Duration(time)) if spec.contains('=') => spec.replace('=', &time.to_string()),
             ("byte", _) => bytes(number),
@@ -180,20 +184,21 @@ impl Names<'_> {
             Fact::Component(component) => self.component(*component).to_string(),
             Fact::Partition(partition) => self.topology.partition_name(*partition),
             Fact::Record(root) => self.topology.record_name(*root),
-            Fact::Values(of) => self.values(*of).unwrap_or_else(|| "a row".to_string()),
+            Fact::Values(fingerprint) => {
+                self.values(*fingerprint).unwrap_or_else(|| "a row".to_string())
+            }
             Fact::Tuple(root, child) => {
                 let steps = self.trace.into_iter().flat_map(Trace::steps);
-                let texts =
-                    steps.filter(|(_, of)| of.input == (*root, *child)).filter_map(|(_, step)| {
-                        match &step.kind {
-                            StepKind::Tuple { from, values, .. } => Some(tuple(&shown_values(
-                                self.topology,
-                                self.topology.component_of(*from),
-                                values,
-                            ))),
-                            _ => None,
-                        }
-                    });
+                let texts = steps.filter(|(_, step)| step.input == (*root, *child)).filter_map(
+                    |(_, step)| match &step.kind {
+                        StepKind::Tuple { from, values, .. } => Some(tuple(&shown_values(
+                            self.topology,
+                            self.topology.component_of(*from),
+                            values,
+                        ))),
+                        _ => None,
+                    },
+                );
                 // Tuples of different components or attempts can have the same id.
                 let mut texts = BTreeSet::from_iter(texts);
                 let text = texts
@@ -207,7 +212,9 @@ impl Names<'_> {
                 nodes.iter().map(|node| self.node(*node)).collect::<Vec<_>>().join(" and ")
             }
             Fact::Replica(id) => self.replica(*id),
-            Fact::Operation(of) => format!("{} of {}", of.number, self.node(of.client)),
+            Fact::Operation(operation) => {
+                format!("{} of {}", operation.number, self.node(operation.client))
+            }
         }
     }
 

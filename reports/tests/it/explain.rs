@@ -97,7 +97,7 @@ fn records_and_keys_that_do_not_exist_are_refused() {
         "--key Rome",
     ];
     insta::assert_snapshot!(
-        questions.map(|of| explain_query(&folder, PER_MINUTE, of).err).concat()
+        questions.map(|question| explain_query(&folder, PER_MINUTE, question).err).concat()
     );
 }
 
@@ -122,7 +122,7 @@ fn a_record_is_followed_only_to_its_own_rows() {
         let output = explain_query(&folder, query, "--record p0@0");
         let rows =
             output.out.lines().filter_map(|line| line.split_once("writes +I (")?.1.split_once(')'));
-        let mut rows = Vec::from_iter(rows.map(|of| of.0.to_string()));
+        let mut rows = Vec::from_iter(rows.map(|row| row.0.to_string()));
         rows.sort();
         rows
     };
@@ -157,7 +157,7 @@ fn wrong_state_is_shown_by_its_key_with_both_states() {
             ])
             .out;
         let case =
-            found.split_whitespace().find(|of| of.ends_with(".min.case.json")).expect(&found);
+            found.split_whitespace().find(|word| word.ends_with(".min.case.json")).expect(&found);
         let text = folder.run(&["explain", case, "--forks", "1", "--points", "1"]).out;
         let words = Vec::from_iter(text.split_whitespace()).join(" ");
         assert!(

@@ -122,8 +122,8 @@ fn what_is_written_changes_nothing_and_a_window_is_a_part_of_it() {
     let part = folder.read("part.jsonl");
     assert!(!expected.is_empty() && expected.len() < all.lines().count());
     assert_eq!(part.lines().collect::<Vec<_>>(), expected);
-    let one = all.lines().find(|line| line.contains("\"checkpoint-acked\"")).unwrap();
-    insta::assert_snapshot!(one);
+    let acked = all.lines().find(|line| line.contains("\"checkpoint-acked\"")).unwrap();
+    insta::assert_snapshot!(acked);
 }
 
 /// Each metric family is contiguous and has HELP and TYPE lines. Each sample has labels and a
@@ -159,7 +159,9 @@ fn metrics_are_what_prometheus_reads() {
     assert!(families.len() > 25, "{families:?}");
     let shown: Vec<&str> = text
         .lines()
-        .filter(|line| ["checkpoint", "recover", "restarts_"].iter().any(|of| line.contains(of)))
+        .filter(|line| {
+            ["checkpoint", "recover", "restarts_"].iter().any(|word| line.contains(word))
+        })
         .collect();
     insta::assert_snapshot!(shown.join("\n"));
 }

@@ -11,7 +11,7 @@ use crate::program::{Folder, ProgramOutput};
 /// Whether Python can import these modules. Otherwise the test says that it is skipped.
 pub(crate) fn has_python(modules: &str) -> bool {
     let output = Command::new("python3").args(["-c", &format!("import {modules}")]).output();
-    let is_there = output.is_ok_and(|of| of.status.success());
+    let is_there = output.is_ok_and(|output| output.status.success());
     if !is_there {
         // The harness hides the output of `eprintln!`.
         _ = writeln!(
@@ -77,7 +77,8 @@ fn correct_jobs_hold_under_random_faults() {
     let one_by_one =
         ["if acks == len(held) < 90: emit(acks % 3, acks, id=acks); held.append(0)", RELIABLE[1]];
     let pausing = ["n % 5 or emit(n % 3, n, id=n)", RELIABLE[1]];
-    let spouts = [all_at_once, later, at_the_back, one_by_one, pausing].map(|of| (of, PASS, ""));
+    let spouts =
+        [all_at_once, later, at_the_back, one_by_one, pausing].map(|program| (program, PASS, ""));
     for (spout, bolt, more) in spouts.into_iter().chain([(RELIABLE, batches, ticks)]) {
         let Some(folder) = job("correct", spout, bolt) else { return };
         assert_says(

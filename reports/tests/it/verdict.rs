@@ -32,7 +32,7 @@ fn a_result_that_was_not_compared_is_not_called_equal() {
     let all: Value = serde_json::from_str(&folder.run(&["run", "q.toml", "--json"]).out).unwrap();
     let checks = all["checks"].as_array().unwrap();
     assert!(checks.contains(&json!({ "check": "no-loss", "ran": true })), "{checks:?}");
-    let whole = checks.iter().find(|of| of["check"] == "whole-input").unwrap();
+    let whole = checks.iter().find(|check| check["check"] == "whole-input").unwrap();
     assert_eq!([&whole["ran"], &whole["reason"]], [&json!(false), &json!("abstained")]);
 }
 

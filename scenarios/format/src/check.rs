@@ -178,7 +178,7 @@ fn check_scale(scenario: &Scenario) -> Result<(), InvalidValue> {
 /// Checks the keys that need a script, and those that exclude one.
 fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
     let choice = &scenario.topology;
-    let has_upgrade = scenario.operations.iter().any(|of| of.operation.is_upgrade());
+    let has_upgrade = scenario.operations.iter().any(|spec| spec.operation.is_upgrade());
     let of_upgrade = has_upgrade.then_some(Operation::UPGRADE_HAZARD);
     let names = HazardKind::ALL.iter().map(|kind| kind.name()).chain(of_upgrade);
     for (number, name) in (1..).zip(&scenario.allow_hazards) {
@@ -201,7 +201,7 @@ fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
             "allow-hazards",
             !has_script
                 && choice.sql.is_none()
-                && scenario.allow_hazards.iter().any(|of| of != Operation::UPGRADE_HAZARD),
+                && scenario.allow_hazards.iter().any(|hazard| hazard != Operation::UPGRADE_HAZARD),
         ),
     ];
     let Some((key, _)) = keys.iter().find(|(_, is_wrong)| *is_wrong) else { return Ok(()) };

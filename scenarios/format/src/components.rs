@@ -41,7 +41,7 @@ impl Spout for KafkaSpout {
 
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let text = |bytes: Option<&[u8]>| {
-            bytes.map_or(Value::Null, |of| String::from_utf8_lossy(of).as_ref().into())
+            bytes.map_or(Value::Null, |bytes| String::from_utf8_lossy(bytes).as_ref().into())
         };
         let at = out.position();
         out.emit(&[
@@ -69,7 +69,7 @@ fn json_table(table: &TreeNode) -> Map<String, Json> {
             _ => node.to_string().parse().unwrap_or_default(),
         }
     }
-    table.entries().iter().map(|of| (of.key.clone(), convert(&of.value))).collect()
+    table.entries().iter().map(|entry| (entry.key.clone(), convert(&entry.value))).collect()
 }
 
 fn names(fields: &[String]) -> Vec<&str> {
@@ -107,7 +107,7 @@ impl Scenario {
     /// Whether the job has child processes.
     pub fn has_programs(&self) -> bool {
         !self.topology.functions.is_empty()
-            || self.topology.components.values().any(|of| of.kind.is_program())
+            || self.topology.components.values().any(|spec| spec.kind.is_program())
     }
 
     /// Returns the scenario of one run, whose children get their answers from `programs`.
@@ -122,10 +122,10 @@ impl Scenario {
             .topology
             .functions
             .values()
-            .map(|of| (of.file.clone(), python(&of.file)))
+            .map(|function| (function.file.clone(), python(&function.file)))
             .collect();
-        let shells = self.topology.components.values().filter(|of| of.kind.is_program());
-        let all = shells.map(|of| self.component_program(of)).chain(files.values().cloned());
+        let shells = self.topology.components.values().filter(|spec| spec.kind.is_program());
+        let all = shells.map(|spec| self.component_program(spec)).chain(files.values().cloned());
         let commands: BTreeSet<String> = all.map(|program| format!("\n{program}")).collect();
         if commands.is_empty() {
             return Ok(self);
@@ -139,9 +139,10 @@ impl Scenario {
                 Diagnostic::new(self.origin.source(), "this job would start programs").help(help)
             );
         }
-        let open =
-            |of| Arc::new(PythonFile::new(ChildProgram { programs: programs.clone(), seed, ..of }));
-        let files = files.into_iter().map(|(name, of)| (name, open(of))).collect();
+        let open = |program| {
+            Arc::new(PythonFile::new(ChildProgram { programs: programs.clone(), seed, ..program }))
+        };
+        let files = files.into_iter().map(|(name, program)| (name, open(program))).collect();
         self.origin = self.origin.with_programs((programs.clone(), seed), files)?;
         Ok(self)
     }
@@ -166,7 +167,9 @@ impl Scenario {
     /// Returns the sinks for the streams of programs that nothing reads: name, emitter and stream.
     fn result_sinks(&self, builder: &TopologyBuilder) -> Vec<[String; 3]> {
         let mut sinks = Vec::new();
-        for (name, spec) in self.topology.components.iter().filter(|(_, of)| of.kind.is_program()) {
+        for (name, spec) in
+            self.topology.components.iter().filter(|(_, spec)| spec.kind.is_program())
+        {
             for stream in spec.declared_streams().into_keys() {
                 if !self.read_streams(builder, name).contains_key(&stream) {
                     let is_main = [DEFAULT_STREAM, ACKED_STREAM].contains(&stream.as_str());
@@ -187,9 +190,9 @@ impl Scenario {
             .topology
             .components
             .values()
-            .flat_map(|of| &of.inputs)
-            .filter(|of| of.from == emitter);
-        let own = inputs.map(|of| (&*of.stream, of.grouping == StormGrouping::Direct));
+            .flat_map(|spec| &spec.inputs)
+            .filter(|input| input.from == emitter);
+        let own = inputs.map(|input| (&*input.stream, input.grouping == StormGrouping::Direct));
         own.chain(builder.subscriptions_to(emitter))
             .map(|(name, is_direct)| (name.into(), is_direct))
             .collect()
@@ -202,9 +205,9 @@ impl Scenario {
         conf.extend(json_table(&storm.conf.0));
         if let Some(Json::Array(classes)) = conf.get(KRYO) {
             // Storm turns the list into a map from classes to their serializers.
-            let entries = |of: &Json| {
-                of.as_object().cloned().unwrap_or_else(|| {
-                    of.as_str().map(|class| (class.into(), Json::Null)).into_iter().collect()
+            let entries = |json: &Json| {
+                json.as_object().cloned().unwrap_or_else(|| {
+                    json.as_str().map(|class| (class.into(), Json::Null)).into_iter().collect()
                 })
             };
             conf.insert(KRYO.into(), classes.iter().flat_map(entries).collect());
@@ -302,7 +305,7 @@ impl Scenario {
             let spec = &components[from];
             let sink = builder.sink(name, 1).shuffle_stream(from, stream).plain().cpu(Span::ZERO);
             if !spec.key.is_empty()
-                && spec.key.iter().all(|of| spec.declared_streams()[stream].contains(of))
+                && spec.key.iter().all(|field| spec.declared_streams()[stream].contains(field))
             {
                 sink.key(&names(&spec.key)).idempotent();
                 keyed.insert(from);
@@ -323,10 +326,10 @@ impl Scenario {
                         name,
                         streams
                             .into_iter()
-                            .map(|of| {
+                            .map(|stream| {
                                 (
-                                    of.name.into(),
-                                    of.fields.0.into_iter().map(String::from).collect(),
+                                    stream.name.into(),
+                                    stream.fields.0.into_iter().map(String::from).collect(),
                                 )
                             })
                             .collect(),

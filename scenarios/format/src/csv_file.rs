@@ -70,7 +70,8 @@ impl<'a> Iterator for CsvFile<'a> {
         }
         self.next_line += 1;
         self.rest = &self.rest[text.len()..];
-        let text = text.strip_suffix('\n').map_or(text, |it| it.strip_suffix('\r').unwrap_or(it));
+        let text =
+            text.strip_suffix('\n').map_or(text, |line| line.strip_suffix('\r').unwrap_or(line));
         Some(CsvRow { line, text, has_quote, has_open_quote })
     }
 }
@@ -191,7 +192,7 @@ impl<'a> CsvFile<'a> {
             let exact = names.iter().position(|name| name == column);
             let is_free = |name: &String| !columns.contains(name);
             exact.or_else(|| {
-                names.iter().position(|it| it.eq_ignore_ascii_case(column) && is_free(it))
+                names.iter().position(|name| name.eq_ignore_ascii_case(column) && is_free(name))
             })
         };
         let found: Vec<Option<usize>> = columns.iter().map(position).collect();
@@ -218,7 +219,8 @@ impl<'a> CsvFile<'a> {
             return Err(problem.help("export the file with commas, and line ends of LF or CRLF"));
         }
         // A header of one word, such as `record`, names no columns.
-        let is_word = |name: &String| name.chars().all(|it| it.is_alphanumeric() || it == '_');
+        let is_word =
+            |name: &String| name.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
         let is_anonymous = names_none && matches!(&names[..], [only] if is_word(only));
         let is_unrelated = |(name, column): &(&String, &String)| {
             let (name, column) = (name.to_lowercase(), column.to_lowercase());

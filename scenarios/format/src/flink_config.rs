@@ -206,7 +206,7 @@ impl FlinkConfig {
         values: &[&'static str],
     ) -> Result<Option<&'static str>, Diagnostic> {
         self.read(option, &values.join(" or "), |text| {
-            values.iter().copied().find(|of| of.eq_ignore_ascii_case(text))
+            values.iter().copied().find(|value| value.eq_ignore_ascii_case(text))
         })
     }
 
@@ -217,7 +217,7 @@ impl FlinkConfig {
     fn count(&self, option: &str, min: u32) -> Result<Option<u32>, Diagnostic> {
         let range = min..=i32::MAX as u32;
         self.read(option, &format!("a whole number from {min} to {}", range.end()), |text| {
-            text.parse().ok().filter(|of| range.contains(of))
+            text.parse().ok().filter(|number| range.contains(number))
         })
     }
 
@@ -353,6 +353,6 @@ impl FlinkBackend {
             ("rocksdb", FlinkBackend::RocksDb),
             ("forst", FlinkBackend::ForSt),
         ];
-        names.iter().find(|(name, _)| class.to_lowercase().contains(name)).map(|of| of.1)
+        names.iter().find(|(name, _)| class.to_lowercase().contains(name)).map(|entry| entry.1)
     }
 }

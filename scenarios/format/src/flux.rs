@@ -42,7 +42,7 @@ fn read_config(config: &Entry) -> Result<Map<String, Value>, Diagnostic> {
     let read = |(key, entry): (String, Entry)| match entry.json() {
         value
             if key.starts_with("topology.")
-                && NUMERIC.iter().any(|of| key.ends_with(of))
+                && NUMERIC.iter().any(|suffix| key.ends_with(suffix))
                 && !(value.is_u64() || value.is_null()) =>
         {
             Err(entry
@@ -80,7 +80,7 @@ fn read_input(stream: &Entry) -> Result<ComponentInput, Diagnostic> {
         }
     };
     fields.retain(|_| grouping == StormGrouping::Fields);
-    let name = entry.require("streamId").map_or(Ok(DEFAULT_STREAM.into()), |of| of.text())?;
+    let name = entry.require("streamId").map_or(Ok(DEFAULT_STREAM.into()), |id| id.text())?;
     Ok(ComponentInput { from: stream.require("from")?.text()?, stream: name, grouping, fields })
 }
 
@@ -111,7 +111,7 @@ impl FluxTopology {
             flux.notes.extend(
                 document
                     .require("includes")
-                    .map(|of| of.note("Flux ignores the includes of an included file")),
+                    .map(|includes| includes.note("Flux ignores the includes of an included file")),
             );
             documents.push((document, include.get("override").json() == true));
         }
@@ -139,11 +139,9 @@ impl FluxTopology {
             for list in ["components", "spouts", "bolts"] {
                 for entry in document.get(list).items()? {
                     let earlier = own.insert((list, entry.require("id")?.text()?), entry);
-                    flux.notes.extend(
-                        earlier.map(|of| {
-                            of.note("a later entry has the same id, and replaces this one")
-                        }),
-                    );
+                    flux.notes.extend(earlier.map(|earlier| {
+                        earlier.note("a later entry has the same id, and replaces this one")
+                    }));
                 }
             }
             own.retain(|key, _| overrides || !defined.contains_key(key));
@@ -151,7 +149,7 @@ impl FluxTopology {
             streams.extend(document.get("streams").items()?);
         }
         flux.wire(&defined, &streams)?;
-        if !flux.components.values().any(|of| of.kind.is_spout()) {
+        if !flux.components.values().any(|component| component.kind.is_spout()) {
             return Err(main
                 .error("the topology has no spout")
                 .help("a Flux file has `name`, `spouts`, `bolts` and `streams`"));
@@ -169,7 +167,8 @@ impl FluxTopology {
         for ((list, id), entry) in defined.iter().filter(|((list, _), _)| *list != "components") {
             let is_spout = *list == "spouts";
             let component = FluxComponent::read(entry, is_spout, &beans, &mut self.notes)?;
-            if !is_spout && !streams.iter().any(|of| of.get("to").text().is_ok_and(|to| to == *id))
+            if !is_spout
+                && !streams.iter().any(|stream| stream.get("to").text().is_ok_and(|to| to == *id))
             {
                 self.notes
                     .push(entry.note(&format!("no stream leads to `{id}`, so Flux leaves it out")));
@@ -182,19 +181,23 @@ impl FluxTopology {
             }
         }
         let declared = self.components.clone();
-        let declared = declared.iter().map(|(id, of)| (id.as_str(), of.streams.clone())).collect();
+        let declared = declared
+            .iter()
+            .map(|(id, component)| (id.as_str(), component.streams.clone()))
+            .collect();
         // The last entry for a stream counts.
         for stream in streams.iter().rev() {
             let (input, to) = (read_input(stream)?, stream.require("to")?.text()?);
-            let Some(bolt) = self.components.get_mut(&to).filter(|of| !of.kind.is_spout()) else {
+            let Some(bolt) =
+                self.components.get_mut(&to).filter(|component| !component.kind.is_spout())
+            else {
                 return Err(stream
                     .error(format!("there is no bolt `{to}`"))
                     .help("add it to `bolts`"));
             };
-            match bolt
-                .inputs
-                .binary_search_by_key(&(&input.from, &input.stream), |of| (&of.from, &of.stream))
-            {
+            match bolt.inputs.binary_search_by_key(&(&input.from, &input.stream), |other| {
+                (&other.from, &other.stream)
+            }) {
                 Ok(_) => {
                     self.notes.push(stream.note("a later or included entry replaces this stream"))
                 }
@@ -222,7 +225,7 @@ impl FluxTopology {
 
     /// Returns the spout whose topic is `input`. Each other one has the topic with its id.
     pub fn first_spout(&self) -> &str {
-        let spouts = self.components.iter().filter(|(_, of)| of.kind.is_spout());
+        let spouts = self.components.iter().filter(|(_, component)| component.kind.is_spout());
         spouts.min_by_key(|(id, _)| *id != "input").map_or("", |(id, _)| id)
     }
 
@@ -252,43 +255,48 @@ impl FluxTopology {
                 keys.set(key, Span(seconds.saturating_mul(1_000_000_000)));
             }
         }
-        let own = |of: &FluxComponent, key: &str| {
-            of.conf.get(key).and_then(Value::as_u64).or(number(key))
+        let own = |component: &FluxComponent, key: &str| {
+            component.conf.get(key).and_then(Value::as_u64).or(number(key))
         };
-        let spouts = self.components.values().filter(|of| of.kind.is_spout());
-        if let Some(limit) =
-            spouts.filter_map(|of| own(of, "topology.max.spout.pending")).filter(|of| *of > 0).min()
+        let spouts = self.components.values().filter(|component| component.kind.is_spout());
+        if let Some(limit) = spouts
+            .filter_map(|spout| own(spout, "topology.max.spout.pending"))
+            .filter(|limit| *limit > 0)
+            .min()
         {
             keys.set("acking.max-pending", limit);
         }
         keys.set("topology.name", name);
         let conf = self.config.clone().into_iter().filter(|(key, _)| !key.starts_with(OWN_PREFIX));
         keys.set("topology.storm.conf", json_tree(&conf.collect()));
-        for (id, of) in &self.components {
-            let tasks = own(of, "topology.tasks").unwrap_or(of.parallelism);
+        for (id, component) in &self.components {
+            let tasks = own(component, "topology.tasks").unwrap_or(component.parallelism);
             let tasks = tasks
-                .min(own(of, "topology.max.task.parallelism").unwrap_or(tasks))
+                .min(own(component, "topology.max.task.parallelism").unwrap_or(tasks))
                 .min(u16::MAX.into());
-            if of.kind.is_spout() {
+            if component.kind.is_spout() {
                 let is_first = id == self.first_spout();
                 let topic = if is_first { keys.at("input") } else { keys.at("topics").child(id) };
                 topic.set("partitions", tasks);
                 topic.set("rate", format!("{}/s", TUPLES.1 * tasks));
                 topic.set("words.count", TUPLES.0 * tasks);
-                topic.set("words.vocabulary", if of.kind == ComponentRole::Spout { 1 } else { 20 });
+                topic.set(
+                    "words.vocabulary",
+                    if component.kind == ComponentRole::Spout { 1 } else { 20 },
+                );
             }
-            let mut streams = of.streams.clone();
+            let mut streams = component.streams.clone();
             streams.retain(|name, fields| {
-                of.kind.is_program() && (name != DEFAULT_STREAM || !fields.is_empty())
+                component.kind.is_program() && (name != DEFAULT_STREAM || !fields.is_empty())
             });
             let values = [
-                ("kind", of.kind.write()),
+                ("kind", component.kind.write()),
                 ("tasks", tasks.into()),
-                ("command", of.command.write()),
+                ("command", component.command.write()),
                 ("streams", streams.write()),
-                ("inputs", of.inputs.write()),
-                ("env", of.env.write()),
-                ("conf", json_tree(&of.conf.clone().into())),
+                ("inputs", component.inputs.write()),
+                ("env", component.env.write()),
+                ("conf", json_tree(&component.conf.clone().into())),
             ];
             for (key, value) in values {
                 match &value.tree {

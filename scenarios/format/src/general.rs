@@ -115,8 +115,9 @@ impl Scenario {
     /// scenario override those of the job.
     pub(crate) fn generated_job(&self, seed: u64) -> Result<Scenario, Diagnostic> {
         let overrides = self.origin.settings_except("generate");
-        let kind = self.generate.filter(|of| *of != JobKind::Any).map(JobKind::name);
-        let allowed = |(of, name): Feature| of != "job" || kind.is_none_or(|kind| kind == name);
+        let kind = self.generate.filter(|kind| *kind != JobKind::Any).map(JobKind::name);
+        let allowed =
+            |(dimension, name): Feature| dimension != "job" || kind.is_none_or(|kind| kind == name);
         let job = GeneratedJob::try_draw(seed, &allowed, &overrides).map_err(|problem| {
             // The job takes all keys as overrides. The error belongs where the user wrote one.
             let place = problem.location.as_ref().filter(|_| problem.source == "--set");

@@ -269,8 +269,10 @@ fn distribute(
         let position = Root::new(Partition(partition as u16), generated[partition]);
         // The record is changed in place, because each move of it would stall the processor.
         let mut drawn = next(nanos, position);
-        let arrival = |of: &Record| if of.arrival == Instant::ZERO { nanos } else { of.arrival.0 };
-        let Some(record) = drawn.as_mut().filter(|of| arrival(of) <= until) else {
+        let arrival = |record: &Record| {
+            if record.arrival == Instant::ZERO { nanos } else { record.arrival.0 }
+        };
+        let Some(record) = drawn.as_mut().filter(|record| arrival(record) <= until) else {
             partitioner.end(partition);
             continue;
         };

@@ -56,7 +56,7 @@ impl RowField {
         let mut fields: Vec<RowField> = Vec::new();
         for (name, sql_type) in columns {
             let mut names = [name.clone()].into_iter().chain((2..).map(|n| format!("{name}-{n}")));
-            let name = names.find(|name| fields.iter().all(|of| of.name != *name));
+            let name = names.find(|name| fields.iter().all(|other| other.name != *name));
             fields.push(RowField { name: name.unwrap_or_default(), sql_type });
         }
         fields
@@ -79,7 +79,7 @@ pub struct PublishedRow {
 impl PublishedRow {
     /// Returns the value of a field, or `None` if the row has no such field.
     pub fn get(&self, field: &str) -> Option<&Value> {
-        self.values.get(self.fields.iter().position(|of| of.name == field)?)
+        self.values.get(self.fields.iter().position(|other| other.name == field)?)
     }
 
     /// Returns an integer field.
@@ -227,7 +227,7 @@ fn json_value(value: &Value) -> String {
     match value {
         Value::Str(text) => value
             .as_json()
-            .filter(|of| json::parse_with_nulls(of).is_ok())
+            .filter(|text| json::parse_with_nulls(text).is_ok())
             .map_or_else(|| quoted(text), String::from),
         Value::Float(number) if !number.is_finite() => quoted(&number.to_string()),
         Value::Bytes(bytes) => {
@@ -244,7 +244,8 @@ fn json_value(value: &Value) -> String {
 type NormalizedRow = BTreeMap<String, String>;
 
 fn normalize(row: &TreeNode, json: &str) -> NormalizedRow {
-    let fields = row.entries().iter().map(|of| (of.key.clone(), canonical_text(&of.value, json)));
+    let fields =
+        row.entries().iter().map(|entry| (entry.key.clone(), canonical_text(&entry.value, json)));
     fields.filter(|(_, value)| value != "null").collect()
 }
 
@@ -262,7 +263,7 @@ fn canonical_text(value: &TreeNode, json: &str) -> String {
         SettingsTree::List(all) => {
             format!(
                 "[{}]",
-                all.iter().map(|one| canonical_text(one, json)).collect::<Vec<_>>().join(",")
+                all.iter().map(|item| canonical_text(item, json)).collect::<Vec<_>>().join(",")
             )
         }
         SettingsTree::Table(_) if written != "null" => format!("{:?}", normalize(value, json)),
@@ -319,7 +320,7 @@ impl ExpectedRows {
                     rows: BTreeMap::new(),
                 });
             }
-            let text = loader(file).and_then(|of| of.into_text(file)).map_err(|why| {
+            let text = loader(file).and_then(|content| content.into_text(file)).map_err(|why| {
                 error(why).help(format!(
                     "write the rows by hand; or create an empty file, fill it with `run SCENARIO \
                      --rows {file} --final`, and check that its rows are right"
@@ -401,7 +402,7 @@ fn read_line(
         None => &root,
         Some(row) => {
             let mut keys = root.entries().iter();
-            if let Some(other) = keys.find(|of| of.key != "sink" && of.key != "row") {
+            if let Some(other) = keys.find(|entry| entry.key != "sink" && entry.key != "row") {
                 let message = format!("a row of a table has no `{}`", other.key);
                 let help = "write the table instead of its changes: `--rows FILE --final`";
                 return Err(SettingsError::new(other.key_span.clone(), message, help));
@@ -421,7 +422,7 @@ fn read_line(
             &row.value
         }
     };
-    if let Some(unknown) = row.entries().iter().find(|of| !fields.contains(&of.key)) {
+    if let Some(unknown) = row.entries().iter().find(|entry| !fields.contains(&entry.key)) {
         let message = format!("the rows of `{}` have no field `{}`", sink.name, unknown.key);
         let help = suggest(&unknown.key, fields.iter().map(String::as_str), "fields");
         return Err(SettingsError::new(unknown.key_span.clone(), message, help));

@@ -364,7 +364,7 @@ impl Scenario {
         let Scenario { cluster, checkpoint, acking, replay, .. } = self;
         let failover =
             cluster.heartbeat_timeout + cluster.worker_start_timeout + cluster.deploy_timeout;
-        let delay = self.restart_strategy.map_or(Span::ZERO, |of| of.longest_delay());
+        let delay = self.restart_strategy.map_or(Span::ZERO, |strategy| strategy.longest_delay());
         let interval = checkpoint
             .adaptive
             .map_or(checkpoint.interval, |adaptive| adaptive.max.max(checkpoint.interval));

@@ -100,8 +100,8 @@ fn convert(schema: &Schema, path: &str) -> Json {
             json!({ "type": "array", "items": convert(items, &format!("{path}/items")) })
         }
         Schema::Map(names, values) => {
-            let of = convert(values, &format!("{path}/additionalProperties"));
-            let mut map = json!({ "type": "object", "additionalProperties": of });
+            let schema = convert(values, &format!("{path}/additionalProperties"));
+            let mut map = json!({ "type": "object", "additionalProperties": schema });
             if !names.is_empty() {
                 map["propertyNames"] = json!({ "type": "string", "enum": names });
             }

@@ -148,7 +148,7 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
                 "move `state` to a vertex behind it",
             );
         }
-        if vertex.skew > 1.0 && !vertex.inputs.values().any(|of| *of == Exchange::Hash) {
+        if vertex.skew > 1.0 && !vertex.inputs.values().any(|input| *input == Exchange::Hash) {
             return invalid(
                 path("skew"),
                 "`skew` needs an input by \"hash\"",
@@ -172,10 +172,13 @@ fn state_shape(scenario: &Scenario, vertex: &Vertex, flow: &VertexFlow) -> State
         scenario.checkpoint.interval.max(scenario.checkpoint.min_pause).as_secs_f64(),
         u64::from(flow.tasks),
     );
-    let has = |exchange| vertex.inputs.values().any(|of| *of == exchange);
+    let has = |exchange| vertex.inputs.values().any(|input| *input == exchange);
     let is_keyed = has(Exchange::Hash)
-        && vertex.inputs.values().all(|of| matches!(of, Exchange::Hash | Exchange::Broadcast));
-    let changes = vertex.changes.map_or(flow.rate * CHANGED_BYTES, |of| of.0 as f64);
+        && vertex
+            .inputs
+            .values()
+            .all(|input| matches!(input, Exchange::Hash | Exchange::Broadcast));
+    let changes = vertex.changes.map_or(flow.rate * CHANGED_BYTES, |changes| changes.0 as f64);
     let changed = if is_keyed { vertex.state.0.min((changes * interval) as u64) } else { 0 };
     // Each key must get a record in each interval.
     let hot_keys =

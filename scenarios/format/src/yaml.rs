@@ -115,7 +115,7 @@ impl YamlNode {
                 }
                 YamlValue::Map(entries) => entries
                     .iter()
-                    .map(|(key, of)| Some(key.len() + of.size(depth + 1)?))
+                    .map(|(key, value)| Some(key.len() + value.size(depth + 1)?))
                     .sum::<Option<usize>>()?,
             },
         )

@@ -77,8 +77,8 @@ impl RunDescription {
             rebalance_times: plan
                 .operations
                 .iter()
-                .filter(|of| reassigns_tasks(&of.operation))
-                .map(|of| of.at)
+                .filter(|spec| reassigns_tasks(&spec.operation))
+                .map(|spec| spec.at)
                 .collect(),
             scenario: Arc::clone(scenario),
         }

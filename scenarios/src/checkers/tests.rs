@@ -177,7 +177,8 @@ fn every_invariant_has_a_checker() {
         Invariant::Hazard,
     ];
     let all = [Common::INVARIANTS, Recovery::INVARIANTS, &[&by_run]].concat().concat();
-    let missing: Vec<_> = Invariant::ALL.iter().filter(|one| !all.contains(one)).collect();
+    let missing: Vec<_> =
+        Invariant::ALL.iter().filter(|invariant| !all.contains(invariant)).collect();
     assert!(missing.is_empty(), "{missing:?}");
 }
 

@@ -76,8 +76,8 @@ impl DetectionMetrics {
                 let up = self.workers.values_mut().filter(|worker| worker.is_up);
                 up.for_each(|worker| worker.ended = None);
             }
-            Observation::ZombieExit { node, .. } => self.mark_ended(at.time, |of| of == node),
-            Observation::TaskFailed { .. } => self.mark_ended(at.time, |of| of == at.node),
+            Observation::ZombieExit { node, .. } => self.mark_ended(at.time, |other| other == node),
+            Observation::TaskFailed { .. } => self.mark_ended(at.time, |other| other == at.node),
             Observation::Suspected { node, reason } => self.on_suspicion(at, node, reason),
             _ => {}
         }
@@ -94,8 +94,10 @@ impl DetectionMetrics {
 
     pub(super) fn on_fault(&mut self, now: Instant, fault: &Fault) {
         match fault {
-            Fault::Crash { node } => self.mark_ended(now, |of| of == *node),
-            Fault::CrashMachine { machine } => self.mark_ended(now, |of| of.machine == *machine),
+            Fault::Crash { node } => self.mark_ended(now, |other| other == *node),
+            Fault::CrashMachine { machine } => {
+                self.mark_ended(now, |other| other.machine == *machine)
+            }
             Fault::Pause { node, duration } => self.on_pause(now, *node, *duration),
             Fault::Impair { links, impairment: Impairment { speed: Some(0), .. }, duration }
             | Fault::Cut { links, duration } => {

@@ -102,7 +102,8 @@ impl EventTimes {
 
 /// Returns the bolts with event-time timers, upstream ones first.
 pub(crate) fn event_time_bolts(dataflow: &Dataflow) -> impl Iterator<Item = &Component> {
-    let timed =
-        |of: &&Component| of.timing.timer_slot.is_some() && of.timing.watermark_slot.is_some();
+    let timed = |component: &&Component| {
+        component.timing.timer_slot.is_some() && component.timing.watermark_slot.is_some()
+    };
     dataflow.topology.in_order().filter(timed)
 }

@@ -65,8 +65,10 @@ impl FaultHistory<'_> {
         late: impl Iterator<Item = Overdue>,
         silences: &[(Instant, Span)],
     ) -> Vec<RecoveryFacts> {
-        let restarts = self.restarts.iter().map(|of| (of.began, Evidence::Restart(of)));
-        let mut all: Vec<_> = restarts.chain(late.map(|of| (of.due, Evidence::Late(of)))).collect();
+        let restarts =
+            self.restarts.iter().map(|restart| (restart.began, Evidence::Restart(restart)));
+        let mut all: Vec<_> =
+            restarts.chain(late.map(|overdue| (overdue.due, Evidence::Late(overdue)))).collect();
         all.sort_by_key(|(at, _)| *at);
         let mut periods = Vec::new();
         for (_, evidence) in all {
@@ -79,7 +81,8 @@ impl FaultHistory<'_> {
         }
         // An output gap that is too short to count as late has still delayed outputs.
         for (at, added) in silences {
-            let recovered = periods.iter().rfind(|period| period.began <= *at).map(|of| of.end);
+            let recovered =
+                periods.iter().rfind(|period| period.began <= *at).map(|period| period.end);
             let later = self.last_fault(*at).filter(|fault| Some(fault.at) > recovered);
             periods.extend(later.map(|fault| fault.period(fault.at)));
             merge(&mut periods);
@@ -90,7 +93,8 @@ impl FaultHistory<'_> {
         }
         if self.unfinished.is_some() {
             let last = periods.last().copied();
-            let last = last.or_else(|| self.last_fault(self.ended).map(|of| of.period(of.at)));
+            let last =
+                last.or_else(|| self.last_fault(self.ended).map(|fault| fault.period(fault.at)));
             periods.extend(last.map(|last| Period { end: self.ended, ..last }));
             merge(&mut periods);
         }
@@ -126,15 +130,20 @@ impl FaultHistory<'_> {
             return waited.and(prolonged);
         }
         let active = self.faults.iter().rfind(|fault| fault.at <= due && fault.until >= pending);
-        if waited.is_some_and(|last| due <= last.end || active.is_none_or(|of| of.at <= last.end)) {
+        if waited
+            .is_some_and(|last| due <= last.end || active.is_none_or(|fault| fault.at <= last.end))
+        {
             return prolonged;
         }
         // A job that is on time again after a restart has recovered, even on fewer machines.
         let restarted = |fault: &ActiveFault| {
-            let is_caused = |of: &RestartFacts| of.fault == Some(fault.number) && of.began <= due;
+            let is_caused = |restart: &RestartFacts| {
+                restart.fault == Some(fault.number) && restart.began <= due
+            };
             self.restarts_stop && self.restarts.iter().any(is_caused)
         };
-        let active = active.filter(|of| kind == OverdueKind::VeryLateOutput || !restarted(of));
+        let active =
+            active.filter(|fault| kind == OverdueKind::VeryLateOutput || !restarted(fault));
         let meanwhile = || self.faults.iter().find(|fault| (due..=done).contains(&fault.at));
         let earlier = || self.last_fault(done).filter(|_| kind == OverdueKind::VeryLateOutput);
         active.or_else(meanwhile).or_else(earlier).map(|fault| fault.period(done))

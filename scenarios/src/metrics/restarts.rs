@@ -243,15 +243,19 @@ impl RestartTracker {
                 self.takeover = None;
             }
             Observation::Running { generation } => {
-                if let Some(last) = self.all.last_mut().filter(|of| of.generation == generation) {
+                if let Some(last) =
+                    self.all.last_mut().filter(|restart| restart.generation == generation)
+                {
                     (last.is_running, last.restored_at) = (true, now);
                 }
             }
             Observation::Restored { task, generation, .. } => {
                 let is_active =
                     self.is_active_replication || generations.worker(task) == Some(at.node);
-                let last =
-                    self.all.last_mut().filter(|of| is_active && of.generation == generation);
+                let last = self
+                    .all
+                    .last_mut()
+                    .filter(|restart| is_active && restart.generation == generation);
                 if let Some(last) = last {
                     last.on_restored(now, task);
                 }
@@ -269,7 +273,7 @@ impl RestartTracker {
         if let Some((_, missing)) = &mut self.takeover {
             missing.retain(|node| *node != worker);
         }
-        for failure in self.failures.iter_mut().filter(|of| of.node == Some(worker)) {
+        for failure in self.failures.iter_mut().filter(|failure| failure.node == Some(worker)) {
             failure.is_doubted |= now.since(failure.detected) >= SETTLE_TIME;
         }
     }
@@ -301,13 +305,15 @@ impl RestartTracker {
         }
         let takeover = self.takeover.take().map(|(noticed, missing)| {
             let has_fault = |node: &NodeId| {
-                self.unblamed_faults.iter().any(|of| of.node.machine == node.machine)
+                self.unblamed_faults.iter().any(|fault| fault.node.machine == node.machine)
             };
             let node = missing.iter().copied().find(has_fault).or(missing.first().copied());
             let (kind, offsets) = (FailureKind::NewLeader, furthest.to_vec());
             Failure { kind, detected: noticed, node, died: None, offsets, is_doubted: false }
         });
-        if let Some(failure) = takeover.as_ref().filter(|of| of.node.is_some() || self.is_retry()) {
+        if let Some(failure) =
+            takeover.as_ref().filter(|failure| failure.node.is_some() || self.is_retry())
+        {
             return RestartCause::Failure(failure.clone());
         }
         // A restart after a failure may have fulfilled an older request.
@@ -332,17 +338,21 @@ impl RestartTracker {
     /// recently active fault, and among those one on the same machine. A fault is blamed only once,
     /// unless it repeats.
     fn blame(&mut self, failure: &Failure) -> Option<(InjectedFault, bool)> {
-        let is_on_machine =
-            |of: &InjectedFault| failure.node.is_some_and(|node| node.machine == of.node.machine);
+        let is_on_machine = |fault: &InjectedFault| {
+            failure.node.is_some_and(|node| node.machine == fault.node.machine)
+        };
         let is_recent =
-            |of: &InjectedFault| failure.detected.since(of.until) <= self.max_detection_time;
+            |fault: &InjectedFault| failure.detected.since(fault.until) <= self.max_detection_time;
         let find_last = |predicate: &dyn Fn(&InjectedFault) -> bool| {
-            self.unblamed_faults.iter().rposition(|of| of.at <= failure.detected && predicate(of))
+            self.unblamed_faults
+                .iter()
+                .rposition(|fault| fault.at <= failure.detected && predicate(fault))
         };
         // Without a leader, a failure can stay undetected for any length of time.
         let was_leaderless = matches!(failure.kind, FailureKind::NewLeader);
-        let direct = find_last(&|of| is_on_machine(of) && (was_leaderless || is_recent(of)))
-            .or_else(|| find_last(&is_recent).filter(|_| !self.is_retry()));
+        let direct =
+            find_last(&|fault| is_on_machine(fault) && (was_leaderless || is_recent(fault)))
+                .or_else(|| find_last(&is_recent).filter(|_| !self.is_retry()));
         let at = direct.or_else(|| find_last(&is_on_machine))?;
         let struck = &self.unblamed_faults[at];
         let struck = if struck.repeats { struck.clone() } else { self.unblamed_faults.remove(at) };
@@ -414,14 +424,17 @@ impl RestartTracker {
             RestartCause::Failure(failure) => Some(failure),
             RestartCause::Planned(_) => None,
         });
-        for failure in self.failures.iter_mut().chain(last).filter(|of| of.died.is_none()) {
+        for failure in self.failures.iter_mut().chain(last).filter(|failure| failure.died.is_none())
+        {
             failure.died = failure.node.and_then(&died).filter(|died| *died <= failure.detected);
         }
     }
 
     /// Records the source positions, and whether the lag is as low as before the faults.
     pub(super) fn on_sample(&mut self, now: Instant, position: &[u64], is_low: bool) {
-        let Some(last) = self.all.last_mut().filter(|of| of.is_running && !of.is_settled) else {
+        let Some(last) =
+            self.all.last_mut().filter(|restart| restart.is_running && !restart.is_settled)
+        else {
             return;
         };
         last.replay_until

@@ -44,7 +44,8 @@ impl QueueReader {
         let Some(SinkBatch { data, .. }) = request.body() else { return };
         for ((head, _), record) in data.batch.iter().zip(self.topic.records(&self.topology, data)) {
             let seen = self.seen.as_mut();
-            if self.remaining == 0 || seen.is_some_and(|of| !of.insert((head.root, head.child))) {
+            if self.remaining == 0 || seen.is_some_and(|seen| !seen.insert((head.root, head.child)))
+            {
                 continue;
             }
             self.remaining -= 1;

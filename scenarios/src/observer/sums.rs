@@ -32,7 +32,8 @@ impl SumValidator {
             return;
         }
         self.error = data.batch.iter().find_map(|(head, values)| {
-            let value = values.last().filter(|of| !matches!(of, Value::Int(_) | Value::Null))?;
+            let value =
+                values.last().filter(|value| !matches!(value, Value::Int(_) | Value::Null))?;
             let stream = &topology.component_of(data.from).streams[usize::from(head.stream.0)];
             let field = Name(stream.fields.0.last()?.to_string());
             let value = UserText(value.to_string());

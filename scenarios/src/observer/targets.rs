@@ -58,8 +58,8 @@ impl TargetResolver<'_> {
             Target::Any(role) => self.layout.node(*role, 1),
             Target::Member(role, number) => self.layout.node(*role, *number),
             Target::WorkerOf(component) => {
-                let of = self.topology.find(component)?;
-                of.tasks().find_map(|task| self.protocols.generations.worker(task))
+                let component = self.topology.find(component)?;
+                component.tasks().find_map(|task| self.protocols.generations.worker(task))
             }
             Target::Service(name, number) => {
                 self.layout.service_nodes(name).get(number.unwrap_or(1) as usize - 1).copied()
@@ -67,8 +67,8 @@ impl TargetResolver<'_> {
             Target::Leader => self.protocols.leadership.leader,
             Target::Follower(number) => self.follower(number.unwrap_or(1)),
             Target::Actor(actor) => self.resolve_actor(*actor, context),
-            Target::SupervisorOf(of) => {
-                let worker = self.resolve(of, context)?;
+            Target::SupervisorOf(inner) => {
+                let worker = self.resolve(inner, context)?;
                 let mut all = self.layout.iter_nodes(Role::Supervisor);
                 all.find(|supervisor| supervisor.machine == worker.machine)
             }
@@ -76,7 +76,7 @@ impl TargetResolver<'_> {
             Target::Other(role) => {
                 let by = context.reporter;
                 let own_role =
-                    by.and_then(|by| self.layout.role_of(by)).filter(|(of, _)| of == role);
+                    by.and_then(|by| self.layout.role_of(by)).filter(|(found, _)| found == role);
                 let next = own_role.and_then(|(_, number)| self.layout.node(*role, number + 1));
                 next.or_else(|| self.layout.node(*role, 1)).filter(|other| Some(*other) != by)
             }
@@ -106,10 +106,10 @@ impl TargetResolver<'_> {
     /// Whether a target refers to this process, possibly among others.
     pub(crate) fn matches(&self, target: &Target, node: NodeId) -> bool {
         match target {
-            Target::Any(role) => self.layout.role_of(node).is_some_and(|(of, _)| of == *role),
+            Target::Any(role) => self.layout.role_of(node).is_some_and(|(found, _)| found == *role),
             Target::WorkerOf(component) => {
-                let of = self.topology.find(component);
-                let mut tasks = of.into_iter().flat_map(|component| component.tasks());
+                let component = self.topology.find(component);
+                let mut tasks = component.into_iter().flat_map(|component| component.tasks());
                 tasks.any(|task| self.protocols.generations.worker(task) == Some(node))
             }
             Target::Service(name, None) => self.layout.service_nodes(name).contains(&node),
@@ -136,11 +136,13 @@ impl TargetResolver<'_> {
     ) -> bool {
         let ProtocolTracker { checkpoints, transactions, .. } = self.protocols;
         match (phase.protocol(), checkpoint) {
-            (ProtocolKind::Checkpoint, Some(of)) => {
-                checkpoints.get(of).map_or(Phase::BetweenCheckpoints, TrackedCheckpoint::phase)
+            (ProtocolKind::Checkpoint, Some(checkpoint)) => {
+                checkpoints
+                    .get(checkpoint)
+                    .map_or(Phase::BetweenCheckpoints, TrackedCheckpoint::phase)
                     == phase
             }
-            (ProtocolKind::Sink, Some(of)) => transactions.phase(Some(of)) == phase,
+            (ProtocolKind::Sink, Some(checkpoint)) => transactions.phase(Some(checkpoint)) == phase,
             _ => current.contains(phase),
         }
     }
@@ -152,7 +154,7 @@ impl TargetResolver<'_> {
         let reports = |component: &&Component| {
             let transactional =
                 matches!(component.kind, ComponentKind::Sink(Delivery::Transactional));
-            only.is_none_or(|of| *component.name == *of)
+            only.is_none_or(|name| *component.name == *name)
                 && match kind {
                     EventKind::PreCommitted | EventKind::Published => transactional,
                     EventKind::BarrierSent => !matches!(component.kind, ComponentKind::Sink(_)),

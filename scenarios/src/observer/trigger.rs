@@ -75,7 +75,7 @@ impl ConditionalTrigger {
     pub(crate) fn on_observation(&mut self, input: &TriggerInput<'_>) -> Option<TriggerContext> {
         // Executions, input and output never change a phase.
         let keeps_phases =
-            input.kind.is_some_and(|of| of == EventKind::Executed || of.role().is_none());
+            input.kind.is_some_and(|kind| kind == EventKind::Executed || kind.role().is_none());
         let stage = &mut self.stages[self.current];
         if stage.awaited.is_phase() && keeps_phases {
             return None;
@@ -157,8 +157,8 @@ impl TriggerStage {
         on.since.is_none_or(|since| input.at.time >= Instant::ZERO + since)
             && (!is_event || same(on.checkpoint, subject.checkpoint.map(|id| id.0)))
             && same(on.generation, subject.generation.map(|id| id.0))
-            && on.component.as_ref().is_none_or(|of| {
-                subject.task.is_some_and(|task| input.targets.is_task_of(task, of))
+            && on.component.as_ref().is_none_or(|name| {
+                subject.task.is_some_and(|task| input.targets.is_task_of(task, name))
             })
             && on.reporter.as_ref().is_none_or(|by| input.targets.matches(by, input.at.node))
             && ProtocolKind::ALL

@@ -94,8 +94,8 @@ impl ExecutionHost for Emissions<'_> {
         self.tuples.extend(stream.map(|stream| (stream, direct, values.into())));
         // Random routes are recorded, too.
         let outlets =
-            self.outlets.iter().filter(|of| Some(of.stream) == stream && direct.is_none());
-        let routes = outlets.filter(|of| is_random(&of.grouping)).count();
+            self.outlets.iter().filter(|outlet| Some(outlet.stream) == stream && direct.is_none());
+        let routes = outlets.filter(|outlet| is_random(&outlet.grouping)).count();
         self.answers.drain(..routes.min(self.answers.len()));
     }
     fn next_nondet(&mut self) -> u64 {

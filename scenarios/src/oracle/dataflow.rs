@@ -157,7 +157,8 @@ impl Dataflow {
                 grouping: input.grouping.clone(),
                 first_channel,
                 carries_watermarks: topology.is_watermark_input(input),
-                first_input: to.inputs.iter().take_while(|of| of.from != input.from).count() as u16,
+                first_input: to.inputs.iter().take_while(|other| other.from != input.from).count()
+                    as u16,
             });
             let (upstream, depth) = (self.routing[id].upstream.clone(), self.routing[id].depth);
             let part = &mut self.routing[at];
@@ -178,7 +179,7 @@ impl Dataflow {
 
     /// Whether any bolt sets timers.
     pub(crate) fn has_timers(&self) -> bool {
-        self.topology.components().iter().any(|of| of.timing.timer_slot.is_some())
+        self.topology.components().iter().any(|component| component.timing.timer_slot.is_some())
     }
     /// Returns the components upstream of `component`.
     pub(crate) fn upstream(&self, component: &Component) -> impl Iterator<Item = &Component> {
@@ -243,7 +244,7 @@ impl Dataflow {
         partition: Partition,
     ) -> impl Iterator<Item = ComponentId> {
         let all = self.topology.components().iter().zip(&self.routing[usize::from(to.0)].upstream);
-        all.filter(move |(of, above)| **above && of.partitions.contains(&partition.0))
+        all.filter(move |(spout, above)| **above && spout.partitions.contains(&partition.0))
             .map(|(spout, _)| spout.id)
     }
 }

@@ -115,7 +115,8 @@ impl OracleSnapshot {
     /// Returns, by partition, the highest offset that any spout has reached.
     pub(crate) fn max_offsets(&self) -> Vec<u64> {
         let partitions = self.positions.iter().map(Vec::len).max().unwrap_or(0);
-        let offsets = |partition| self.positions.iter().filter_map(move |of| of.get(partition));
+        let offsets =
+            |partition| self.positions.iter().filter_map(move |offsets| offsets.get(partition));
         (0..partitions).map(|partition| offsets(partition).copied().max().unwrap_or(0)).collect()
     }
 }
@@ -274,7 +275,9 @@ impl Oracle {
     fn reset_event_time(&mut self, history: &History) {
         // Watermarks are broadcast, so the tasks of a component with event time are one region.
         let components = self.dataflow.topology.components().iter();
-        for component in components.filter(|of| !history.is_spared(of.first_task.0.into())) {
+        for component in
+            components.filter(|component| !history.is_spared(component.first_task.0.into()))
+        {
             self.spout_watermarks[usize::from(component.id.0)]
                 .iter_mut()
                 .for_each(SpoutWatermarks::reset);
@@ -310,8 +313,10 @@ impl Oracle {
         for spout in self.dataflow.topology.spouts() {
             let at = usize::from(spout.id.0);
             let ranges = (0..).map(Partition).zip(to.positions[at].iter().zip(&self.positions[at]));
-            for (of, (from, until)) in ranges.filter(|_| spout.source.kind != SourceKind::Log) {
-                self.removed[at].extend((*from..*until).map(|offset| Root::new(of, offset)));
+            for (partition, (from, until)) in
+                ranges.filter(|_| spout.source.kind != SourceKind::Log)
+            {
+                self.removed[at].extend((*from..*until).map(|offset| Root::new(partition, offset)));
             }
         }
         self.tables.clone_from(&to.tables);
@@ -344,7 +349,7 @@ impl Oracle {
             self.adopt_offsets(checkpoint, history);
             return;
         }
-        let expected = findings.expected.as_deref_mut().filter(|of| of.has_room());
+        let expected = findings.expected.as_deref_mut().filter(|steps| steps.has_room());
         if let Err(violation) = self.evaluate(checkpoint, history, at, expected) {
             findings.raise(*violation);
             self.is_disabled = true;
@@ -360,8 +365,10 @@ impl Oracle {
         for component in self.dataflow.topology.components() {
             let positions = &mut self.positions[usize::from(component.id.0)];
             for task in component.tasks() {
-                let reported =
-                    history.task(task).into_iter().flat_map(|of| of.positions(checkpoint));
+                let reported = history
+                    .task(task)
+                    .into_iter()
+                    .flat_map(|history| history.positions(checkpoint));
                 for next in reported {
                     let partition = usize::from(next.partition().0);
                     if partition < positions.len()
@@ -388,8 +395,10 @@ impl Oracle {
             let mut missing = vec![true; usize::from(table.group_count())];
             let mut unmatched_keys = table.key_count();
             for task in component.tasks() {
-                for event in
-                    history.task(task).into_iter().flat_map(|of| of.snapshot_events(checkpoint))
+                for event in history
+                    .task(task)
+                    .into_iter()
+                    .flat_map(|history| history.snapshot_events(checkpoint))
                 {
                     let Observation::GroupCut { group, keys, print: found, .. } = event.observation
                     else {
@@ -441,8 +450,10 @@ impl Oracle {
         let stateful = components.filter(|component| !component.operator_cells.is_empty());
         for task in stateful.flat_map(Component::tasks) {
             let expected = row_fingerprint(&self.operator_state[usize::from(task.0)]);
-            let mut events =
-                history.task(task).into_iter().flat_map(|of| of.snapshot_events(checkpoint));
+            let mut events = history
+                .task(task)
+                .into_iter()
+                .flat_map(|history| history.snapshot_events(checkpoint));
             let reported = events.find_map(|seen| match seen.observation {
                 Observation::OperatorCut { print, .. } => Some((print, *seen)),
                 _ => None,
@@ -474,7 +485,8 @@ fn redistribute(component: &Component, rows: &[Vec<Value>], index: usize) -> Vec
     let mut state = vec![Value::Null; component.operator_cells.len()];
     for (slot, (cell, value)) in component.operator_cells.iter().zip(&mut state).enumerate() {
         if cell.kind == CellKind::Broadcast {
-            *value = rows.get(index % rows.len().max(1)).map_or(Value::Null, |of| of[slot].clone());
+            *value =
+                rows.get(index % rows.len().max(1)).map_or(Value::Null, |row| row[slot].clone());
             continue;
         }
         let (mut position, mut assigned) = (0, Vec::new());

@@ -36,7 +36,8 @@ impl SpoutWatermarks {
     pub(crate) fn new(component: &Component, log: &InputLog) -> Self {
         let tasks = vec![EmittedStatus::default(); component.parallelism.into()];
         let end = usize::from(component.partitions.end).min(log.partitions.len());
-        let seals = log.partitions.iter().map(|of| of.sealed_end().map(|_| false)).collect();
+        let seals =
+            log.partitions.iter().map(|partition| partition.sealed_end().map(|_| false)).collect();
         let first = usize::from(component.partitions.start);
         SpoutWatermarks {
             partitions: vec![(None, false); end],
@@ -299,8 +300,8 @@ pub(crate) fn activate_channels(state: &mut Value) {
 
 /// Whether there are unfinished channels and all of them are idle.
 fn all_idle(channels: &[i64]) -> bool {
-    let mut open = channels.chunks(2).filter(|of| of[0] != END).peekable();
-    open.peek().is_some() && open.all(|of| of[1] == IDLE)
+    let mut open = channels.chunks(2).filter(|channel| channel[0] != END).peekable();
+    open.peek().is_some() && open.all(|channel| channel[1] == IDLE)
 }
 
 /// Applies a signal from one channel and updates the watermark of its input.
@@ -322,10 +323,16 @@ fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize,
         _ => words[channel + 1] = IDLE,
     }
     let channels = words[input + 2..][..2 * tasks].chunks(2);
-    let next = if channels.clone().any(|of| of[1] == CATCHING_UP) {
-        channels.filter(|of| of[1] == ALIGNED).map(|of| of[0]).min().unwrap_or(BEGINNING)
+    let next = if channels.clone().any(|channel| channel[1] == CATCHING_UP) {
+        channels
+            .filter(|channel| channel[1] == ALIGNED)
+            .map(|channel| channel[0])
+            .min()
+            .unwrap_or(BEGINNING)
     } else {
-        let open = channels.filter(|of| of[0] != END).map(|of| (of[0], of[1] == IDLE));
+        let open = channels
+            .filter(|channel| channel[0] != END)
+            .map(|channel| (channel[0], channel[1] == IDLE));
         combined_watermark(&open.collect::<Vec<_>>())
     };
     words[input + 1] = now.max(next);
@@ -336,7 +343,7 @@ pub(crate) fn timers_in(cell: &Value) -> &[Value] {
     match cell {
         Value::Null => &[],
         Value::List(all) => all,
-        one => std::slice::from_ref(one),
+        single => std::slice::from_ref(single),
     }
 }
 

@@ -21,9 +21,10 @@ pub(super) fn finding(
 ) -> Result<Finding, Skipped> {
     let (component, rows) = (sink.id, wrong.len() as u64);
     let example = wrong.first().cloned().map(OutputRow);
-    let is_allowed = |hazard: &RunHazard| scenario.allow_hazards.iter().any(|of| of == hazard.name);
+    let is_allowed =
+        |hazard: &RunHazard| scenario.allow_hazards.iter().any(|name| name == hazard.name);
     let Some(found @ RunHazard { name, offset, cause }) =
-        hazards.iter().min_by_key(|of| is_allowed(of))
+        hazards.iter().min_by_key(|hazard| is_allowed(hazard))
     else {
         return Ok(Finding::TableDiffers { component, rows, example });
     };

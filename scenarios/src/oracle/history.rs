@@ -249,7 +249,7 @@ impl History {
             };
             let Some(history) = self.current_mut(task, generation) else { return };
             if let Some(entry) =
-                history.entries.nth_back_mut(executions).filter(|of| of.root == root)
+                history.entries.nth_back_mut(executions).filter(|entry| entry.root == root)
             {
                 entry.unused_streams = unused;
                 history.has_unused_streams = true;

@@ -209,8 +209,10 @@ impl OracleTable {
         until: i64,
         groups: Range<u16>,
     ) -> Option<(i64, i32, Vec<Value>)> {
-        let known =
-            self.schedules.iter().position(|of| of.groups == groups && of.len() < of.max_len);
+        let known = self
+            .schedules
+            .iter()
+            .position(|schedule| schedule.groups == groups && schedule.len() < schedule.max_len);
         let schedule = known.or_else(|| self.build_schedule(groups))?;
         loop {
             let Reverse(next) = *self.schedules[schedule].timers[domain as usize].peek()?;
@@ -227,7 +229,9 @@ impl OracleTable {
     #[cold]
     fn build_schedule(&mut self, groups: Range<u16>) -> Option<usize> {
         let slot = self.timer_slot?;
-        self.schedules.retain(|of| of.groups.end <= groups.start || groups.end <= of.groups.start);
+        self.schedules.retain(|schedule| {
+            schedule.groups.end <= groups.start || groups.end <= schedule.groups.start
+        });
         let mut schedule =
             TimerSchedule { groups: groups.clone(), timers: Default::default(), max_len: 0 };
         for at in (0..self.rows.len()).filter(|at| groups.contains(&self.rows.header(*at).group)) {
@@ -281,7 +285,7 @@ impl OracleTable {
     /// Prefetches the rows of most timers up to `until` in these key groups.
     pub(crate) fn prefetch_timers(&self, domain: TimeDomain, until: i64, groups: &Range<u16>) {
         let is_due = |timer: &&Reverse<i128>| timer.0 >> 32 <= i128::from(until);
-        if let Some(schedule) = self.schedules.iter().find(|of| of.groups == *groups)
+        if let Some(schedule) = self.schedules.iter().find(|schedule| schedule.groups == *groups)
             && let timers = &schedule.timers[domain as usize]
             && timers.peek().filter(is_due).is_some()
         {
@@ -346,7 +350,9 @@ impl OracleTable {
         row: Option<usize>,
         exists: bool,
     ) {
-        if let Some(schedule) = self.schedules.iter_mut().find(|of| of.groups.contains(&group)) {
+        if let Some(schedule) =
+            self.schedules.iter_mut().find(|schedule| schedule.groups.contains(&group))
+        {
             self.new_timers.iter().for_each(|timer| schedule.add(*timer, hash));
         }
         self.new_timers.clear();
@@ -389,7 +395,7 @@ impl OracleTable {
         self.update_row_lists();
         self.groups[group].sort(&self.rows);
         if self.has_many_lists() {
-            let rows = self.groups[group].order.iter().map(|of| of.row as usize);
+            let rows = self.groups[group].order.iter().map(|entry| entry.row as usize);
             prefetch(rows.filter(|at| self.changed[*at]).map(|at| self.rows.key_and_cells(at)));
         }
         let OracleTable { rows, groups, changed, empty_cells: none, encode_buffer: spare, .. } =
@@ -429,7 +435,8 @@ impl OracleTable {
                 rebuilt[group]
                     .extend(self.groups[group].is_stale.then(|| RowEntry::new(&self.rows, at)));
             }
-            for (group, order) in self.groups.iter_mut().zip(rebuilt).filter(|of| of.0.is_stale) {
+            for (group, order) in self.groups.iter_mut().zip(rebuilt).filter(|pair| pair.0.is_stale)
+            {
                 (group.order, group.sorted, group.is_stale) = (order, 0, false);
             }
         }

@@ -265,7 +265,10 @@ impl ReorderedEvaluator {
         ReorderedEvaluator {
             is_relevant,
             dataflow: Arc::clone(dataflow),
-            code: components.iter().map(|of| UserCode::new(of, of.first_task)).collect(),
+            code: components
+                .iter()
+                .map(|component| UserCode::new(component, component.first_task))
+                .collect(),
             tables: components.iter().map(table).collect(),
             inboxes: vec![Vec::new(); components.len()],
             arenas: vec![Vec::new(); components.len()],
@@ -294,7 +297,7 @@ impl ReorderedEvaluator {
     /// Runs all records in event-time order.
     fn by_event_time(mut self, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
         let mut watermarks = watermarks.clone();
-        watermarks.iter_mut().for_each(|of| of.sort_unstable());
+        watermarks.iter_mut().for_each(|times| times.sort_unstable());
         self.is_relevant.fill(true);
         self.watermarks = Some(Arc::new(watermarks));
         self.run_by_event_time(log);
@@ -412,7 +415,9 @@ impl ReorderedEvaluator {
     ) {
         let dataflow = Arc::clone(&self.dataflow);
         self.arenas.iter_mut().for_each(Vec::clear);
-        for component in dataflow.topology.in_order().filter(|of| !of.inputs.is_empty()) {
+        for component in
+            dataflow.topology.in_order().filter(|component| !component.inputs.is_empty())
+        {
             let at = usize::from(component.id.0);
             if self.is_relevant[at] {
                 fill_inbox(component, &mut self.inboxes[at]);
@@ -453,7 +458,7 @@ impl ReorderedEvaluator {
             has_relevant_subscriber: dataflow.routing[at]
                 .outlets
                 .iter()
-                .any(|of| matters[usize::from(of.to)]),
+                .any(|outlet| matters[usize::from(outlet.to)]),
             is_relevant: matters,
             routers: &mut ways[at],
             inboxes,
@@ -466,8 +471,8 @@ impl ReorderedEvaluator {
             event_time_error: None,
         };
         let components = dataflow.topology.components().iter().enumerate();
-        let emitted = components.map(|(from, of)| match spout_arenas.get(from) {
-            Some(arena) if of.inputs.is_empty() => &arena[..],
+        let emitted = components.map(|(from, component)| match spout_arenas.get(from) {
+            Some(arena) if component.inputs.is_empty() => &arena[..],
             _ => &arenas[from][..],
         });
         let emitted: Vec<&[Value]> = emitted.collect();
@@ -508,7 +513,8 @@ fn publish(
         let values = &emitted[usize::from(input.from.0)][at as usize..][..usize::from(arity)];
         let key = keyed.then(|| key_of(values, key_fields(&input.grouping), &mut key_buffer));
         let entry = results.add(sink, key.map_or(0, fingerprint), fingerprint(values));
-        if let Some((.., found)) = example.as_deref_mut().filter(|of| Some(of.1) == entry) {
+        if let Some((.., found)) = example.as_deref_mut().filter(|example| Some(example.1) == entry)
+        {
             *found = values.to_vec();
         }
     }
@@ -653,7 +659,7 @@ impl BlockReplay<'_> {
     ) -> Result<(), (Root, ComponentError)> {
         let slot = self.component.timing.timer_slot.unwrap_or_default();
         let (domain, groups) =
-            (TimeDomain::Event, 0..table.as_ref().map_or(0, |of| of.group_count()));
+            (TimeDomain::Event, 0..table.as_ref().map_or(0, |table| table.group_count()));
         while let Some(table) = table.as_deref_mut()
             && let Some((at, hash, key)) = table.next_timer(domain, until, groups.clone())
         {
@@ -709,7 +715,9 @@ impl BlockReplay<'_> {
             event_time_error: untimed,
             ..
         } = &mut *self;
-        if let Some((_, field, _)) = component.timing.source.filter(|(of, ..)| of.0 == stream) {
+        if let Some((_, field, _)) =
+            component.timing.source.filter(|(source, ..)| source.0 == stream)
+        {
             match &values[usize::from(field)] {
                 Value::Int(found) => *time = *found,
                 other => *untimed = Some(component.no_event_time(other)),

@@ -124,11 +124,15 @@ impl WholeInputCheck {
             }
             outputs.iter().for_each(|output| visible.apply_output(reference, output));
         }
-        let found = evaluated.map_or(&visible, |of| &of.results[usize::from(sink.id.0)]);
+        let found =
+            evaluated.map_or(&visible, |evaluated| &evaluated.results[usize::from(sink.id.0)]);
         let input = self.partitions(recovery, late);
         let late: Vec<&LateTuple> = late.iter().map(|late| &late.1).collect();
-        let in_order =
-            self.dataflow.topology.spouts().all(|of| of.source.kind != SourceKind::SharedQueue);
+        let in_order = self
+            .dataflow
+            .topology
+            .spouts()
+            .all(|spout| spout.source.kind != SourceKind::SharedQueue);
         let run = WholeRun { sink: &sink.name, input: &input, in_order, late: &late };
         let abstained = |why| Skipped::Abstained { reason: UserText(why) };
         let defined = reference.by_definition(&run);
@@ -250,7 +254,8 @@ impl WholeInputCheck {
                 Vec::from_iter(input.key.iter().map(|at| row.get(usize::from(*at)).cloned()))
             };
             let visible = BTreeSet::from_iter(found.counts().keys().map(key));
-            let copies = |row: &Vec<Value>| expected.iter().filter(|of| *of == row).count() as i64;
+            let copies =
+                |row: &Vec<Value>| expected.iter().filter(|other| *other == row).count() as i64;
             wrong.retain(|row| {
                 found.multiplicity(row) > copies(row) || !visible.contains(&key(row))
             });
@@ -268,7 +273,7 @@ impl WholeInputCheck {
     /// stops.
     fn follows_timers(&self, component: &Component) -> bool {
         let mut inputs =
-            component.inputs.iter().map(|of| self.dataflow.topology.component(of.from));
+            component.inputs.iter().map(|input| self.dataflow.topology.component(input.from));
         component.timing.has_processing_timers && !component.timing.flushes
             || inputs.any(|input| self.follows_timers(input))
     }
@@ -280,7 +285,8 @@ impl WholeInputCheck {
         end: &RunEnd<'_>,
     ) -> Result<(), Skipped> {
         let components = self.dataflow.topology.components();
-        let has_event_time = components.iter().any(|of| of.timing.watermark_slot.is_some());
+        let has_event_time =
+            components.iter().any(|component| component.timing.watermark_slot.is_some());
         if !recovery.has_finished() {
             Err(Skipped::Unfinished)
         } else if recovery.is_upgraded() {
@@ -344,10 +350,11 @@ impl WholeInputCheck {
             component.inputs.iter().any(|input| is_spout(topology.component(input.from)))
         });
         let mut watermarks = vec![Vec::new(); self.input.partitions.len()];
-        let are_read = topology.whole_input().is_some_and(|of| of.reads_watermarks());
+        let are_read = topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks());
         for bolt in first_bolts.filter(|_| are_read) {
-            let evaluated =
-                recovery.oracle_results().map(|of| &of.watermarks[usize::from(bolt.id.0)]);
+            let evaluated = recovery
+                .oracle_results()
+                .map(|results| &results.watermarks[usize::from(bolt.id.0)]);
             let reported = late.iter().filter(|late| late.1.bolt == bolt.name);
             let reported = reported.map(|late| (late.0, late.1.watermark));
             let evaluated = evaluated.into_iter().flatten().map(|met| (met.root, met.watermark));
@@ -360,7 +367,7 @@ impl WholeInputCheck {
             }
         }
         let mut read = Vec::new();
-        for spout in topology.components().iter().filter(|of| is_spout(of)) {
+        for spout in topology.components().iter().filter(|component| is_spout(component)) {
             let partitions = (0..=u16::MAX).zip(self.input.partitions.iter());
             read.extend(partitions.filter(|(at, _)| spout.partitions.contains(at)).map(
                 |(at, log)| ReadPartition {

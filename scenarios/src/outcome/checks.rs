@@ -225,12 +225,14 @@ impl CheckFacts {
 impl RunOutcome {
     /// Adds a check for each threshold. Call it once the verdict is known.
     pub(crate) fn add_threshold_checks(&mut self, thresholds: &[Threshold]) {
-        let missed =
-            self.violations().first().map(|of| of.invariant()) == Some(Invariant::Threshold);
+        let missed = self.violations().first().map(|violation| violation.invariant())
+            == Some(Invariant::Threshold);
         for threshold in thresholds {
             let subject = Subject::Metric(threshold.metric);
             let result = match self.metric(threshold.metric) {
-                _ if self.violations().iter().any(|of| of.subject == subject) => Ok(()),
+                _ if self.violations().iter().any(|violation| violation.subject == subject) => {
+                    Ok(())
+                }
                 _ if !missed && self.verdict != Verdict::Holds => Err(Skipped::AlreadyDecided),
                 None => Err(Skipped::NoSample),
                 Some(_) => Ok(()),
@@ -243,15 +245,15 @@ impl RunOutcome {
     }
     /// Whether a check ran, at least for one of its subjects.
     pub fn checked(&self, check: CheckKind) -> bool {
-        self.checks.iter().any(|of| of.check == check && of.skipped.is_none())
+        self.checks.iter().any(|result| result.check == check && result.skipped.is_none())
     }
     /// Returns why a table was not compared although it has a reference (the whole input or
     /// expected rows). Failing that, returns why nothing at all was compared although the recovery
     /// mechanism has an oracle.
     pub fn uncompared(&self) -> Option<&Skipped> {
         let table_checks = [CheckKind::WholeInput, CheckKind::ExpectedRows];
-        let all = self.checks.iter().filter(|of| table_checks.contains(&of.check));
-        let mut skipped = all.filter_map(|of| of.skipped.as_ref());
+        let all = self.checks.iter().filter(|result| table_checks.contains(&result.check));
+        let mut skipped = all.filter_map(|result| result.skipped.as_ref());
         skipped.find(|why| **why != Skipped::NoReference).or_else(|| {
             let is_compared = table_checks.iter().any(|check| self.checked(*check));
             let is_due =
@@ -261,6 +263,9 @@ impl RunOutcome {
     }
     /// Returns why a check was skipped, for the first subject that skipped it.
     pub fn skipped(&self, check: CheckKind) -> Option<&Skipped> {
-        self.checks.iter().filter(|of| of.check == check).find_map(|of| of.skipped.as_ref())
+        self.checks
+            .iter()
+            .filter(|result| result.check == check)
+            .find_map(|result| result.skipped.as_ref())
     }
 }

@@ -142,7 +142,9 @@ pub struct RecoveryFacts {
 impl RecoveryFacts {
     /// Returns the total time in each phase: detection, decision, restore, replay, catch-up.
     pub fn phases(&self) -> [Span; 5] {
-        std::array::from_fn(|phase| self.stages.iter().fold(Span::ZERO, |sum, of| sum + of[phase]))
+        std::array::from_fn(|phase| {
+            self.stages.iter().fold(Span::ZERO, |sum, stage| sum + stage[phase])
+        })
     }
     /// Returns each phase of each stage in order: its index (0 to 4), start and length.
     pub fn intervals(&self) -> impl Iterator<Item = (usize, Instant, Span)> {

@@ -38,7 +38,9 @@ impl RunOutcome {
     pub fn metric(&self, metric: Metric) -> Option<MetricValue> {
         let (latency, checkpoint) = (&self.flow.latency, &self.checkpoints.duration);
         let scale = self.input.scale.unwrap_or(1);
-        let time = |of: &Quantiles, value| (of.count > 0).then_some(MetricValue::Time(value));
+        let time = |quantiles: &Quantiles, value| {
+            (quantiles.count > 0).then_some(MetricValue::Time(value))
+        };
         match metric {
             Metric::LatencyP50 => time(latency, latency.p50),
             Metric::LatencyP95 => time(latency, latency.p95),
@@ -51,12 +53,15 @@ impl RunOutcome {
             Metric::RecoveryTimeMax => self.recovery_time.known().map(MetricValue::Time),
             Metric::LagMax => Some(MetricValue::Records(self.flow.max_lag * scale)),
             Metric::Errors => {
-                Some(MetricValue::Records(self.errors.iter().map(|of| of.times).sum()))
+                Some(MetricValue::Records(self.errors.iter().map(|error| error.times).sum()))
             }
             Metric::Restarts => Some(MetricValue::Records(self.restarts.len() as u64)),
             Metric::AbortedCheckpoints => {
-                let failed =
-                    self.checkpoints.aborted.iter().filter(|of| *of.0 != AbortReason::Subsumed);
+                let failed = self
+                    .checkpoints
+                    .aborted
+                    .iter()
+                    .filter(|entry| *entry.0 != AbortReason::Subsumed);
                 Some(MetricValue::Records(failed.map(|(_, count)| count).sum()))
             }
             Metric::Throughput => {

@@ -107,7 +107,8 @@ impl GenerationTracker {
                 if generation == self.generation {
                     self.state = JobState::Running;
                 }
-                if let Some(entry) = self.history.iter_mut().rfind(|of| of.generation == generation)
+                if let Some(entry) =
+                    self.history.iter_mut().rfind(|entry| entry.generation == generation)
                 {
                     entry.running.get_or_insert(now);
                 }
@@ -142,9 +143,10 @@ impl GenerationTracker {
             Fault::Pause { node, duration } => (Some(*node), node.machine, now + *duration),
             Fault::CrashMachine { machine } => (None, *machine, Instant::FAR),
             // The machine is isolated from all others.
-            Fault::Cut { links: Links::Of(one) | Links::From(one) | Links::To(one), duration } => {
-                (None, *one, now + *duration)
-            }
+            Fault::Cut {
+                links: Links::Of(machine) | Links::From(machine) | Links::To(machine),
+                duration,
+            } => (None, *machine, now + *duration),
             _ => return,
         };
         let is_affected = |worker: &NodeId| match node {

@@ -56,11 +56,11 @@ impl TransactionTracker {
         };
         let key = (task, generation, checkpoint);
         let mut staged = Vec::with_capacity(observations.len());
-        staged.extend(observations.iter().filter_map(|one| match one {
+        staged.extend(observations.iter().filter_map(|observation| match observation {
             Observation::Staged { root, .. } => Some(*root),
             _ => None,
         }));
-        match self.staged.iter_mut().rev().find(|(of, _)| *of == key) {
+        match self.staged.iter_mut().rev().find(|(other, _)| *other == key) {
             Some((_, roots)) => roots.extend(staged),
             None => self.staged.push((key, staged)),
         }
@@ -74,7 +74,9 @@ impl TransactionTracker {
                 self.pre_committed.push((key, complete));
                 // A receiver that crashed may have staged some of them before; keep only the last
                 // `records`.
-                if let Some((_, roots)) = self.staged.iter_mut().rev().find(|(of, _)| *of == key) {
+                if let Some((_, roots)) =
+                    self.staged.iter_mut().rev().find(|(other, _)| *other == key)
+                {
                     roots.drain(..roots.len().saturating_sub(records as usize));
                 }
             }
@@ -90,7 +92,7 @@ impl TransactionTracker {
             Observation::TransactionAborted { task, generation, checkpoint: Some(c), .. }
             | Observation::TransactionExpired { task, generation, checkpoint: Some(c), .. } => {
                 self.remove_pre_committed((task, generation, c));
-                self.staged.retain(|(of, _)| *of != (task, generation, c));
+                self.staged.retain(|(other, _)| *other != (task, generation, c));
             }
             Observation::TransactionLost { task, generation, checkpoint, .. } => {
                 self.remove_pre_committed((task, generation, checkpoint));
@@ -113,13 +115,13 @@ impl TransactionTracker {
 
     /// Removes a pre-committed transaction. Returns whether its checkpoint was complete.
     fn remove_pre_committed(&mut self, key: TransactionKey) -> bool {
-        let at = self.pre_committed.iter().position(|(of, _)| *of == key);
+        let at = self.pre_committed.iter().position(|(other, _)| *other == key);
         at.is_some_and(|at| self.pre_committed.remove(at).1)
     }
 
     fn on_part_published(&mut self, key: TransactionKey, records: u32, commit: CommitNumber) {
         self.visible.clear();
-        let Some(at) = self.staged.iter().position(|(of, _)| *of == key) else { return };
+        let Some(at) = self.staged.iter().position(|(other, _)| *other == key) else { return };
         let part = take_part(&mut self.staged[at].1, records, commit);
         if self.staged[at].1.is_empty() {
             self.staged.swap_remove(at);
@@ -131,7 +133,7 @@ impl TransactionTracker {
     }
 
     fn on_published(&mut self, key: TransactionKey) {
-        let at = self.staged.iter().position(|(of, _)| *of == key);
+        let at = self.staged.iter().position(|(other, _)| *other == key);
         self.visible = at.map(|at| self.staged.swap_remove(at).1).unwrap_or_default();
         match self.last_published.iter_mut().find(|(task, ..)| *task == key.0) {
             Some(newest) if *newest >= key => self.visible.clear(),
@@ -144,7 +146,7 @@ impl TransactionTracker {
     /// `None`.
     pub(crate) fn phase(&self, checkpoint: Option<CheckpointId>) -> Phase {
         let is_selected =
-            |((.., ends), _): &&(TransactionKey, bool)| checkpoint.is_none_or(|of| of == *ends);
+            |((.., ends), _): &&(TransactionKey, bool)| checkpoint.is_none_or(|id| id == *ends);
         let phases = self.pre_committed.iter().filter(is_selected).map(|(_, complete)| *complete);
         match phases.max() {
             None => Phase::SinksOpen,

@@ -98,7 +98,7 @@ impl SimulatedCluster {
         observer.is_judging = !setup.lacks_input();
         observer.control_events = record.control_events.then(Vec::new);
         observer.rows = setup.row_recorder(
-            layout.joins.published.map(|of| topology.component(of.sink).name.as_str()),
+            layout.joins.published.map(|join| topology.component(join.sink).name.as_str()),
         );
         if record.history {
             observer.start_recording(record.brief_history);
@@ -221,7 +221,8 @@ impl SimulatedCluster {
             }
         });
         let workers = Vec::from_iter(
-            workers.filter(|of| of.generation() == observer.protocols.generations.generation),
+            workers
+                .filter(|worker| worker.generation() == observer.protocols.generations.generation),
         );
         let busy = |task| observer.metrics.busy_time(task);
         trace.gauges.sample(&self.setup.topology, self.world.now(), is_last, &workers, busy);

@@ -165,13 +165,14 @@ pub(super) fn outcome(
     } else {
         outcome.check_thresholds(&scenario.thresholds);
     }
-    if matches!(&outcome.verdict, Verdict::CouldNotJudge(of) if of.cause != Cause::Overloaded) {
+    if matches!(&outcome.verdict, Verdict::CouldNotJudge(unjudged) if unjudged.cause != Cause::Overloaded)
+    {
         let limits = scenario.thresholds.iter().copied().filter(Threshold::limits_failures);
         outcome.check_thresholds(&Vec::from_iter(limits));
     }
     sink_rows::add_skipped_row_checks(cluster, &mut outcome);
     outcome.add_threshold_checks(&scenario.thresholds);
-    outcome.checks.sort_by_key(|of| of.check);
+    outcome.checks.sort_by_key(|result| result.check);
     outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
     programs::judge(cluster, &mut outcome);
     upgrade::report_damage(scenario, &mut outcome);

@@ -234,13 +234,13 @@ fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> Fau
         Action::WipeAndRejoin { down } => {
             vec![off(machine), (Span::ZERO, Fault::WipeDisk { machine }), on(*down)]
         }
-        Action::PowerLoss { of, down, stagger } => {
+        Action::PowerLoss { of: domain, down, stagger } => {
             // A shared machine is in the domains of the job that has added it.
             let in_cluster = cluster.layout.rack_and_zone(machine);
             let Some(spec) = in_cluster.and(cluster.world.machine(machine)) else {
                 return Vec::new();
             };
-            let domain = match of {
+            let domain = match domain {
                 PowerDomain::Rack => Domain::Rack(spec.rack),
                 PowerDomain::Zone => Domain::Zone(spec.zone),
             };
@@ -263,7 +263,7 @@ fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> Fau
 fn role_machines(cluster: &SimulatedCluster, machine: MachineId) -> Vec<MachineId> {
     let roles = Role::ALL.iter().map(|role| cluster.layout.machines_of(*role));
     let mut machines = roles.into_iter().find(|its| its.contains(&machine)).unwrap_or_default();
-    let at = machines.iter().position(|one| *one == machine).unwrap_or(0);
+    let at = machines.iter().position(|other| *other == machine).unwrap_or(0);
     machines.rotate_left(at);
     machines
 }

@@ -349,8 +349,11 @@ impl FaultInjector {
 
     /// Returns the faults that took effect, in chronological order.
     pub(super) fn active_faults(&self, cluster: &SimulatedCluster) -> Vec<ActiveFault> {
-        let all =
-            self.states.iter().enumerate().filter(|(at, of)| self.took_effect(cluster, *at, of));
+        let all = self
+            .states
+            .iter()
+            .enumerate()
+            .filter(|(at, state)| self.took_effect(cluster, *at, state));
         let active = all.filter_map(|(index, state)| {
             let (at, (_, until)) = (state.resolved.as_ref()?.at, state.target_until?);
             Some(ActiveFault { number: index + 1, at, until })

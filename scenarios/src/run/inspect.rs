@@ -141,8 +141,9 @@ impl Inspector {
                 true if is_idle => IDLE_INTERVAL,
                 true => DEFAULT_INTERVAL,
             };
-        let summarize =
-            |(node, of): (NodeId, &Membership)| (node, (of.voters.len() as u16, of.is_joint()));
+        let summarize = |(node, membership): (NodeId, &Membership)| {
+            (node, (membership.voters.len() as u16, membership.is_joint()))
+        };
         let look = ClusterSnapshot {
             now,
             last_disturbed: &self.disturbed,
@@ -374,7 +375,9 @@ fn runnable_tasks(
 /// Returns a worker in the current assignment whose supervisor is not a cluster member.
 fn non_member_worker(cluster: &SimulatedCluster) -> Option<(Generation, NodeId)> {
     let metadata = cluster.newest_metadata()?;
-    let current = metadata.assignment().filter(|of| of.goal_version == metadata.goal().version)?;
+    let current = metadata
+        .assignment()
+        .filter(|assignment| assignment.goal_version == metadata.goal().version)?;
     let members = ascending(metadata.supervisors().map(|supervisor| supervisor.machine));
     let is_member = |node: &NodeId| members.binary_search(&node.machine).is_ok();
     let workers = current.workers.iter().map(|(worker, _)| *worker);
@@ -391,8 +394,9 @@ fn quorum_since(cluster: &SimulatedCluster, calm_since: &dyn Fn(&NodeId) -> Inst
         since.sort_unstable();
         since.get(quorum(voters.len()) - 1).copied().unwrap_or(Instant::ZERO)
     };
-    let since = memberships(cluster)
-        .map(|(_, of)| majority_since(&of.voters).max(majority_since(&of.outgoing)));
+    let since = memberships(cluster).map(|(_, membership)| {
+        majority_since(&membership.voters).max(majority_since(&membership.outgoing))
+    });
     since.max().unwrap_or(cluster.world.now())
 }
 
@@ -431,15 +435,16 @@ pub(super) fn inspect_database(
     let services = cluster.layout.services_of(topology);
     let written: Vec<NodeId> = topology
         .sinks()
-        .filter_map(|of| of.service)
-        .flat_map(|of| services[usize::from(of.0)].clone())
+        .filter_map(|sink| sink.service)
+        .flat_map(|service| services[usize::from(service.0)].clone())
         .collect();
     let nodes = [Role::Receiver, Role::Service].map(|role| cluster.layout.nodes(role)).concat();
     for node in nodes.into_iter().filter(|node| written.contains(node)) {
         let process = cluster.world.process(node);
-        let process = process.filter(|of| of.service::<TableNode>().is_none());
+        let process = process.filter(|process| process.service::<TableNode>().is_none());
         // Kafka reports a transaction when a consumer has read it, and may then delete it.
-        let process = process.filter(|of| of.service::<Broker>().is_none_or(Broker::lists_rows));
+        let process =
+            process.filter(|process| process.service::<Broker>().is_none_or(Broker::lists_rows));
         let Some(Node::Service(process)) = process else { continue };
         let witness = |observation| Witness { at, node, observation };
         let rows = if !is_complete {
@@ -476,15 +481,15 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
         }
     }
     // A standby replica of a source is behind the task that reads.
-    all.sort_by_key(|of| std::cmp::Reverse((of.next, of.watermark)));
-    all.dedup_by_key(|of| of.next.partition());
+    all.sort_by_key(|time| std::cmp::Reverse((time.next, time.watermark)));
+    all.dedup_by_key(|time| time.next.partition());
     all.reverse();
-    let slowest = all.iter().min_by_key(|of| of.watermark)?;
+    let slowest = all.iter().min_by_key(|time| time.watermark)?;
     let by = slowest.next.partition();
     let is_drained = slowest.next.offset() == log.partitions[usize::from(by.0)].len();
-    let waits = all.iter().any(|of| {
-        of.next.partition() == partition
-            && of.watermark > slowest.watermark.saturating_add(of.drift.as_millis())
+    let waits = all.iter().any(|time| {
+        time.next.partition() == partition
+            && time.watermark > slowest.watermark.saturating_add(time.drift.as_millis())
     });
     (log.is_unbounded && is_drained && waits).then_some(Why::HeldByAlignment { partition, by })
 }

@@ -115,7 +115,8 @@ fn allowance(setup: &Setup) -> Work {
         events: log.len() * PER_RECORD.events + bytes * PER_BYTE.events + idle,
         bytes: log.len() * PER_RECORD.bytes + bytes * PER_BYTE.bytes,
     };
-    let others = submitted.iter().map(|of| &of.setup).chain(upstream.iter().map(|of| &of.setup));
+    let others =
+        submitted.iter().map(|job| &job.setup).chain(upstream.iter().map(|job| &job.setup));
     others.map(allowance).fold(own, |sum, other| Work {
         events: sum.events + other.events,
         bytes: sum.bytes + other.bytes,

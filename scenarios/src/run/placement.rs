@@ -103,7 +103,11 @@ impl ClusterLayout {
             operators: u16::from(!scenario.operations.is_empty()),
             query_clients: scenario.queries.as_ref().map_or(0, |queries| queries.clients),
             table_nodes: cluster.table_nodes,
-            services: cluster.services.iter().map(|(name, of)| (name.clone(), of.nodes)).collect(),
+            services: cluster
+                .services
+                .iter()
+                .map(|(name, service)| (name.clone(), service.nodes))
+                .collect(),
             service_nodes: cluster.members(Role::Service) as u16,
             writers: cluster.writers,
             racks: cluster.racks,
@@ -125,7 +129,7 @@ impl ClusterLayout {
     pub(super) fn of_jobs(jobs: &[(&Scenario, &Topology)]) -> Vec<ClusterLayout> {
         let mut all = vec![ClusterLayout::new(jobs[0].0)];
         for (scenario, topology) in &jobs[1..] {
-            let earlier: Vec<_> = all.iter().zip(jobs.iter().map(|of| of.1)).collect();
+            let earlier: Vec<_> = all.iter().zip(jobs.iter().map(|job| job.1)).collect();
             let machines = all[all.len() - 1].own_machines().end;
             let layout = ClusterLayout::joining(scenario, topology, &earlier, machines);
             all.push(layout);
@@ -159,7 +163,9 @@ impl ClusterLayout {
         let first = earlier[0].0;
         if layout.workers <= first.workers && scenario.topic_in(Medium::LocalFiles).is_none() {
             let machine = first.first_supervisor().machine;
-            let ends = earlier.iter().map(|(of, _)| of.first_supervisor().port + of.slots + 1);
+            let ends = earlier
+                .iter()
+                .map(|(cluster, _)| cluster.first_supervisor().port + cluster.slots + 1);
             layout.shared_supervisor = ends.max().map(|port| NodeId { machine, port });
         }
         let mut hosts = Vec::new();
@@ -261,7 +267,8 @@ impl ClusterLayout {
         if let Some(role) = Role::ALL.iter().find(|role| role.name() == name) {
             return self.nodes(*role);
         }
-        let machines = self.service_machines().filter(|(of, _)| *of == name).flat_map(|(_, at)| at);
+        let machines =
+            self.service_machines().filter(|(service, _)| *service == name).flat_map(|(_, at)| at);
         machines.map(|at| placed(self.guest.as_deref(), NodeId::new(at, SERVICE_PORT))).collect()
     }
 
@@ -343,7 +350,7 @@ impl ClusterLayout {
         let mut firsts = service.map(|(_, at)| at.start).into_iter().chain(firsts);
         let first = match self.worker_machines().contains(&machine.0) {
             true => self.first_supervisor().machine.0,
-            false => firsts.find(|of| *of <= machine.0).unwrap_or(self.first_machine),
+            false => firsts.find(|first| *first <= machine.0).unwrap_or(self.first_machine),
         };
         let rack = (machine.0 - first) % self.racks;
         Some((rack + 1, rack % self.zones + 1))
@@ -533,7 +540,7 @@ impl ClusterLayout {
         for (index, node) in (0..).zip(self.nodes(Role::Writer)) {
             let (cluster, place) = (Arc::clone(&cluster), (index, self.writers));
             let topics =
-                scenario.topic_places().filter(|of| of.medium == Some(Medium::GrowingFiles));
+                scenario.topic_places().filter(|place| place.medium == Some(Medium::GrowingFiles));
             let partitions = topics.flat_map(|topic| topic.partitions).map(Partition).collect();
             let writer = FileWriter::new(cluster, partitions, scenario.files, place);
             world.boot(node, Node::Writer(Box::new(writer)));

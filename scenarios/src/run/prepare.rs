@@ -10,7 +10,7 @@ use stormglass_api::log::{InputLog, ProducerRetry};
 use stormglass_api::topology::Topology;
 use stormglass_engine::connector::BoundConnector;
 use stormglass_format::generate;
-use stormglass_format::input::{Loader, self};
+use stormglass_format::input::{self, Loader};
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::rows::ExpectedRows;
@@ -21,10 +21,10 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
-use crate::run::savepoint::{Savepoint, stop_halfway};
 use super::Run;
-use super::other_jobs::upstream::{Input, self};
+use super::other_jobs::upstream::{self, Input};
 use super::setup::{RecordOptions, Setup, Submission, UpgradeSetup, table_input};
+use crate::run::savepoint::{Savepoint, stop_halfway};
 
 impl Setup {
     /// Generates the input and the fault plan for a seed.
@@ -97,8 +97,8 @@ impl Setup {
         let mut scenario = scenario.try_drawn(plan.seed)?;
         // The cluster has an operator only if the scenario lists operations.
         // The plan also decides whether and how the job is upgraded.
-        let has_upgrade = scenario.operations.iter().any(|of| of.operation.is_upgrade())
-            || plan.operations.iter().any(|of| of.operation.is_upgrade());
+        let has_upgrade = scenario.operations.iter().any(|spec| spec.operation.is_upgrade())
+            || plan.operations.iter().any(|spec| spec.operation.is_upgrade());
         if scenario.operations.is_empty() || has_upgrade {
             scenario.operations = plan.operation_specs();
         }
@@ -222,7 +222,7 @@ impl Setup {
                     operation.at += delay;
                 }
                 let (log, published) =
-                    (delayed(&log, delay), published.map(|of| delayed(&of, delay)));
+                    (delayed(&log, delay), published.map(|log| delayed(&log, delay)));
                 Ok((Input { log, published, topic, upstream: None, notes }, plan))
             })?;
             self.submitted.push(Submission { at, setup: setup.with_expected_rows(&other_loader)? });
@@ -275,10 +275,11 @@ fn on_cluster(other: Scenario, host: &Scenario, spec: &SubmissionSpec) -> Scenar
 
 /// Returns the same records with all arrivals delayed by `by`.
 fn delayed(log: &InputLog, by: Span) -> InputLog {
-    let record = |of: Record| of.arriving_at(of.arrival + by);
-    let partitions = log.partitions.iter().map(|of| of.records().map(record).collect());
-    let repeat = |of: &ProducerRetry| ProducerRetry { at: of.at + by, offset: of.offset };
-    let repeats = log.repeats.iter().map(|of| of.iter().map(repeat).collect());
+    let record = |record: Record| record.arriving_at(record.arrival + by);
+    let partitions =
+        log.partitions.iter().map(|partition| partition.records().map(record).collect());
+    let repeat = |retry: &ProducerRetry| ProducerRetry { at: retry.at + by, offset: retry.offset };
+    let repeats = log.repeats.iter().map(|retries| retries.iter().map(repeat).collect());
     let all = InputLog::new(partitions.collect()).with_repeats(repeats.collect());
     InputLog { is_unbounded: log.is_unbounded, ..all }
 }

@@ -51,8 +51,8 @@ impl Damage {
         for rows in groups.values() {
             let sum = |is_wanted: &dyn Fn(i64, bool) -> bool| -> u64 {
                 rows.iter()
-                    .filter(|(row, of)| is_wanted(of.0, tables[0].contains_key(*row)))
-                    .map(|(_, of)| of.0.unsigned_abs())
+                    .filter(|(row, tally)| is_wanted(tally.0, tables[0].contains_key(*row)))
+                    .map(|(_, tally)| tally.0.unsigned_abs())
                     .sum()
             };
             let (missing, changed) = (
@@ -66,8 +66,8 @@ impl Damage {
             if (missing + changed, repeated) > worst {
                 worst = (missing + changed, repeated);
                 damage.example = [-1, 1].map(|sign| {
-                    let all = rows.iter().filter(|(_, of)| of.0.signum() == sign);
-                    all.max_by_key(|(row, of)| (!tables[0].contains_key(*row), of.1))
+                    let all = rows.iter().filter(|(_, tally)| tally.0.signum() == sign);
+                    all.max_by_key(|(row, tally)| (!tables[0].contains_key(*row), tally.1))
                         .map(|(row, _)| UserText(format!("{:.200}", row.json())))
                 });
             }
@@ -96,9 +96,10 @@ fn is_rebalance(operation: &Operation) -> bool {
 /// Runs the job without faults and rebalances. With a fork, its messages have other delays.
 fn run_without_faults(setup: &Setup, fork: Option<Fork>, outcome: &mut RunOutcome) -> RunOutcome {
     let is_trusting = setup.record.trusts_children || fork.is_some();
-    let mut setup = setup.clone().without_faults().recording(|of| of.rows = RowRecording::All);
+    let mut setup =
+        setup.clone().without_faults().recording(|record| record.rows = RowRecording::All);
     Arc::make_mut(&mut setup.scenario).thresholds.clear();
-    setup.plan.operations.retain(|of| !is_rebalance(&of.operation));
+    setup.plan.operations.retain(|spec| !is_rebalance(&spec.operation));
     (setup.plan.forks, setup.bugs) = (Vec::from_iter(fork), Vec::new());
     setup.record.trusts_children = is_trusting;
     let other = setup.run();
@@ -112,10 +113,10 @@ fn verify(
     outcome: &RunOutcome,
     extent: impl Fn(&Component) -> SecondRun,
 ) -> Result<(), Verdict> {
-    setup.topology.externals().filter(|_| !setup.record.trusts_children).try_for_each(|of| {
-        outcome.children.verify(of, extent(of)).map_err(|why| {
+    setup.topology.externals().filter(|_| !setup.record.trusts_children).try_for_each(|component| {
+        outcome.children.verify(component, extent(component)).map_err(|why| {
             Verdict::CouldNotJudge(Unjudged::undecided(Why::NotRepeatable {
-                component: of.id,
+                component: component.id,
                 why: UserText(why),
             }))
         })
@@ -130,13 +131,17 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     if setup.topology.externals().next().is_none() {
         return;
     }
-    for of in setup.topology.externals() {
-        let notes = outcome.children.defects(of).into_iter().chain(outcome.children.unacked(of));
+    for component in setup.topology.externals() {
+        let notes = outcome
+            .children
+            .defects(component)
+            .into_iter()
+            .chain(outcome.children.unacked(component));
         outcome.warnings.extend(
-            notes.map(|note| Warning::Program { component: name(of), note: UserText(note) }),
+            notes.map(|note| Warning::Program { component: name(component), note: UserText(note) }),
         );
     }
-    for spout in setup.topology.spouts().filter(|of| of.is_external) {
+    for spout in setup.topology.spouts().filter(|spout| spout.is_external) {
         // The records only carry the tuples, and one record can carry several in turn.
         let records: u64 =
             spout.partitions.clone().map(|at| setup.log.partitions[usize::from(at)].len()).sum();
@@ -144,18 +149,21 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
             outcome.flow.records.saturating_sub(records) + outcome.children.taken(spout).0;
         outcome.duplicates.outputs = 0;
     }
-    let is_disturbed =
-        setup.has_faults() || setup.plan.operations.iter().any(|of| is_rebalance(&of.operation));
+    let is_disturbed = setup.has_faults()
+        || setup.plan.operations.iter().any(|spec| is_rebalance(&spec.operation));
     let result =
         if is_disturbed { judge_faults(cluster, outcome) } else { judge_calm(setup, outcome) };
     if let Err(verdict) = result {
         outcome.verdict = verdict;
     }
-    outcome.checks.sort_by_key(|of| of.check);
+    outcome.checks.sort_by_key(|result| result.check);
 }
 
 fn is_stuck(outcome: &RunOutcome) -> bool {
-    outcome.violations().first().is_some_and(|of| of.invariant() == Invariant::Progress)
+    outcome
+        .violations()
+        .first()
+        .is_some_and(|violation| violation.invariant() == Invariant::Progress)
 }
 
 fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
@@ -164,11 +172,11 @@ fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
     }
     let is_odd =
         outcome.verdict != Verdict::Holds || outcome.published.values().all(|rows| *rows == 0);
-    verify(setup, outcome, |of| {
-        if is_odd && !of.inputs.is_empty() { SecondRun::Patient } else { SecondRun::Brief }
+    verify(setup, outcome, |component| {
+        if is_odd && !component.inputs.is_empty() { SecondRun::Patient } else { SecondRun::Brief }
     })?;
     let mut bolts = setup.topology.externals().filter(|_| is_stuck(outcome));
-    match bolts.find_map(|of| Some((of.id, UserText(outcome.children.unacked(of)?)))) {
+    match bolts.find_map(|bolt| Some((bolt.id, UserText(outcome.children.unacked(bolt)?)))) {
         Some((component, note)) => {
             Err(Verdict::CouldNotJudge(Unjudged::job_failed(Why::NeverAcked { component, note })))
         }
@@ -179,8 +187,8 @@ fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
 fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<(), Verdict> {
     let Setup { scenario, topology, .. } = &*cluster.setup;
     let (setup, at, checkers) = (&*cluster.setup, outcome.ended, &cluster.world.watcher().checkers);
-    let violation = |of: &Component, finding| Violation {
-        subject: Subject::Component(name(of)),
+    let violation = |component: &Component, finding| Violation {
+        subject: Subject::Component(name(component)),
         finding,
         at,
         events: Vec::new(),
@@ -212,7 +220,7 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
         return Err(Verdict::Broken { violations });
     }
     let first_fault = outcome.faults.iter().filter_map(|fault| fault.at).min();
-    for spout in topology.spouts().filter(|of| of.is_external) {
+    for spout in topology.spouts().filter(|spout| spout.is_external) {
         let (tuples, at) = fault_free.children.taken(spout);
         outcome.warnings.extend(
             (Some(at) < first_fault).then(|| Warning::SpoutRanDry { spout: name(spout), tuples }),
@@ -232,23 +240,24 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
             continue;
         }
         let emitter = topology.component(sink.inputs[0].from);
-        let causes = checkers.dataflow.upstream(sink).filter_map(|of| {
+        let causes = checkers.dataflow.upstream(sink).filter_map(|component| {
             Some((
                 outcome.children.cause(
                     &fault_free.children,
-                    of,
+                    component,
                     damage.lost + damage.changed > 0,
                 )?,
-                of,
+                component,
             ))
         });
         let mut causes: Vec<_> = causes.collect();
         causes.sort_by_key(|((rank, _), _)| *rank);
         // A spout that begins again also rebuilds the memory that was lost with it.
         causes.truncate(if damage.exceeds(&[RowDamage::Repeated]) { 1 } else { 2 });
-        let texts = causes.iter().map(|((_, text), of)| format!("`{}` {text}", of.name));
+        let texts =
+            causes.iter().map(|((_, text), component)| format!("`{}` {text}", component.name));
         let cause = texts.reduce(|first, second| format!("{first}; {second}")).map(UserText);
-        let culprit = causes.first().map(|(_, of)| *of);
+        let culprit = causes.first().map(|(_, component)| *component);
         all_repeated += damage.repeated;
         let is_broken = damage.exceeds(tolerated);
         let Damage { lost, changed, repeated, example: [missing, extra] } = damage;

@@ -72,7 +72,7 @@ impl Progress {
     /// Notes whether all work is done.
     pub(super) fn sample_completion(&mut self, cluster: &SimulatedCluster, now: Instant) {
         // A new child of a spout starts over, and the run must see it to its end.
-        let starts_over = || cluster.setup.topology.spouts().any(|of| of.is_external);
+        let starts_over = || cluster.setup.topology.spouts().any(|spout| spout.is_external);
         self.complete_at
             .take_if(|_| starts_over() && !cluster.world.watcher().checkers.is_complete());
         if self.complete_at.is_none()
@@ -116,7 +116,8 @@ impl Progress {
     fn standstill(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> Span {
         let (now, plan) = (cluster.world.now(), &cluster.setup.plan);
         // An operator can take away all workers or a quorum, until a later operation.
-        let last_operation = plan.operations.iter().map(|of| of.at).max().unwrap_or(Instant::ZERO);
+        let last_operation =
+            plan.operations.iter().map(|spec| spec.at).max().unwrap_or(Instant::ZERO);
         let since = self.last_commit.1.max(faults.healed_at).max(last_operation);
         faults.next_due().map_or(Span::ZERO, |_| now.since(since.max(self.last_progress.1)))
     }
@@ -154,6 +155,6 @@ fn grace_period(cluster: &SimulatedCluster) -> Span {
     let (scenario, services) = (&cluster.setup.scenario, cluster.setup.topology.services());
     let lags = services.iter().map(|service| max_replica_lag(service, scenario));
     // A batching bolt emits at the second tick, and the next one may batch, too.
-    let ticks = cluster.setup.topology.components().iter().filter_map(|of| of.tick);
+    let ticks = cluster.setup.topology.components().iter().filter_map(|component| component.tick);
     ticks.fold(lags.max().unwrap_or_default() + GRACE_PERIOD, |sum, tick| sum + tick * 3)
 }

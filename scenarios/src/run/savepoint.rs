@@ -113,7 +113,10 @@ impl Savepoint {
 
     /// Returns the name and parallelism of each component at the time of the savepoint.
     pub fn tasks(&self) -> impl Iterator<Item = (&str, usize)> {
-        self.topology.components().iter().map(|of| (of.name.as_str(), of.parallelism.into()))
+        self.topology
+            .components()
+            .iter()
+            .map(|component| (component.name.as_str(), component.parallelism.into()))
     }
 
     /// Checks that `topology` has the same maximum parallelism and components as the savepoint.
@@ -159,17 +162,24 @@ impl Savepoint {
         if !self.is_for_changed_job {
             return Cow::Borrowed(&self.checkers);
         }
-        let saved = job.topology.components().iter().map(|of| counterpart(&self.topology, of));
+        let saved = job
+            .topology
+            .components()
+            .iter()
+            .map(|component| counterpart(&self.topology, component));
         Cow::Owned(self.checkers.upgraded(job, &self.log, &saved.collect::<Vec<_>>()))
     }
 
     /// Converts the savepoint to the engine's representation.
     pub(crate) fn origin(&self, topology: &Topology) -> Arc<InitialSavepoint> {
-        let tasks = |of: &Component| of.first_task.0 - 1..of.first_task.0 - 1 + of.parallelism;
-        let saved = topology.components().iter().map(|of| counterpart(&self.topology, of));
+        let tasks = |component: &Component| {
+            component.first_task.0 - 1..component.first_task.0 - 1 + component.parallelism
+        };
+        let saved =
+            topology.components().iter().map(|component| counterpart(&self.topology, component));
         Arc::new(InitialSavepoint {
             completed: Arc::clone(&self.completed),
-            component_ranges: saved.map(|of| of.map_or(0..0, tasks)).collect(),
+            component_ranges: saved.map(|saved| saved.map_or(0..0, tasks)).collect(),
             drops_unclaimed: self.is_for_changed_job,
         })
     }

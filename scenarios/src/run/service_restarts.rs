@@ -87,7 +87,8 @@ impl ServiceRestarter {
     ) -> Option<CrashLoop> {
         use Role::{Broker, Coordinator, Receiver, Service, Store, Table};
         let layout = &cluster.layout;
-        let roles = [Broker, Receiver, Store, Coordinator, Table].map(|of| (of, layout.nodes(of)));
+        let roles =
+            [Broker, Receiver, Store, Coordinator, Table].map(|role| (role, layout.nodes(role)));
         let names = cluster.setup.scenario.cluster.services.keys();
         let named = names.map(|name| (Service, layout.service_nodes(name)));
         roles
@@ -102,18 +103,22 @@ impl ServiceRestarter {
         role: Role,
         all: &[NodeId],
     ) -> Option<CrashLoop> {
-        let keeps_exiting =
-            |of: &&ServiceExits| of.count >= CRASH_LOOP_EXITS && of.last >= faults.healed_at;
-        let failing =
-            self.service_exits.iter().filter(|of| all.contains(&of.node)).filter(keeps_exiting);
+        let keeps_exiting = |exits: &&ServiceExits| {
+            exits.count >= CRASH_LOOP_EXITS && exits.last >= faults.healed_at
+        };
+        let failing = self
+            .service_exits
+            .iter()
+            .filter(|exits| all.contains(&exits.node))
+            .filter(keeps_exiting);
         let failing: Vec<&ServiceExits> = failing.collect();
-        let (processes, of) = (failing.len(), all.len());
+        let (processes, total) = (failing.len(), all.len());
         let node = match failing[..] {
-            [one] => Some(one.node),
+            [only] => Some(only.node),
             _ => None,
         };
-        let times = failing.iter().map(|of| of.count).sum();
-        (2 * processes > of).then_some(CrashLoop { role, processes, total: of, node, exits: times })
+        let times = failing.iter().map(|exits| exits.count).sum();
+        (2 * processes > total).then_some(CrashLoop { role, processes, total, node, exits: times })
     }
 }
 
@@ -124,8 +129,8 @@ fn count_exit(exits: &mut Vec<ServiceExits>, node: NodeId, now: Instant, healed:
     }
     match exits.iter_mut().find(|endings| endings.node == node) {
         // A fault was active since the last exit, so the count starts again.
-        Some(of) if of.last < healed => (of.count, of.last) = (1, now),
-        Some(of) => (of.count, of.last) = (of.count + 1, now),
+        Some(exits) if exits.last < healed => (exits.count, exits.last) = (1, now),
+        Some(exits) => (exits.count, exits.last) = (exits.count + 1, now),
         None => exits.push(ServiceExits { node, count: 1, last: now }),
     }
 }

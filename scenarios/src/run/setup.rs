@@ -187,7 +187,9 @@ impl Setup {
 
     /// Returns the duration of the input, to which the times of the scenario refer.
     pub fn input_duration(&self) -> Span {
-        self.upstream.as_ref().map_or_else(|| input::duration(&self.log), |of| of.duration)
+        self.upstream
+            .as_ref()
+            .map_or_else(|| input::duration(&self.log), |upstream| upstream.duration)
     }
 
     /// Whether the job cannot be judged, because the job that publishes its input has failed or has
@@ -255,14 +257,15 @@ impl Setup {
     fn keeps_all_rows(&self, sink: &str) -> bool {
         self.record.rows == RowRecording::All
             || self.topology.externals().next().is_some()
-            || self.expected.iter().any(|of| of.sink == sink)
+            || self.expected.iter().any(|rows| rows.sink == sink)
             || self.compares_visible_rows()
     }
 
     /// Whether the recorded rows of `sink` are complete, including those from before the savepoint.
     pub(super) fn has_all_rows(&self, sink: &str) -> bool {
         let inherited = self.savepoint.as_ref().filter(|_| self.predecessor.is_none());
-        self.keeps_all_rows(sink) && inherited.is_none_or(|of| of.check_has_rows(sink).is_ok())
+        self.keeps_all_rows(sink)
+            && inherited.is_none_or(|setup| setup.check_has_rows(sink).is_ok())
     }
 
     /// Whether visible rows are compared with the whole input, because no oracle has all of them.

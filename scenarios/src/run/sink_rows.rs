@@ -36,11 +36,11 @@ pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster) {
 
 /// Lists the checks of expected rows as skipped if the verdict was decided before them.
 pub(super) fn add_skipped_row_checks(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
-    if outcome.checks.iter().all(|of| of.check != CheckKind::ExpectedRows) {
+    if outcome.checks.iter().all(|result| result.check != CheckKind::ExpectedRows) {
         let skipped = CheckFacts::new(CheckKind::ExpectedRows, Err(Skipped::AlreadyDecided));
-        outcome
-            .checks
-            .extend(cluster.setup.expected.iter().map(|of| skipped.clone().with_subject(&of.sink)));
+        outcome.checks.extend(
+            cluster.setup.expected.iter().map(|rows| skipped.clone().with_subject(&rows.sink)),
+        );
     }
 }
 
@@ -117,7 +117,7 @@ fn visible_outputs(
     let rows = all.iter().find(|rows| rows.sink == sink.name)?;
     let has_kinds = sink.inputs.iter().all(|input| RowField::has_changes(topology, input));
     let outputs = rows.changes.iter().map(|change| {
-        let is_plain = change.row.fields.first().is_some_and(|of| of.name == "change");
+        let is_plain = change.row.fields.first().is_some_and(|field| field.name == "change");
         let kind = (has_kinds && !is_plain).then(|| Value::from(change.kind.name()));
         kind.into_iter().chain(change.row.values.iter().cloned()).collect()
     });
@@ -135,15 +135,16 @@ pub(super) fn compare_with_topic(
         return;
     };
     let sink = topology.component(topic.sink);
-    let is_transactional = matches!(sink.kind, ComponentKind::Sink(of) if of.is_transactional());
+    let is_transactional =
+        matches!(sink.kind, ComponentKind::Sink(delivery) if delivery.is_transactional());
     if !is_transactional || cluster.setup.scenario.recovery.uses_acking() {
         return;
     }
     let Some(outputs) = visible_outputs(topology, sink, &cluster.rows()) else { return };
     let mut surplus = BTreeMap::<String, i64>::new();
-    outputs.iter().for_each(|of| *surplus.entry((topic.format)(of)).or_default() -= 1);
+    outputs.iter().for_each(|output| *surplus.entry((topic.format)(output)).or_default() -= 1);
     let records = contents.uncompacted.as_ref().unwrap_or(&contents.records).iter().flatten();
-    records.for_each(|of| *surplus.entry(of.text.to_string()).or_default() += 1);
+    records.for_each(|record| *surplus.entry(record.text.to_string()).or_default() += 1);
     // Timers can publish after the seal.
     let may_lack = topic.limit.is_some()
         || topic.is_endless
@@ -153,7 +154,7 @@ pub(super) fn compare_with_topic(
             .checkers
             .dataflow
             .upstream(sink)
-            .any(|of| of.timing.has_processing_timers);
+            .any(|component| component.timing.has_processing_timers);
     let is_wrong =
         |by: &&i64| if **by < 0 { !may_lack } else { topic.isolation == Isolation::ReadCommitted };
     let records = surplus.values().filter(is_wrong).map(|by| by.unsigned_abs()).sum();

@@ -25,7 +25,7 @@ pub(super) fn old_job(setup: &mut Setup) -> Option<Setup> {
     let topology = Arc::clone(&setup.upgrade.as_ref()?.from);
     // The number of an observation does not say in which of the runs a trigger fired.
     for fault in &mut setup.plan.faults {
-        fault.resolved.take_if(|of| of.observation.is_some());
+        fault.resolved.take_if(|target| target.observation.is_some());
     }
     let rows = if setup.needs_all_rows() { RowRecording::All } else { RowRecording::None };
     let record = RecordOptions {
@@ -57,27 +57,33 @@ pub(super) fn hand_over(
             ignores_unclaimed = ignore_unclaimed_state;
         }
     }
-    if outcome.unjudged().is_some_and(|of| of.cause == Cause::Vacuous) {
+    if outcome.unjudged().is_some_and(|unjudged| unjudged.cause == Cause::Vacuous) {
         outcome.verdict = Verdict::Holds;
     }
     let mut facts = UpgradeFacts {
         has_started: false,
         at,
-        savepoint: savepoint.as_ref().map(|of| of.checkpoint().0),
+        savepoint: savepoint.as_ref().map(|savepoint| savepoint.checkpoint().0),
         verdict: outcome.verdict.summary(),
         records: outcome.flow.records,
         late: outcome.flow.late,
         restarts: outcome.restarts.len() as u64,
         states: state_match::compare(&upgrade.from, &setup.topology, ignores_unclaimed),
     };
-    let refused =
-        facts.states.iter().filter(|of| of.effect.is_refusal()).min_by_key(|of| of.effect);
+    let refused = facts
+        .states
+        .iter()
+        .filter(|state| state.effect.is_refusal())
+        .min_by_key(|state| state.effect);
     outcome.verdict = match (outcome.verdict, savepoint, refused) {
         (Verdict::Broken { violations }, ..) => {
             let name = Name("before the upgrade".to_string());
             let owner = FindingTopology { name, places, topology: Arc::clone(&upgrade.from) };
             Verdict::Broken {
-                violations: violations.into_iter().map(|of| owner.attach(of)).collect(),
+                violations: violations
+                    .into_iter()
+                    .map(|violation| owner.attach(violation))
+                    .collect(),
             }
         }
         (Verdict::CouldNotJudge(unjudged), ..) => {
@@ -85,9 +91,10 @@ pub(super) fn hand_over(
             Verdict::CouldNotJudge(Unjudged { why, ..unjudged })
         }
         (Verdict::Holds, None, _) => Verdict::CouldNotJudge(Unjudged::undecided(Why::NoSavepoint)),
-        (Verdict::Holds, _, Some(of)) => {
+        (Verdict::Holds, _, Some(state)) => {
             let [effect, component, reason] =
-                [of.effect.name(), &of.component, &of.reason].map(|text| Name(text.to_string()));
+                [state.effect.name(), &state.component, &state.reason]
+                    .map(|text| Name(text.to_string()));
             Verdict::CouldNotJudge(Unjudged::job_failed(Why::UpgradeRefused {
                 effect,
                 component,
@@ -152,12 +159,15 @@ pub(super) fn merge(OldRun { outcome: old, facts, spent_faults }: &OldRun, new: 
 pub(super) fn report_damage(scenario: &Scenario, outcome: &mut RunOutcome) {
     use UpgradeEffect::{CountedTwice, Lost, Mixed, Replayed};
     let Some(facts) = &outcome.upgrade else { return };
-    let is_allowed = scenario.allow_hazards.iter().any(|of| of == Operation::UPGRADE_HAZARD);
-    for of in
-        facts.states.iter().filter(|of| matches!(of.effect, Lost | Replayed | CountedTwice | Mixed))
+    let is_allowed =
+        scenario.allow_hazards.iter().any(|hazard| hazard == Operation::UPGRADE_HAZARD);
+    for state in facts
+        .states
+        .iter()
+        .filter(|state| matches!(state.effect, Lost | Replayed | CountedTwice | Mixed))
     {
-        let [effect, component, state] =
-            [of.effect.name(), &of.component, &of.state].map(|text| Name(text.to_string()));
+        let [effect, component, state] = [state.effect.name(), &state.component, &state.state]
+            .map(|text| Name(text.to_string()));
         if is_allowed || outcome.verdict != Verdict::Holds {
             outcome.warnings.push(Warning::UpgradeDamage { effect, component, state });
         } else {

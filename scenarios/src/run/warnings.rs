@@ -47,7 +47,9 @@ pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &Simulate
             _ => None,
         });
     let newest = observer.protocols.generations.generation;
-    let tasks = workers.filter(|of| of.generation() == newest).flat_map(|of| of.source_times());
+    let tasks = workers
+        .filter(|worker| worker.generation() == newest)
+        .flat_map(|worker| worker.source_times());
     event_times.sample(world.now(), dataflow, tasks);
 }
 
@@ -82,7 +84,7 @@ pub(super) fn of_run(
 fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for spout in topology.spouts() {
-        let codec = scenario.origin.script().and_then(|of| of.script().codec(&spout.name));
+        let codec = scenario.origin.script().and_then(|origin| origin.script().codec(&spout.name));
         let Some(codec) = codec else { continue };
         let Some((source, records)) = table_input(scenario, topology, log, &spout.name) else {
             continue;
@@ -116,7 +118,9 @@ fn miscased_columns(scenario: &Scenario, topology: &Topology, log: &InputLog) ->
         let ComponentKind::Spout(spout) = &component.kind else { continue };
         let partitions = component.partitions.clone();
         let partitions = partitions.filter_map(|at| log.partitions.get(usize::from(at)));
-        for (column, field) in spout.miscased_columns(&mut partitions.flat_map(|of| of.records())) {
+        for (column, field) in
+            spout.miscased_columns(&mut partitions.flat_map(|partition| partition.records()))
+        {
             let first = Partition(component.partitions.start);
             let place = match &scenario.place_of(first).settings.source {
                 InputSource::Csv { file, .. } | InputSource::Jsonl { file, .. } => file.clone(),
@@ -135,26 +139,27 @@ fn miscased_columns(scenario: &Scenario, topology: &Topology, log: &InputLog) ->
 
 /// Warns about look-ups in a table that starts empty, and to which no component writes.
 fn futile_lookups(topology: &Topology) -> Vec<Warning> {
-    let writes = |of: &&Component| {
-        of.table == TableAccess::Updates
-            || matches!(of.kind, ComponentKind::Sink(Delivery::Idempotent))
+    let writes = |component: &&Component| {
+        component.table == TableAccess::Updates
+            || matches!(component.kind, ComponentKind::Sink(Delivery::Idempotent))
     };
     let warning = |bolt: &Component| {
         let service = topology.service(bolt.service?);
         let mut writers = topology.components().iter().filter(writes);
         let is_empty = ["cassandra", "postgres"].contains(&service.kind)
-            && writers.all(|of| of.service != bolt.service);
+            && writers.all(|writer| writer.service != bolt.service);
         let service = Name(service.name.to_string());
         is_empty.then(|| Warning::NothingToLookUp { bolt: component_name(bolt), service })
     };
-    let bolts = topology.components().iter().filter(|of| of.table == TableAccess::LookUps);
+    let bolts =
+        topology.components().iter().filter(|component| component.table == TableAccess::LookUps);
     bolts.filter_map(warning).collect()
 }
 
 /// Warns about settings of the receiver that have no effect, except those of `unusual-settings`.
 fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
     let (sink, default) = (&scenario.sink, ReceiverSettings::default());
-    let mut services = topology.components().iter().filter_map(|of| of.service);
+    let mut services = topology.components().iter().filter_map(|component| component.service);
     let is_used = services.any(|service| topology.service(service).name == Role::Receiver.name());
     let rewrites = sets_rewrite_after(scenario);
     let is_kafka = |id| topology.service(id).settings::<KafkaSettings>().is_some();
@@ -188,7 +193,7 @@ fn unused_kafka_settings(topology: &Topology) -> Vec<Warning> {
             setting: Name(format!("services.{}.{key}", service.name)),
             is_for_spouts,
         };
-        let is_unread = topology.spouts().all(|of| of.service != Some(id));
+        let is_unread = topology.spouts().all(|spout| spout.service != Some(id));
         if service.name == Role::Broker.name() && service.nodes > 1 && is_unread {
             let setting = Name("cluster.brokers".to_string());
             warnings.push(Warning::KafkaSettingUnused { setting, is_for_spouts: true });
@@ -196,7 +201,7 @@ fn unused_kafka_settings(topology: &Topology) -> Vec<Warning> {
         if kafka.group.is_some() && is_unread {
             warnings.push(warning("group", true));
         }
-        if kafka.partitions.is_some() && topology.sinks().all(|of| of.service != Some(id)) {
+        if kafka.partitions.is_some() && topology.sinks().all(|sink| sink.service != Some(id)) {
             warnings.push(warning("partitions", false));
         }
     }
@@ -217,8 +222,8 @@ pub(super) fn of_upstream(upstream: &Upstream) -> Vec<Warning> {
     let Some(id) = topology.component(upstream.topic.sink).service else { return warnings };
     let service = topology.service(id);
     let kafka: Option<&KafkaSettings> = service.settings();
-    let is_only_sink = topology.sinks().filter(|of| of.service == Some(id)).count() == 1;
-    let partitions = kafka.and_then(|of| of.partitions).filter(|_| is_only_sink);
+    let is_only_sink = topology.sinks().filter(|sink| sink.service == Some(id)).count() == 1;
+    let partitions = kafka.and_then(|kafka| kafka.partitions).filter(|_| is_only_sink);
     if partitions.is_some_and(|count| count != upstream.topic.partitions) {
         warnings.push(warning(format!("services.{}.partitions", service.name), true));
     }
@@ -247,17 +252,17 @@ fn silent_sinks(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Vec<Warning
         let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
         [LATE, TIMED_OUT].contains(&stream.name.as_str())
     };
-    let silent = topology.components().iter().filter(|of| {
-        matches!(of.kind, ComponentKind::Sink(_))
-            && outcome.published.get(of.name.as_str()) == Some(&0)
-            && of.name != DEAD_LETTERS
+    let silent = topology.components().iter().filter(|component| {
+        matches!(component.kind, ComponentKind::Sink(_))
+            && outcome.published.get(component.name.as_str()) == Some(&0)
+            && component.name != DEAD_LETTERS
             && cluster
                 .setup
                 .scenario
                 .expected_rows
-                .get(of.name.as_str())
+                .get(component.name.as_str())
                 .is_none_or(|rows| rows != NO_ROWS)
-            && !of.inputs.iter().all(is_reject_stream)
+            && !component.inputs.iter().all(is_reject_stream)
     });
     silent.map(|sink| Warning::NothingPublished { sink: component_name(sink), records }).collect()
 }
@@ -270,14 +275,16 @@ fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> V
     for component in event_time_bolts(dataflow) {
         let last = event_times.slowest(dataflow, component).filter(|_| log.is_unbounded);
         let current_stall = last.and_then(|(source, time)| {
-            let spouts = dataflow.upstream(component).filter(|of| of.inputs.is_empty());
+            let spouts = dataflow.upstream(component).filter(|source| source.inputs.is_empty());
             let times =
                 spouts.flat_map(|spout| order_free::event_times(dataflow, log, spout)).flatten();
-            let waiting = times.filter(|of| Some(*of) > time.highest).count() as u64;
+            let waiting = times.filter(|later| Some(*later) > time.highest).count() as u64;
             (waiting > 0).then_some((source, time.highest, Ok(waiting)))
         });
-        let past_stall =
-            event_times.longest_stalls.get(&component.id).filter(|of| of.0 >= STALL_THRESHOLD);
+        let past_stall = event_times
+            .longest_stalls
+            .get(&component.id)
+            .filter(|stall| stall.0 >= STALL_THRESHOLD);
         let stood = past_stall.map(|&(time, source, highest)| (source, highest, Err(time)));
         let found = current_stall.or(stood).filter(|(source, ..)| !reported.contains(source));
         let Some((source @ (spout, partition), highest, extent)) = found else { continue };

@@ -22,10 +22,12 @@ pub(super) fn step_bytes(step: &TaskStep) -> u64 {
     }
     let input = match &step.kind {
         StepKind::Tuple { values, .. } => bytes(values),
-        StepKind::Snapshot { rows, .. } => rows.iter().flatten().map(|of| 80 + bytes(&of.1)).sum(),
+        StepKind::Snapshot { rows, .. } => {
+            rows.iter().flatten().map(|row| 80 + bytes(&row.1)).sum()
+        }
         _ => 0,
     };
-    let emitted: u64 = step.emitted.iter().map(|of| 100 + bytes(&of.1)).sum();
+    let emitted: u64 = step.emitted.iter().map(|tuple| 100 + bytes(&tuple.1)).sum();
     400 + input + emitted + bytes(&step.before) + bytes(&step.after)
 }
 
@@ -123,13 +125,14 @@ pub(super) fn differing_key<'a>(
     };
     let states = |key| {
         [expected, found].map(|rows| {
-            let row =
-                rows.iter().find(|of| of.0 == key && of.1.iter().any(|cell| *cell != Value::Null));
-            row.map_or(&[][..], |of| &of.1)
+            let row = rows
+                .iter()
+                .find(|row| row.0 == key && row.1.iter().any(|cell| *cell != Value::Null));
+            row.map_or(&[][..], |row| &row.1)
         })
     };
     let keys = expected.iter().filter(|_| *scope != SnapshotScope::Changed).chain(found);
-    keys.map(|of| (&of.0[..], states(&of.0[..]))).find(|(_, [one, other])| one != other)
+    keys.map(|row| (&row.0[..], states(&row.0[..]))).find(|(_, [one, other])| one != other)
 }
 
 /// Finds the first stateful bolt that restores other rows than it has saved as that version.
@@ -183,20 +186,20 @@ pub(super) fn first_divergence(
     // The remaining steps of each task, last first.
     let mut queues = BTreeMap::<(TaskId, Generation), Vec<(usize, &TaskStep)>>::new();
     for (index, step) in found.iter().rev() {
-        if checkpoint_of(step).is_none_or(|of| completed.contains(&of)) {
+        if checkpoint_of(step).is_none_or(|id| completed.contains(&id)) {
             queues.entry((step.task, step.generation)).or_default().push((*index, step));
         }
     }
     for (at, step) in expected.steps.iter().enumerate() {
         let queue = queues.entry((step.task, step.generation)).or_default();
-        let next = queue.last().map_or(usize::MAX, |of| of.0);
+        let next = queue.last().map_or(usize::MAX, |entry| entry.0);
         let differs = |index, expected: Option<&TaskStep>| {
-            let previous = found.iter().rfind(|(at, of)| {
-                *at < next && (of.task, of.generation) == (step.task, step.generation)
+            let previous = found.iter().rfind(|(at, other)| {
+                *at < next && (other.task, other.generation) == (step.task, step.generation)
             });
             Some(StepDivergence {
                 found: index,
-                previous: previous.map(|of| of.0),
+                previous: previous.map(|entry| entry.0),
                 expected: expected.cloned(),
             })
         };
@@ -211,7 +214,7 @@ pub(super) fn first_divergence(
                 });
                 let is_surplus =
                     !is_follow_up && own.is_some_and(|(_, own)| self::is_follow_up(own));
-                return differs(own.map(|of| of.0), Some(step).filter(|_| !is_surplus));
+                return differs(own.map(|entry| entry.0), Some(step).filter(|_| !is_surplus));
             }
         }
         let is_last =
@@ -246,8 +249,9 @@ pub(super) fn compare_stages(
             .iter()
             .for_each(|row| copies.entry(row.clone()).or_default()[0] += 1);
         let own = steps.iter().filter(|step| topology.component_of(step.task).id == component.id);
-        for (_, values) in
-            own.flat_map(|step| &step.emitted).filter(|of| Some(of.0) == component.default_stream)
+        for (_, values) in own
+            .flat_map(|step| &step.emitted)
+            .filter(|tuple| Some(tuple.0) == component.default_stream)
         {
             let values = shown_values(topology, component, values);
             let (by, row) = RowKind::count(&values);

@@ -88,11 +88,11 @@ impl GaugeSampler {
         for worker in workers {
             let sources = worker
                 .source_times()
-                .map(|(task, _)| (task, self.sent[usize::from(task.0)].map(|of| of.1), 0));
+                .map(|(task, _)| (task, self.sent[usize::from(task.0)].map(|entry| entry.1), 0));
             for (task, watermark, bytes) in worker.bolt_gauges().chain(sources) {
-                let of = &mut components[index(task)];
-                of.state_bytes += bytes;
-                of.watermark = of
+                let gauge = &mut components[index(task)];
+                gauge.state_bytes += bytes;
+                gauge.watermark = gauge
                     .watermark
                     .into_iter()
                     .chain(watermark)

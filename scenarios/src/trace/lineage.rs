@@ -158,7 +158,7 @@ impl<'a> Lineage<'a> {
                 TraceEvent::Observed(observation) => {
                     Concern::of(observation)
                         .into_iter()
-                        .for_each(|of| all.observed.entry(of).or_default().push(index));
+                        .for_each(|concern| all.observed.entry(concern).or_default().push(index));
                 }
             }
         }
@@ -168,7 +168,7 @@ impl<'a> Lineage<'a> {
     fn add_step(&mut self, index: usize, step: &'a TaskStep, parent: Option<usize>) {
         let component = self.component(step);
         let read = (step.kind == StepKind::Read).then_some(step.input.0);
-        for root in step.held.iter().map(|of| of.0).chain(read) {
+        for root in step.held.iter().map(|held| held.0).chain(read) {
             self.by_record.entry(root).or_default().push(index);
         }
         if step.is_held {
@@ -177,7 +177,7 @@ impl<'a> Lineage<'a> {
         if !component.is_keyed() && step.changes_state() {
             self.by_task.entry(step.task).or_default().push(index, step);
         }
-        parent.into_iter().for_each(|of| self.children.entry(of).or_default().push(index));
+        parent.into_iter().for_each(|parent| self.children.entry(parent).or_default().push(index));
         step.key
             .iter()
             .for_each(|key| self.by_key.entry((component.id, key)).or_default().push(index, step));
@@ -197,18 +197,19 @@ impl<'a> Lineage<'a> {
 
     /// Returns the steps that read a record.
     pub fn readings(&self, root: Root) -> impl Iterator<Item = usize> {
-        let is_read = |at: &usize| self.trace.step(*at).is_some_and(|of| of.kind == StepKind::Read);
+        let is_read =
+            |at: &usize| self.trace.step(*at).is_some_and(|step| step.kind == StepKind::Read);
         listed(&self.by_record, &root).iter().copied().filter(is_read)
     }
 
     /// Returns the steps of a component for a key.
     pub fn steps_of_key(&self, component: ComponentId, key: &[Value]) -> Vec<usize> {
-        self.by_key.get(&(component, key)).map(|of| of.steps.clone()).unwrap_or_default()
+        self.by_key.get(&(component, key)).map(|history| history.steps.clone()).unwrap_or_default()
     }
 
     /// Returns the steps of each key of each component.
     pub fn keys(&self) -> impl Iterator<Item = &[usize]> {
-        self.by_key.values().map(|of| &of.steps[..])
+        self.by_key.values().map(|history| &history.steps[..])
     }
 
     /// Whether a sink adds up its tuples by key.
@@ -235,7 +236,7 @@ impl<'a> Lineage<'a> {
             && self.trace.full_at.is_none()
             && self.trace.step(index).is_some_and(|step| {
                 let mut readers = self.trace.topology.subscribers(self.component(step).id);
-                readers.any(|(_, input)| step.emitted.iter().any(|of| of.0 == input.stream))
+                readers.any(|(_, input)| step.emitted.iter().any(|tuple| tuple.0 == input.stream))
             })
     }
 
@@ -245,14 +246,16 @@ impl<'a> Lineage<'a> {
         for root in self.by_record.keys().copied() {
             if let Some(previous) = previous
                 .replace(root)
-                .filter(|of| of.partition() == root.partition() && self.trace.full_at.is_none())
+                .filter(|last| last.partition() == root.partition() && self.trace.full_at.is_none())
             {
-                dropped.extend((previous.0 + 1..root.0).map(|of| (Root(of), DropReason::Skipped)));
+                dropped.extend(
+                    (previous.0 + 1..root.0).map(|number| (Root(number), DropReason::Skipped)),
+                );
             }
             if self
                 .readings(root)
                 .filter_map(|at| self.trace.step(at))
-                .all(|of| of.emitted.is_empty())
+                .all(|step| step.emitted.is_empty())
             {
                 dropped.insert(root, DropReason::NothingEmitted);
             } else if self.readings(root).all(|at| self.is_cut_off(at)) {
@@ -340,10 +343,13 @@ impl<'a> Lineage<'a> {
 
     /// Returns the next few steps of a bolt for the key of a tuple that is in no window.
     pub fn next_of_key(&self, index: usize) -> impl Iterator<Item = usize> {
-        let is_plain = self.trace.step(index).is_some_and(|of| {
-            matches!(of.kind, StepKind::Tuple { .. }) && of.feeds.is_none() && of.late.is_none()
+        let is_plain = self.trace.step(index).is_some_and(|step| {
+            matches!(step.kind, StepKind::Tuple { .. })
+                && step.feeds.is_none()
+                && step.late.is_none()
         });
-        let steps = self.history(index).filter(|_| is_plain).map_or(&[][..], |of| &of.steps);
+        let steps =
+            self.history(index).filter(|_| is_plain).map_or(&[][..], |history| &history.steps);
         after(steps, index).iter().copied().take(MAX_LATER_RESULTS)
     }
 
@@ -353,7 +359,7 @@ impl<'a> Lineage<'a> {
             let steps = &self.history(index)?.steps;
             self.trace.step(*steps[..steps.partition_point(|at| *at < index)].last()?)
         };
-        let is_empty = |state: &[Value]| state.iter().all(|of| *of == Value::Null);
+        let is_empty = |state: &[Value]| state.iter().all(|value| *value == Value::Null);
         self.trace.full_at.is_none()
             && self.trace.step(index).zip(previous()).is_some_and(|(step, previous)| {
                 matches!(step.kind, StepKind::Tuple { .. })
@@ -385,7 +391,8 @@ impl<'a> Lineage<'a> {
             let is_followed = |root| self.readings(root).any(|at| found.contains(&at));
             let is_own = |at: &&usize| {
                 self.trace.step(**at).is_none_or(|child| {
-                    step.held.iter().all(|of| of.0 != child.input.0) || is_followed(child.input.0)
+                    step.held.iter().all(|held| held.0 != child.input.0)
+                        || is_followed(child.input.0)
                 })
             };
             open.extend(listed(&self.children, &index).iter().filter(is_own));
@@ -416,12 +423,12 @@ impl<'a> Lineage<'a> {
             let origin = path
                 .last()
                 .and_then(|at| self.trace.step(*at))
-                .filter(|of| of.kind == StepKind::Read);
-            let is_known = origin.is_some_and(|of| records.contains(&of.input.0));
+                .filter(|step| step.kind == StepKind::Read);
+            let is_known = origin.is_some_and(|step| records.contains(&step.input.0));
             if !is_known && (records.len() >= max_records || found.len() >= MAX_VISITS) {
                 return (found, true);
             }
-            records.extend(origin.map(|of| of.input.0));
+            records.extend(origin.map(|step| step.input.0));
             let mut result = None;
             for index in path {
                 let mut stored =
@@ -447,19 +454,20 @@ impl<'a> Lineage<'a> {
 
     /// Returns the steps whose held tuples a step uses; only the anchor of `result`, if it has one.
     fn held_before(&self, index: usize, result: usize) -> impl Iterator<Item = usize> {
-        let root = self.trace.step(result).map(|of| of.input.0);
+        let root = self.trace.step(result).map(|step| step.input.0);
         self.trace.step(index).into_iter().flat_map(move |step| {
-            let is_anchored = step.held.iter().any(|of| Some(of.0) == root);
-            let held = step.held.iter().filter(move |of| !is_anchored || Some(of.0) == root);
-            held.filter_map(move |of| {
-                listed(&self.holding, &(step.task, of.0)).iter().copied().rfind(|at| *at < index)
+            let is_anchored = step.held.iter().any(|held| Some(held.0) == root);
+            let held = step.held.iter().filter(move |held| !is_anchored || Some(held.0) == root);
+            held.filter_map(move |held| {
+                listed(&self.holding, &(step.task, held.0)).iter().copied().rfind(|at| *at < index)
             })
         })
     }
 
     /// Adds the steps for the other tuples that `steps` send to the keys among them.
     pub fn add_siblings(&self, steps: &mut BTreeSet<usize>) {
-        let place = |at: &usize| self.trace.step(*at).map(|of| (self.component(of).id, &of.key));
+        let place =
+            |at: &usize| self.trace.step(*at).map(|step| (self.component(step).id, &step.key));
         let places = BTreeSet::from_iter(steps.iter().map(place));
         let children = steps.iter().flat_map(|at| listed(&self.children, at));
         steps.extend(Vec::from_iter(children.filter(|at| places.contains(&place(at))).copied()));
@@ -468,7 +476,7 @@ impl<'a> Lineage<'a> {
     /// Returns the records that some of `steps` read.
     pub fn records_of(&self, steps: &BTreeSet<usize>) -> BTreeSet<Root> {
         let steps = steps.iter().filter_map(|at| self.trace.step(*at));
-        steps.filter(|of| of.kind == StepKind::Read).map(|of| of.input.0).collect()
+        steps.filter(|step| step.kind == StepKind::Read).map(|step| step.input.0).collect()
     }
 
     /// Adds the observations about `records` and about the steps among `entries`: deliveries,
@@ -504,13 +512,16 @@ impl<'a> Lineage<'a> {
         entries: &mut BTreeSet<usize>,
     ) -> bool {
         let ends = || self.observations_after(Concern::Checkpoint(checkpoint), index);
-        entries.extend(ends().map(|of| of.0));
-        ends().any(|of| matches!(of.1, Observation::CheckpointCompleted { .. }))
+        entries.extend(ends().map(|end| end.0));
+        ends().any(|end| matches!(end.1, Observation::CheckpointCompleted { .. }))
     }
 
     fn add_offsets(&self, root: Root, index: usize, entries: &mut BTreeSet<usize>) {
-        let spout =
-            self.trace.step(index).filter(|of| of.input.0 == root).map(|of| self.component(of).id);
+        let spout = self
+            .trace
+            .step(index)
+            .filter(|step| step.input.0 == root)
+            .map(|step| self.component(step).id);
         let is_other = |component| spout.is_some_and(|own| own != component);
         let is_past = |(_, observation): &(usize, Observation)| match *observation {
             Observation::Position { task, .. }
@@ -589,9 +600,9 @@ impl<'a> Lineage<'a> {
             let events = self.observations_after(Concern::Key(fingerprint(key)), index);
             entries.extend(
                 events
-                    .filter(|of| !matches!(of.1, O::RowKept { .. }))
+                    .filter(|event| !matches!(event.1, O::RowKept { .. }))
                     .take(MAX_KEY_EVENTS)
-                    .map(|of| of.0),
+                    .map(|event| event.0),
             );
         }
     }

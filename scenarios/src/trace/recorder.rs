@@ -35,7 +35,7 @@ struct Emissions {
 
 impl Emissions {
     fn take(&mut self, by: ComponentId) -> Option<(usize, bool)> {
-        let at = self.taken.iter().position(|of| of.0 == by).unwrap_or_else(|| {
+        let at = self.taken.iter().position(|entry| entry.0 == by).unwrap_or_else(|| {
             self.taken.push((by, 0));
             self.taken.len() - 1
         });
@@ -113,11 +113,11 @@ impl TraceRecorder {
                     self.tuple(*from, step, values),
                     self.trace.topology.component_of(step.task).id,
                 );
-                self.emitters.get_mut(&tuple).and_then(|of| of.take(by))
+                self.emitters.get_mut(&tuple).and_then(|emitter| emitter.take(by))
             }
             _ => None,
         };
-        let is_in_focus = self.follow(step, parent.is_some_and(|of| of.1));
+        let is_in_focus = self.follow(step, parent.is_some_and(|parent| parent.1));
         if self.trace.full_at.is_some() && self.focus != Focus::default() && parent.is_none() {
             self.remember(step, is_in_focus);
         }
@@ -128,7 +128,7 @@ impl TraceRecorder {
             return;
         }
         self.bytes += step_bytes(step);
-        self.roots.extend(step.held.iter().map(|of| of.0).chain([step.input.0]));
+        self.roots.extend(step.held.iter().map(|held| held.0).chain([step.input.0]));
         for (_, values) in &step.emitted {
             let emissions = self.emitters.entry(self.tuple(step.task, step, values)).or_default();
             if emissions.generation != step.generation {
@@ -137,7 +137,7 @@ impl TraceRecorder {
             emissions.steps.push((self.trace.entries.len(), is_in_focus));
         }
         step.key.iter().for_each(|key| add_values(&mut self.trace.values, key));
-        self.push(at, TraceEvent::Step(Arc::new(step.clone()), parent.map(|of| of.0)));
+        self.push(at, TraceEvent::Step(Arc::new(step.clone()), parent.map(|parent| parent.0)));
     }
 
     /// Identifies a tuple of `from`. A bolt that holds tuples can emit for any record.
@@ -159,14 +159,14 @@ impl TraceRecorder {
         let place = |timer| (component.id, key, timer);
         if is_in_focus {
             let first = self.recent.range(place(i64::MIN)..=place(i64::MAX)).next();
-            self.trace.missed.extend(first.into_iter().flat_map(|of| of.1));
+            self.trace.missed.extend(first.into_iter().flat_map(|entry| entry.1));
         }
         if let StepKind::Timer { at, .. } = step.kind {
             self.recent.remove(&place(at));
         } else if is_tuple {
             let records = self
                 .recent
-                .entry(place(step.feeds.as_ref().map_or(i64::MAX, |of| *of.end())))
+                .entry(place(step.feeds.as_ref().map_or(i64::MAX, |times| *times.end())))
                 .or_default();
             records.drain(..records.len().saturating_sub(RECENT_RECORDS - 1));
             records.push(step.input.0);
@@ -179,13 +179,13 @@ impl TraceRecorder {
         if *focus == Focus::default() {
             return false;
         }
-        let mut values = step.emitted.iter().map(|of| &of.1).chain(&step.key);
+        let mut values = step.emitted.iter().map(|tuple| &tuple.1).chain(&step.key);
         // The first value of a tuple can be the kind of a change.
-        let is_wanted = |of: &[Value]| focus.values.contains(&fingerprint(of));
+        let is_wanted = |values: &[Value]| focus.values.contains(&fingerprint(values));
         let is_named = has_parent_in_focus
             || step.kind == StepKind::Read && focus.records.contains(&step.input.0)
             || focus.has_key_of(topology, step)
-            || values.any(|of| is_wanted(of) || of.get(1..).is_some_and(is_wanted));
+            || values.any(|values| is_wanted(values) || values.get(1..).is_some_and(is_wanted));
         let Some(key) = step.key.clone().map(|key| (topology.component_of(step.task).id, key))
         else {
             return is_named;
@@ -194,8 +194,8 @@ impl TraceRecorder {
             if step.emitted.is_empty() || step.feeds.is_some() || is_join(&self.trace, step) {
                 let (results, until) = self.watched.entry(key).or_insert((0, i64::MIN));
                 *results = MAX_LATER_RESULTS;
-                *until = step.feeds.as_ref().map_or(*until, |of| {
-                    *if *of.end() == i64::MAX { of.start() } else { of.end() }.max(until)
+                *until = step.feeds.as_ref().map_or(*until, |times| {
+                    *if *times.end() == i64::MAX { times.start() } else { times.end() }.max(until)
                 });
             }
             return true;
@@ -258,7 +258,8 @@ impl TraceRecorder {
     /// Returns the trace so far, compared with the expectations of the checkers.
     pub(crate) fn finish(&self, expected: &Expectations) -> Trace {
         let (mut trace, topology) = (self.trace.clone(), &self.trace.topology);
-        let steps = Vec::from_iter(self.trace.steps().take_while(|of| of.0 < self.whole_entries));
+        let steps =
+            Vec::from_iter(self.trace.steps().take_while(|entry| entry.0 < self.whole_entries));
         let is_whole = trace.full_at.is_none();
         trace.divergence = difference::first_divergence(&steps, is_whole, expected)
             .or_else(|| difference::first_altered_restore(&steps));
@@ -267,22 +268,22 @@ impl TraceRecorder {
             _ if trace.is_resumed || !is_whole || !expected.has_room() => None,
             [] => steps
                 .iter()
-                .all(|of| of.1.generation.0 == 1)
-                .then(|| steps.iter().map(|of| of.1).collect()),
+                .all(|entry| entry.1.generation.0 == 1)
+                .then(|| steps.iter().map(|entry| entry.1).collect()),
             all => Some(Vec::from_iter(all)),
         };
         trace.tables.extend(
-            lasting.iter().flat_map(|of| difference::compare_stages(topology, of, expected)),
+            lasting.iter().flat_map(|step| difference::compare_stages(topology, step, expected)),
         );
         trace.tables.extend(expected.sinks.iter().cloned());
         let feeds_sink = |step: &&TaskStep| {
             let mut subscribers = topology.subscribers(topology.component_of(step.task).id);
-            subscribers.any(|(of, _)| matches!(of.kind, ComponentKind::Sink(_)))
+            subscribers.any(|(component, _)| matches!(component.kind, ComponentKind::Sink(_)))
         };
         let last_steps =
-            self.trace.steps().map(|of| of.1).chain(&expected.steps).filter(feeds_sink);
+            self.trace.steps().map(|entry| entry.1).chain(&expected.steps).filter(feeds_sink);
         for values in
-            last_steps.flat_map(|step| &step.emitted).map(|of| &of.1).chain(&expected.outputs)
+            last_steps.flat_map(|step| &step.emitted).map(|tuple| &tuple.1).chain(&expected.outputs)
         {
             add_values(&mut trace.values, values);
         }
@@ -296,7 +297,8 @@ fn add_values(known: &mut BTreeMap<u64, Vec<Value>>, values: &[Value]) {
         let mut bytes = Vec::new();
         values.iter().for_each(|value| value.encode(&mut bytes));
         known.extend(
-            [fingerprint(values), hash::fingerprint(&bytes)].map(|of| (of, values.to_vec())),
+            [fingerprint(values), hash::fingerprint(&bytes)]
+                .map(|fingerprint| (fingerprint, values.to_vec())),
         );
     }
 }

@@ -36,7 +36,7 @@ fn has_state(trace: &Trace, step: &TaskStep, state: &[Value]) -> bool {
     state
         .iter()
         .take(if step.key.is_some() { keyed } else { state.len() })
-        .any(|of| *of != Value::Null)
+        .any(|value| *value != Value::Null)
 }
 
 fn input_of(trace: &Trace, step: &TaskStep) -> Option<(ComponentId, StreamId)> {
@@ -47,22 +47,23 @@ fn input_of(trace: &Trace, step: &TaskStep) -> Option<(ComponentId, StreamId)> {
 /// Whether a bolt keeps the tuples of several inputs apart, unlike an aggregate over a union.
 pub(super) fn is_join(trace: &Trace, step: &TaskStep) -> bool {
     let bolt = trace.topology.component_of(step.task);
-    let cells = bolt.cells.iter().filter(|of| Some(of.slot) != bolt.timing.timer_slot);
-    cells.count() > 1 && bolt.inputs.iter().filter(|of| !of.key.is_empty()).count() > 1
+    let cells = bolt.cells.iter().filter(|cell| Some(cell.slot) != bolt.timing.timer_slot);
+    cells.count() > 1 && bolt.inputs.iter().filter(|input| !input.key.is_empty()).count() > 1
 }
 
 /// Returns the number of values of one step's tuple that the tuple of another step has, too.
 fn shared_values(trace: &Trace, steps: [usize; 2]) -> usize {
-    let [one, mut rest] = steps.map(|at| match trace.step(at).map(|of| &of.kind) {
+    let [first, mut rest] = steps.map(|at| match trace.step(at).map(|step| &step.kind) {
         Some(StepKind::Tuple { from, values, .. }) => {
             shown_values(&trace.topology, trace.topology.component_of(*from), values)
         }
         _ => Vec::new(),
     });
     // The first value in SQL is the kind of the change.
-    let own = one.iter().skip(trace.topology.is_sql().into()).filter(|of| **of != Value::Null);
+    let own =
+        first.iter().skip(trace.topology.is_sql().into()).filter(|value| **value != Value::Null);
     own.filter(|value| {
-        rest.iter().position(|of| of == *value).map(|at| rest.swap_remove(at)).is_some()
+        rest.iter().position(|other| other == *value).map(|at| rest.swap_remove(at)).is_some()
     })
     .count()
 }
@@ -80,17 +81,17 @@ impl KeyHistory {
 
     /// Returns the later steps whose results can include the tuple of a step.
     pub(super) fn results_of(&self, trace: &Trace, index: usize) -> Vec<usize> {
-        let Some(step) = trace.step(index).filter(|of| input_of(trace, of).is_some()) else {
+        let Some(step) = trace.step(index).filter(|step| input_of(trace, step).is_some()) else {
             return Vec::new();
         };
         if let Some(times) = &step.feeds {
-            let later = self.timers.range((*times.start(), 0)..).filter(|of| of.1 > index);
+            let later = self.timers.range((*times.start(), 0)..).filter(|timer| timer.1 > index);
             let last = if *times.end() == END {
-                later.clone().next().map_or(END, |of| of.0)
+                later.clone().next().map_or(END, |timer| timer.0)
             } else {
                 *times.end()
             };
-            return later.take_while(|of| of.0 <= last).map(|of| of.1).collect();
+            return later.take_while(|timer| timer.0 <= last).map(|timer| timer.1).collect();
         }
         let limit = match is_join(trace, step) {
             _ if !step.changes_state() => 0,
@@ -101,20 +102,23 @@ impl KeyHistory {
             self.steps[self.steps.partition_point(|at| *at <= index)..].iter().take(MAX_SEARCHED);
         let later = later
             .filter_map(|at| Some((*at, trace.step(*at)?)))
-            .take_while(|(_, of)| has_state(trace, of, &of.before));
-        let results =
-            later.filter(|(_, of)| !of.emitted.is_empty() || !has_state(trace, of, &of.after));
+            .take_while(|(_, other)| has_state(trace, other, &other.before));
+        let results = later.filter(|(_, other)| {
+            !other.emitted.is_empty() || !has_state(trace, other, &other.after)
+        });
         results
-            .filter(|(_, of)| !is_join(trace, step) || input_of(trace, of) != input_of(trace, step))
+            .filter(|(_, other)| {
+                !is_join(trace, step) || input_of(trace, other) != input_of(trace, step)
+            })
             .take(limit)
-            .map(|of| of.0)
+            .map(|entry| entry.0)
             .collect()
     }
 
     /// Whether the tuple of the step `stored` is in `result`, which executes a tuple of the later
     /// step `index`.
     pub(super) fn is_in(&self, trace: &Trace, stored: usize, index: usize, result: usize) -> bool {
-        !trace.step(stored).is_some_and(|of| of.feeds.is_none() && is_join(trace, of))
+        !trace.step(stored).is_some_and(|step| step.feeds.is_none() && is_join(trace, step))
             || self.tuples_behind(trace, index, Some(result), MAX_SEARCHED).contains(&stored)
     }
 
@@ -128,9 +132,9 @@ impl KeyHistory {
         limit: usize,
     ) -> Vec<usize> {
         // A timer has left the state when it fires, and may have been all of it.
-        let uses_state = |of: &&TaskStep| {
-            has_state(trace, of, &of.before)
-                || matches!(of.kind, StepKind::Timer { .. }) && of.held.is_empty()
+        let uses_state = |step: &&TaskStep| {
+            has_state(trace, step, &step.before)
+                || matches!(step.kind, StepKind::Timer { .. }) && step.held.is_empty()
         };
         let Some(step) = trace.step(index).filter(uses_state) else {
             return Vec::new();
@@ -149,16 +153,16 @@ impl KeyHistory {
         let earlier = self.steps[..self.steps.partition_point(|at| *at < index)].iter().rev();
         let mut is_alive = true;
         let earlier = earlier.take(MAX_SEARCHED).filter_map(|at| Some((*at, trace.step(*at)?)));
-        let earlier = earlier.take_while(|(_, of)| {
-            std::mem::replace(&mut is_alive, has_state(trace, of, &of.before))
+        let earlier = earlier.take_while(|(_, other)| {
+            std::mem::replace(&mut is_alive, has_state(trace, other, &other.before))
         });
         let stored = earlier
-            .filter(|(_, of)| of.changes_state())
-            .filter_map(|(at, of)| Some((at, input_of(trace, of)?)));
+            .filter(|(_, other)| other.changes_state())
+            .filter_map(|(at, other)| Some((at, input_of(trace, other)?)));
         let Some(result) = result.filter(|_| is_join(trace, step)) else {
-            return stored.take(limit).map(|of| of.0).collect();
+            return stored.take(limit).map(|entry| entry.0).collect();
         };
-        let others = stored.filter(|of| Some(of.1) != input_of(trace, step));
+        let others = stored.filter(|entry| Some(entry.1) != input_of(trace, step));
         let mut scored = Vec::from_iter(
             others.map(|(at, input)| (shared_values(trace, [at, result]), at, input)),
         );
@@ -169,21 +173,22 @@ impl KeyHistory {
             .rev()
             .filter(|(score, _, input)| best[input] == *score)
             .take(limit)
-            .map(|of| of.1)
+            .map(|entry| entry.1)
             .collect()
     }
 
     fn feeders_of(&self, trace: &Trace, time: i64, index: usize, limit: usize) -> Vec<usize> {
-        let previous = self.timers.range(..(time, 0)).next_back().map(|of| of.0);
+        let previous = self.timers.range(..(time, 0)).next_back().map(|timer| timer.0);
         let reaches = |(first, at): &&(i64, usize)| match trace
             .step(*at)
-            .and_then(|of| of.feeds.as_ref())
-            .map(|of| *of.end())
+            .and_then(|step| step.feeds.as_ref())
+            .map(|times| *times.end())
         {
             Some(END) => Some(*first) > previous,
             last => last >= Some(time),
         };
-        let feeders = self.feeders.range(..=(time, usize::MAX)).rev().filter(|of| of.1 < index);
-        feeders.take_while(reaches).take(limit).map(|of| of.1).collect()
+        let feeders =
+            self.feeders.range(..=(time, usize::MAX)).rev().filter(|feeder| feeder.1 < index);
+        feeders.take_while(reaches).take(limit).map(|feeder| feeder.1).collect()
     }
 }

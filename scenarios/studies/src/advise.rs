@@ -110,16 +110,16 @@ impl TriedSettings {
         let steady =
             |time: fn(&SteadyState) -> f64| self.steady.as_ref().map_or(f64::INFINITY, time);
         [
-            self.worst.map_or(f64::INFINITY, |of| of.recovery),
-            steady(|of| of.latency),
-            steady(|of| of.checkpoint),
+            self.worst.map_or(f64::INFINITY, |worst| worst.recovery),
+            steady(|steady| steady.latency),
+            steady(|steady| steady.checkpoint),
         ]
     }
 
     /// Returns the age that a transaction can reach before a restarted job commits it.
     pub fn transaction_age(&self) -> Option<f64> {
-        let steady = self.steady.as_ref().ok().filter(|of| of.is_transactional)?;
-        Some(steady.latency + self.worst.map_or(0.0, |of| of.resumed))
+        let steady = self.steady.as_ref().ok().filter(|steady| steady.is_transactional)?;
+        Some(steady.latency + self.worst.map_or(0.0, |worst| worst.resumed))
     }
 
     /// Returns the seconds that are lost per day to checkpoints, downtime and repeated work.
@@ -132,8 +132,8 @@ impl TriedSettings {
 
 fn formula(scenario: &Scenario, mtbf: Span, restart: f64) -> FormulaParameters {
     let topology = &scenario.topology;
-    let pauses = topology.vertices.iter().map(|(name, of)| {
-        topology.snapshot_cpu.get(name).unwrap_or(&of.snapshot_cpu).as_secs_f64()
+    let pauses = topology.vertices.iter().map(|(name, vertex)| {
+        topology.snapshot_cpu.get(name).unwrap_or(&vertex.snapshot_cpu).as_secs_f64()
     });
     FormulaParameters {
         cost: pauses.fold(MIN_STANDSTILL, f64::max),
@@ -165,7 +165,8 @@ impl Lever {
     /// Returns the settings of this change; `None` if it does not apply.
     fn settings(self, scenario: &Scenario, goals: &Goals) -> Option<Vec<Override>> {
         let Scenario { state, cluster, barriers, network, topology, .. } = scenario;
-        let is_large = topology.vertices.values().map(|of| of.state.0).sum::<u64>() >= LARGE_STATE;
+        let is_large =
+            topology.vertices.values().map(|vertex| vertex.state.0).sum::<u64>() >= LARGE_STATE;
         let is_local = matches!(state.backend, StateBackend::Log | StateBackend::Embedded);
         let (is_aligned, timeout) =
             (barriers.alignment == Alignment::Aligned, goals.pause + HEARTBEAT * 2);
@@ -292,9 +293,9 @@ impl Adviser<'_> {
         let optimum = formula
             .optimal_period()
             .min(known.interval().max(100.0 * formula.cost))
-            .max(steady.map_or(0.0, |of| 3.0 * of.checkpoint));
+            .max(steady.map_or(0.0, |steady| 3.0 * steady.checkpoint));
         let latency = self.goals.max_latency.map_or(f64::MAX, |limit| limit.as_secs_f64() * 0.999);
-        let limit = match steady.is_none_or(|of| of.is_transactional) {
+        let limit = match steady.is_none_or(|steady| steady.is_transactional) {
             true => latency.min(self.goals.transaction_timeout.as_secs_f64() / 3.0),
             false => f64::MAX,
         };
@@ -330,7 +331,9 @@ impl Adviser<'_> {
                 || interval <= checkpoint
                 || late <= 1.0 && needed > interval && interval * gain < recovery / 5.0;
             nearest = nearest
-                .filter(|of| !goals.are_met(&next) && goals.miss(of) * 0.98 <= goals.miss(&next))
+                .filter(|nearest| {
+                    !goals.are_met(&next) && goals.miss(nearest) * 0.98 <= goals.miss(&next)
+                })
                 .or(Some(next));
             if is_last {
                 break;
@@ -345,11 +348,15 @@ impl Adviser<'_> {
             .iter()
             .flat_map(|factor| [false, true].map(|spare| Lever::Machines(*factor, spare)));
         let all = levers.filter_map(|lever| {
-            Some(scenario.set_all(&lever.settings(scenario, &self.goals)?).map(|of| (lever, of)))
+            Some(
+                scenario
+                    .set_all(&lever.settings(scenario, &self.goals)?)
+                    .map(|changed| (lever, changed)),
+            )
         });
         let mut all = all.collect::<Result<Vec<_>, _>>()?;
-        all.retain(|(_, of)| bottleneck(of).1 <= MAX_LOAD);
-        all.sort_by_key(|(_, of)| of.cluster.workers);
+        all.retain(|(_, changed)| bottleneck(changed).1 <= MAX_LOAD);
+        all.sort_by_key(|(_, changed)| changed.cluster.workers);
         all.dedup_by(|a, b| a.1 == b.1);
         Ok(all)
     }
@@ -364,9 +371,11 @@ impl Adviser<'_> {
         let mut start = scenario.clone();
         if today.worst.is_err() && bottleneck(scenario).1 > MAX_LOAD {
             // A job that barely keeps up would need hours after each failure.
-            let roomy =
-                self.clusters(scenario)?.into_iter().find(|(_, of)| bottleneck(of).1 <= 0.8);
-            start = roomy.map_or(start, |(_, of)| of);
+            let roomy = self
+                .clusters(scenario)?
+                .into_iter()
+                .find(|(_, changed)| bottleneck(changed).1 <= 0.8);
+            start = roomy.map_or(start, |(_, changed)| changed);
         }
         if today.steady.is_err() {
             start = start.set_all(&[Override::new("checkpoint.timeout", Span::hours(2))])?;
@@ -429,15 +438,17 @@ impl Adviser<'_> {
     /// Whether a change shortens one of the times by enough, and harms no goal. While a goal is
     /// missed, a smaller step towards it counts, too.
     fn helps(&self, before: &TriedSettings, after: &TriedSettings) -> bool {
-        let times = |of: &TriedSettings| {
+        let times = |settings: &TriedSettings| {
             let ([_, latency, checkpoint], mean) =
-                (of.times(), |time: fn(Outages) -> f64| of.outages.map_or(f64::INFINITY, time));
+                (settings.times(), |time: fn(Outages) -> f64| {
+                    settings.outages.map_or(f64::INFINITY, time)
+                });
             // The duration of a checkpoint matters only as a share of the interval.
             [
-                mean(|of| of.mean),
-                mean(|of| of.resumed),
+                mean(|outages| outages.mean),
+                mean(|outages| outages.resumed),
                 latency + 1.0,
-                checkpoint + of.interval() / 4.0,
+                checkpoint + settings.interval() / 4.0,
             ]
         };
         let pairs = || times(before).into_iter().zip(times(after));
@@ -456,7 +467,8 @@ impl Adviser<'_> {
     ) -> Result<Option<TriedSettings>, Diagnostic> {
         let mut previous = [self.goals.miss(nearest), f64::INFINITY];
         let clusters = self.clusters(&nearest.scenario)?.into_iter();
-        for (lever, scenario) in clusters.filter(|(of, _)| *of != Lever::Machines(1.0, false)) {
+        for (lever, scenario) in clusters.filter(|(lever, _)| *lever != Lever::Machines(1.0, false))
+        {
             let Lever::Machines(factor @ ..=4.0, has_spare) = lever else { break };
             let mut result = self.probe(scenario.clone())?;
             let miss = self.goals.miss(&result);
@@ -511,11 +523,12 @@ impl Adviser<'_> {
         );
         let to = to.min(self.goals.transaction_timeout.as_secs_f64() * 0.9).max(from);
         let intervals = (0..5).map(|step| from * libm::pow(to / from, f64::from(step) / 4.0));
-        let others = intervals.filter(|of| !(0.75..1.33).contains(&(of / advised.interval())));
+        let others =
+            intervals.filter(|interval| !(0.75..1.33).contains(&(interval / advised.interval())));
         let others = others
             .map(|interval| self.study.complete(self.at_interval(&advised.scenario, interval)?));
         let mut all = others.chain([Ok(advised.clone())]).collect::<Result<Vec<_>, _>>()?;
-        all.sort_by_key(|of| of.scenario.checkpoint.interval);
+        all.sort_by_key(|settings| settings.scenario.checkpoint.interval);
         Ok(all)
     }
 }

@@ -126,7 +126,9 @@ impl MeasuredFailures {
                 match column {
                     ColumnKind::Age => failure.checkpoint_age = span()?,
                     ColumnKind::Recovery => failure.recovery = span()?,
-                    ColumnKind::Setting(of) => failure.settings.extend(of(number()?)),
+                    ColumnKind::Setting(settings_for) => {
+                        failure.settings.extend(settings_for(number()?))
+                    }
                     ColumnKind::Key => failure.settings.push(format!("{name}={value}").into()),
                     ColumnKind::Unused => {}
                 }
@@ -214,7 +216,8 @@ impl CalibratedCosts {
     /// Whether simulated and measured times of the training set differ significantly, by a t-test
     /// at 95 %. If not, a fit would only follow noise.
     pub fn differs_significantly(&self) -> bool {
-        let residuals = self.training_set().map(|of| residual_secs(of.after, &of.measured));
+        let residuals =
+            self.training_set().map(|failure| residual_secs(failure.after, &failure.measured));
         let apart: Vec<f64> = residuals.collect();
         let (mean, error) = mean(&apart);
         let limit = apart.len().checked_sub(2).map(|at| T_95.get(at).copied().unwrap_or(2.0));
@@ -229,7 +232,8 @@ impl CalibratedCosts {
 
     /// Returns the mean relative error of the simulated recovery times on the validation set.
     pub fn mean_error(&self) -> f64 {
-        let error = |of: &ReplayedFailure| (ratio(of.after, &of.measured) - 1.0).abs();
+        let error =
+            |failure: &ReplayedFailure| (ratio(failure.after, &failure.measured) - 1.0).abs();
         mean(&self.validation_set().map(error).collect::<Vec<f64>>()).0
     }
 }
@@ -301,13 +305,15 @@ impl Calibration<'_> {
             costs.training_set().map(|failure| failure.measured.clone()).collect();
         let excess = |times: &[Span]| {
             let both = times.iter().zip(&training);
-            mean(&both.map(|(time, of)| residual_secs(*time, of)).collect::<Vec<f64>>()).0
+            mean(&both.map(|(time, measured)| residual_secs(*time, measured)).collect::<Vec<f64>>())
+                .0
         };
         let mut total = (costs.deploy_time + costs.load_time + costs.init_time).as_secs_f64();
         let mut last =
             excess(&costs.training_set().map(|failure| failure.after).collect::<Vec<_>>());
         // Each second of downtime costs more than a second, because it leaves a backlog.
-        let mut slope = if training.iter().any(|of| of.is_deployment) { 1.0 } else { 2.0 };
+        let mut slope =
+            if training.iter().any(|failure| failure.is_deployment) { 1.0 } else { 2.0 };
         for _ in 0..FIT_STEPS {
             let next = (total - last / slope).clamp(0.0, MAX_DEPLOY_SECS);
             let span = Span::nanos((next * 1e9) as u64);
@@ -373,8 +379,11 @@ impl Calibration<'_> {
         ];
         let scenario = self.scenario_with(&settings, end, &fault_time)?;
         let outcome = self.setup(&scenario)?.recording(|record| record.recovery_time = true).run();
-        let deployment =
-            outcome.restarts.iter().rfind(|of| of.reason.is_failure()).map(|of| of.restore);
+        let deployment = outcome
+            .restarts
+            .iter()
+            .rfind(|restart| restart.reason.is_failure())
+            .map(|restart| restart.restore);
         match if failure.is_deployment { deployment } else { outcome.recovery_time.known() } {
             Some(time) => Ok(time),
             None => {
@@ -402,11 +411,11 @@ impl Calibration<'_> {
         let mut setup = self.setup(&self.scenario_with(settings, end, &no_faults)?)?;
         setup.record.history = true;
         let timeline = setup.run().recording.expect("it was asked for");
-        let complete = timeline.checkpoints.iter().find_map(|of| match of.end {
+        let complete = timeline.checkpoints.iter().find_map(|checkpoint| match checkpoint.end {
             Some((at, CheckpointEnd::Completed { .. }))
-                if of.triggered >= Instant::ZERO + WARM_UP =>
+                if checkpoint.triggered >= Instant::ZERO + WARM_UP =>
             {
-                Some((of.triggered, at))
+                Some((checkpoint.triggered, at))
             }
             _ => None,
         });

@@ -211,7 +211,11 @@ impl FailoverStudy<'_> {
             return Ok(candidate);
         };
         let outages = self.outages(steady, latest)?;
-        Ok(TriedSettings { worst: outages.map(|of| of.worst), outages: outages.ok(), ..candidate })
+        Ok(TriedSettings {
+            worst: outages.map(|outages| outages.worst),
+            outages: outages.ok(),
+            ..candidate
+        })
     }
 
     /// Runs the job without faults.
@@ -222,15 +226,16 @@ impl FailoverStudy<'_> {
         for _ in 0..ATTEMPTS {
             let scenario = with_fault(scenario, seconds, None)?;
             let setup = self.setup(&scenario)?.recording(|record| record.history = true);
-            let is_transactional = setup
-                .topology
-                .sinks()
-                .any(|of| matches!(of.kind, ComponentKind::Sink(how) if how.is_transactional()));
+            let is_transactional = setup.topology.sinks().any(
+                |sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()),
+            );
             let RunOutcome { recording, components, .. } = setup.run();
-            let completed =
-                recording.iter().flat_map(|of| &of.checkpoints).filter_map(|of| match of.end? {
+            let completed = recording
+                .iter()
+                .flat_map(|recording| &recording.checkpoints)
+                .filter_map(|checkpoint| match checkpoint.end? {
                     (at, CheckpointEnd::Completed { .. }) => {
-                        Some([of.triggered, at].map(Instant::as_secs_f64))
+                        Some([checkpoint.triggered, at].map(Instant::as_secs_f64))
                     }
                     _ => None,
                 });
@@ -321,18 +326,22 @@ impl FailoverStudy<'_> {
         Ok(all.into_iter().collect::<Measurement<Vec<Outage>>>().map(|all| {
             let mean_of =
                 |value: fn(&Outage) -> f64| all.iter().map(value).sum::<f64>() / MOMENTS as f64;
-            let mean = mean_of(|of| of.recovery);
-            let median = median(all.iter().map(|of| of.recovery));
+            let mean = mean_of(|outage| outage.recovery);
+            let median = median(all.iter().map(|outage| outage.recovery));
             let lowest = |cost: &dyn Fn(&Outage) -> f64| {
-                all.iter().fold(latest, |best, of| if cost(of) < cost(&best) { *of } else { best })
+                all.iter().fold(
+                    latest,
+                    |best, outage| if cost(outage) < cost(&best) { *outage } else { best },
+                )
             };
             // The oldest checkpoint can coincide with the slowest detection.
-            let (worst, slowest) = (lowest(&|of| -of.recovery), lowest(&|of| -of.scheduled));
+            let (worst, slowest) =
+                (lowest(&|outage| -outage.recovery), lowest(&|outage| -outage.scheduled));
             let delay = slowest.scheduled - worst.scheduled;
             Outages {
-                resumed: mean_of(|of| of.resumed),
+                resumed: mean_of(|outage| outage.resumed),
                 mean,
-                typical: lowest(&|of| (of.recovery - median).abs()),
+                typical: lowest(&|outage| (outage.recovery - median).abs()),
                 worst: Outage {
                     scheduled: slowest.scheduled,
                     resumed: worst.resumed + delay,
@@ -353,7 +362,7 @@ impl FailoverStudy<'_> {
             .topology
             .vertices
             .iter()
-            .map(|(name, of)| of.state.0 / u64::from(flows[name.as_str()].tasks));
+            .map(|(name, vertex)| vertex.state.0 / u64::from(flows[name.as_str()].tasks));
         let restore = cluster
             .restore_bandwidth
             .map_or(0.0, |speed| states.max().unwrap_or(0) as f64 / speed.0 as f64);
@@ -373,10 +382,12 @@ impl FailoverStudy<'_> {
                 }
                 _ => {}
             }
-            let restart =
-                outcome.restarts.iter().find(|of| !of.replay.is_zero() || !of.interrupted);
+            let restart = outcome
+                .restarts
+                .iter()
+                .find(|restart| !restart.replay.is_zero() || !restart.interrupted);
             if let (Some(recovery), Some(restart)) = (outcome.recovery_time.known(), restart)
-                && !outcome.recoveries.iter().any(|of| of.outlasts_input)
+                && !outcome.recoveries.iter().any(|recovery| recovery.outlasts_input)
             {
                 let scheduled = restart.decided().as_secs_f64() - at;
                 return Ok(Ok(Outage {

@@ -85,7 +85,8 @@ impl Vertex {
 
     /// Returns the reason why the keys do not fit the kind, if there is one.
     fn mistake(&self) -> Option<String> {
-        let (Vertex { kind, by, .. }, inputs) = (self, operator(&self.kind).map(|of| of.inputs));
+        let (Vertex { kind, by, .. }, inputs) =
+            (self, operator(&self.kind).map(|kind| kind.inputs));
         let fitting = match inputs {
             _ if kind == "spout" => WATERMARKS.to_vec(),
             Some(BoltInputs::Keyed | BoltInputs::Pair) => vec!["fields"],
@@ -105,7 +106,10 @@ impl Vertex {
 const WATERMARKS: &[&str] = &["bounded", "idle", "aligned", "counted", "untimed"];
 
 fn known_kind<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    one_of(from, OPERATORS.iter().map(|of| of.name).chain(["spout", "sink", "narrow"]).collect())
+    one_of(
+        from,
+        OPERATORS.iter().map(|kind| kind.name).chain(["spout", "sink", "narrow"]).collect(),
+    )
 }
 
 fn known_grouping<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
@@ -334,7 +338,7 @@ pub(crate) fn build(graph: &Graph) -> TopologyBuilder {
             "narrow" => builder.bolt(name, Transform::map(&FIELDS, narrow), *tasks),
             _ => (operator(kind).expect("it was checked when read").add)(&mut builder, vertex),
         };
-        let broadcasts = operator(kind).is_some_and(|of| of.inputs == BoltInputs::Broadcast);
+        let broadcasts = operator(kind).is_some_and(|kind| kind.inputs == BoltInputs::Broadcast);
         for (at, emitter) in from.iter().enumerate() {
             let by = if broadcasts && at > 0 { "all" } else { by };
             subscribe(component, emitter, by, *tasks);

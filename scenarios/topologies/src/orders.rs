@@ -99,7 +99,7 @@ impl Spout for Changes {
         declarer.stream(&["order", "status", "amount"]);
     }
     fn record_layout(&self) -> Option<RecordLayout> {
-        Some(RecordLayout::UncheckedColumns(columns().map(|of| of.name).into()))
+        Some(RecordLayout::UncheckedColumns(columns().map(|column| column.name).into()))
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let Some(change) = ChangeRecord::parse(&record.text) else {

@@ -123,7 +123,7 @@ impl Bolt for PageReport {
         Ok(())
     }
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let result = |of| cx.get(of).cloned().unwrap_or(Value::Null);
+        let result = |cell| cx.get(cell).cloned().unwrap_or(Value::Null);
         let row = [timer.key[0].clone(), timer.key[1].clone(), result(VIEWS), result(VISITORS)];
         cx.clear();
         cx.emit(&row);

@@ -19,7 +19,8 @@ struct Options {
 impl Options {
     fn parse(attributes: &[Attribute], allowed: &[&str]) -> Result<Options> {
         let mut options = Options::default();
-        for attribute in attributes.iter().filter(|of| of.path().is_ident("setting")) {
+        for attribute in attributes.iter().filter(|attribute| attribute.path().is_ident("setting"))
+        {
             attribute.parse_nested_meta(|option| {
                 let name = option.path.require_ident()?.to_string();
                 match allowed.iter().copied().find(|allowed| *allowed == name) {

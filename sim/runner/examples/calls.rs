@@ -45,8 +45,9 @@ impl Handler<Packet> for Peer {
 }
 
 fn main() {
-    let argument =
-        |at, default| std::env::args().nth(at).map_or(default, |of| of.parse().expect("a number"));
+    let argument = |at, default| {
+        std::env::args().nth(at).map_or(default, |arg| arg.parse().expect("a number"))
+    };
     let (nodes, messages) = (argument(1, 64), argument(2, 1_000_000));
     let runner = Runner::new(move |system| {
         (system.budget.faults, system.duration, system.max_events) = (0, Span::hours(99), messages);

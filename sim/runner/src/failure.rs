@@ -30,17 +30,17 @@ impl Failure for SameReason<'_> {
 
     fn is_reproduced(&self, case: &ProtocolCase) -> bool {
         // A system without the command that starts it is stuck for another reason.
-        let never_works = |of: &ProtocolOutcome| {
-            of.counts.operations == 0
-                && of.failure.iter().any(|of| {
+        let never_works = |outcome: &ProtocolOutcome| {
+            outcome.counts.operations == 0
+                && outcome.failure.iter().any(|failure| {
                     matches!(
-                        of.evidence,
+                        failure.evidence,
                         FailureEvidence::Stuck(_) | FailureEvidence::Unsettled(..)
                     )
                 })
         };
-        self.0.run(case).is_ok_and(|of| {
-            of.reason() == self.1.reason() && never_works(&of) == never_works(self.1)
+        self.0.run(case).is_ok_and(|outcome| {
+            outcome.reason() == self.1.reason() && never_works(&outcome) == never_works(self.1)
         })
     }
 }
@@ -75,7 +75,9 @@ pub fn shrink(
     );
     let smaller = |case: &ProtocolCase| {
         let mut all = Vec::from_iter((0..case.plan().len()).map(|at| case.replacing(at, None)));
-        for (name, default) in failed.defaults.iter().filter(|of| case.settings[of.0] != *of.1) {
+        for (name, default) in
+            failed.defaults.iter().filter(|default| case.settings[default.0] != *default.1)
+        {
             let mut reset = case.clone();
             reset.settings.insert(name.clone(), default.clone());
             all.push(reset);
@@ -84,8 +86,9 @@ pub fn shrink(
     };
     loop {
         let candidates = smaller(&search.best);
-        let forks = (1..=FORKS)
-            .flat_map(|fork| candidates.iter().map(move |of| ProtocolCase { fork, ..of.clone() }));
+        let forks = (1..=FORKS).flat_map(|fork| {
+            candidates.iter().map(move |case| ProtocolCase { fork, ..case.clone() })
+        });
         if search.accept_first(candidates.iter().cloned().chain(forks).collect()).is_none() {
             break;
         }
@@ -93,8 +96,9 @@ pub fn shrink(
     loop {
         let best = &search.best;
         let faults = best.plan().iter().enumerate();
-        let simpler = faults
-            .flat_map(|(at, of)| simplified(of).map(move |fault| best.replacing(at, Some(fault))));
+        let simpler = faults.flat_map(|(at, fault)| {
+            simplified(fault).map(move |fault| best.replacing(at, Some(fault)))
+        });
         if search.accept_first(smaller(best).into_iter().chain(simpler).collect()).is_none() {
             return (search.best, search.runs);
         }
@@ -108,16 +112,19 @@ fn simplified(fault: &ProtocolFault) -> impl Iterator<Item = ProtocolFault> {
             *nanos % 10u64.pow((nanos.checked_ilog10().unwrap_or(0) + 1).saturating_sub(digits));
     }
     let changes: [fn(&mut ProtocolFault); 10] = [
-        |of| of.kind = if of.kind.kills() { FaultKind::Crash } else { of.kind },
-        |of| (of.point, of.nth) = (None, 1),
-        |of| of.nth = 1,
-        |of| of.duration = of.duration.min(Span::millis(of.duration.as_millis().max(2) as u64 / 2)),
-        |of| rounded(&mut of.at.0, 1),
-        |of| rounded(&mut of.at.0, 2),
-        |of| rounded(&mut of.duration.0, 1),
-        |of| rounded(&mut of.duration.0, 2),
-        |of| rounded(&mut of.by.0, 1),
-        |of| rounded(&mut of.after.0, 2),
+        |fault| fault.kind = if fault.kind.kills() { FaultKind::Crash } else { fault.kind },
+        |fault| (fault.point, fault.nth) = (None, 1),
+        |fault| fault.nth = 1,
+        |fault| {
+            fault.duration =
+                fault.duration.min(Span::millis(fault.duration.as_millis().max(2) as u64 / 2))
+        },
+        |fault| rounded(&mut fault.at.0, 1),
+        |fault| rounded(&mut fault.at.0, 2),
+        |fault| rounded(&mut fault.duration.0, 1),
+        |fault| rounded(&mut fault.duration.0, 2),
+        |fault| rounded(&mut fault.by.0, 1),
+        |fault| rounded(&mut fault.after.0, 2),
     ];
     changes
         .into_iter()
@@ -134,7 +141,7 @@ fn simplified(fault: &ProtocolFault) -> impl Iterator<Item = ProtocolFault> {
 fn shorter(list: &str) -> impl Iterator<Item = String> {
     let items = Vec::from_iter(list.split(','));
     let lists = (0..items.len()).map(move |at| [&items[..at], &items[at + 1..]].concat().join(","));
-    lists.filter(|of| !of.is_empty())
+    lists.filter(|list| !list.is_empty())
 }
 
 /// A run that cannot be copied. A fork replays it up to the instant, and reseeds it there.
@@ -170,8 +177,11 @@ pub fn failure_curve(
     forks: u64,
 ) -> Vec<ForkResults> {
     let Some(failure) = &failed.failure else { return Vec::new() };
-    let points =
-        likelihood::points(failed.effects.iter().filter_map(|of| of.at), failure.at, points);
+    let points = likelihood::points(
+        failed.effects.iter().filter_map(|effect| effect.at),
+        failure.at,
+        points,
+    );
     let replay = Replay { runner, case: &failed.case, at: Instant::ZERO, fork: 0 };
     likelihood::curve(replay, &failure.reason(), &points, forks, || {})
 }

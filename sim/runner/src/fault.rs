@@ -184,7 +184,7 @@ impl ProtocolFault {
         let mut fault = ProtocolFault::new(value(kind)?, target);
         let mut unused = [&["at", "on", "nth"], fault.kind.words()].concat();
         for [word, text] in pairs {
-            let Some(index) = unused.iter().position(|of| of == word) else {
+            let Some(index) = unused.iter().position(|other| other == word) else {
                 return Err(format!(
                     "unexpected `{word}`; {}",
                     suggest(word, unused, "possible words")
@@ -202,7 +202,7 @@ impl ProtocolFault {
                 _ => fault.peers = text.to_string(),
             }
         }
-        if let Some(word) = unused.iter().find(|of| !fault.kind.is_optional(of)) {
+        if let Some(word) = unused.iter().find(|word| !fault.kind.is_optional(word)) {
             return Err(format!("`{word}` and its value are missing"));
         }
         if fault.nth == 0 || fault.nth > 1 && fault.point.is_none() {

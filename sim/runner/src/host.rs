@@ -142,7 +142,7 @@ impl<M: UserMessage> Host<'_, M> {
     pub fn index(&self) -> usize {
         let (members, own) =
             (&self.shared.recorder.borrow().roster.members, usize::from(self.me().machine.0));
-        members[..own].iter().filter(|of| of.group == members[own].group).count()
+        members[..own].iter().filter(|member| member.group == members[own].group).count()
     }
 
     /// Returns the addresses of a group, or the one of a process.
@@ -233,8 +233,12 @@ impl<M: UserMessage> Host<'_, M> {
 
     /// Closes a stream. Earlier writes still arrive; this end gets no more events.
     pub fn close(&mut self, stream: ConnId) {
-        self.state.unread.remove(&stream).into_iter().for_each(|of| self.cancel_timer(of.2));
-        self.state.closing.take_if(|of| *of == stream);
+        self.state
+            .unread
+            .remove(&stream)
+            .into_iter()
+            .for_each(|unread| self.cancel_timer(unread.2));
+        self.state.closing.take_if(|closing| *closing == stream);
         self.act(|host| host.cx.close(stream));
     }
 
@@ -431,7 +435,7 @@ impl<M: UserMessage> Host<'_, M> {
     ) {
         let by = self.reporter();
         if let Some(entry) = self.shared.recorder.borrow_mut().log(by, kind, &text.to_string()) {
-            (entry.peer, entry.number) = (peer.map(|of| of.machine.0.into()), number);
+            (entry.peer, entry.number) = (peer.map(|peer| peer.machine.0.into()), number);
         }
     }
 
@@ -447,7 +451,7 @@ impl<M: UserMessage> Host<'_, M> {
                 return host.run_report(report, by);
             }
             let (mut lane, last_delay) =
-                host.state.reports.back().map_or((MAIN, Span::ZERO), |of| (of.0, of.1));
+                host.state.reports.back().map_or((MAIN, Span::ZERO), |report| (report.0, report.1));
             if delay > last_delay {
                 // A pause delays a busy lane as much as the work that it waits for.
                 lane.0 = lane.0.saturating_add(1);

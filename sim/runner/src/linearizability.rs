@@ -130,12 +130,14 @@ impl<S: Model> Orders<S> {
 
 /// Checks the operations on one object that starts as `model`.
 pub fn check<S: Model>(model: &S, history: &[Invocation<S>]) -> Linearizability<S::Reply> {
-    let replies = || history.iter().filter_map(|of| of.reply.as_ref());
+    let replies = || history.iter().filter_map(|invocation| invocation.reply.as_ref());
     let mut events = Vec::new();
     for (index, Invocation { call, invoked, reply }) in history.iter().enumerate() {
-        if reply.is_some() || !S::is_read(call) && replies().any(|of| S::can_show(&of.1, call)) {
+        if reply.is_some()
+            || !S::is_read(call) && replies().any(|reply| S::can_show(&reply.1, call))
+        {
             events.push((*invoked, false, index));
-            events.extend(reply.iter().map(|of| (of.0, true, index)));
+            events.extend(reply.iter().map(|reply| (reply.0, true, index)));
         }
     }
     events.sort_unstable();
@@ -173,7 +175,7 @@ fn extend<S: Model>(
     let (mut possible, mut steps_left) = (Vec::new(), S::MAX_STEPS);
     let mut apply = |state: &mut S, index: usize| {
         let reply = state.apply(&history[index].call);
-        let fits = history[index].reply.as_ref().is_none_or(|of| of.1 == reply);
+        let fits = history[index].reply.as_ref().is_none_or(|seen| seen.1 == reply);
         if index == wanted && !possible.contains(&reply) {
             possible.push(reply);
         }

@@ -60,6 +60,6 @@ pub(crate) fn catch<T>(call: impl FnOnce() -> T) -> Result<T, (String, String)> 
     result.map_err(|payload| {
         let text = payload.downcast_ref::<String>().map(String::as_str);
         let text = text.or(payload.downcast_ref::<&str>().copied()).unwrap_or_default();
-        (text.to_string(), panic.map(|of| of.location).unwrap_or_default())
+        (text.to_string(), panic.map(|panic| panic.location).unwrap_or_default())
     })
 }

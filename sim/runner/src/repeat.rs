@@ -39,13 +39,14 @@ pub fn run_twice(runner: &Runner, case: &ProtocolCase) -> Result<Option<RunDiffe
     let differing = || [one, other].into_iter().filter_map(|entries| entries.get(index));
     let event = differing().map(|entry| entry.event).min();
     let [mine, theirs] = [one, other].map(|entries| {
-        let mut all =
-            Vec::from_iter(entries.iter().filter(|of| Some(of.event) == event).map(unordered));
+        let mut all = Vec::from_iter(
+            entries.iter().filter(|entry| Some(entry.event) == event).map(unordered),
+        );
         all.sort();
         all
     });
-    let is_timeout = differing().all(|of| of.kind == EntryKind::SetsTimer)
-        || mine.len() != theirs.len() && mine.iter().any(|of| of.0 == EntryKind::Timer);
+    let is_timeout = differing().all(|entry| entry.kind == EntryKind::SetsTimer)
+        || mine.len() != theirs.len() && mine.iter().any(|entry| entry.0 == EntryKind::Timer);
     let cause = match event {
         Some(_) if mine == theirs => LikelyCause::Order,
         Some(_) if is_timeout => LikelyCause::Timeout,

@@ -77,7 +77,8 @@ impl Runner {
     /// # Errors
     /// As [`Runner::run`].
     pub fn trace(&self, outcome: &ProtocolOutcome) -> Result<ProtocolOutcome, String> {
-        let end = outcome.failure.as_ref().map_or(0, |of| of.event + 1).max(JOURNAL_EVENTS);
+        let end =
+            outcome.failure.as_ref().map_or(0, |failure| failure.event + 1).max(JOURNAL_EVENTS);
         self.run_as(&outcome.case, RunMode { traced: end - JOURNAL_EVENTS..end, branch: None })
     }
 
@@ -178,7 +179,7 @@ impl<M: UserMessage> Driver<M> {
         Ok(ProtocolOutcome {
             case: self.system.case,
             defaults: self.system.defaults,
-            processes: recorder.roster.members.into_iter().map(|of| of.name).collect(),
+            processes: recorder.roster.members.into_iter().map(|member| member.name).collect(),
             failure: recorder.failure,
             effects: self.effects,
             counts: recorder.counts,
@@ -229,7 +230,9 @@ impl<M: UserMessage> Driver<M> {
     fn next_fault_action(&self) -> Option<Instant> {
         let recorder = self.recorder();
         let mut actions = recorder.agenda.iter();
-        actions.find(|of| matches!(of.1, Action::Inject(..) | Action::End(_))).map(|of| of.0.0)
+        actions
+            .find(|entry| matches!(entry.1, Action::Inject(..) | Action::End(_)))
+            .map(|entry| entry.0.0)
     }
 
     /// Continues until `obstacle` finds none. Returns the one that outlasts the patience.
@@ -248,7 +251,7 @@ impl<M: UserMessage> Driver<M> {
     fn unsettled(&mut self) -> Option<(&'static str, String)> {
         let mut live = LiveProcesses { handlers: Vec::new(), now: self.world.now() };
         for (process, node) in self.world.nodes().enumerate() {
-            match self.world.process(node).and_then(|of| of.handler.as_deref()) {
+            match self.world.process(node).and_then(|process| process.handler.as_deref()) {
                 Some(handler) => live.handlers.push(handler as &dyn Any),
                 None => {
                     let why = self.recorder().last_exits.get(&process).cloned().unwrap_or_default();
@@ -265,8 +268,8 @@ impl<M: UserMessage> Driver<M> {
     /// Handles the events and actions up to `until`. Returns `None` if the run has failed.
     fn advance(&mut self, until: Instant) -> Option<()> {
         while !self.recorder().is_over() {
-            let next = self.recorder().agenda.keys().next().copied().filter(|of| of.0 <= until);
-            if self.world.run_until(next.map_or(until, |of| of.0)) != Ended::Yielded {
+            let next = self.recorder().agenda.keys().next().copied().filter(|key| key.0 <= until);
+            if self.world.run_until(next.map_or(until, |key| key.0)) != Ended::Yielded {
                 let Some(action) = next.and_then(|key| self.recorder().agenda.remove(&key)) else {
                     return Some(());
                 };
@@ -297,7 +300,7 @@ impl<M: UserMessage> Driver<M> {
                 // A start fails if a power loss has followed the crash. Its end starts the process.
                 targets
                     .iter()
-                    .flat_map(|of| inject::ending(fault, *of))
+                    .flat_map(|target| inject::ending(fault, *target))
                     .for_each(|repair| _ = self.world.inject(&repair));
                 if !fault.kind.kills() && !fault.duration.is_zero() {
                     self.log_fault(EntryKind::FaultEnds, index);
@@ -324,7 +327,7 @@ impl<M: UserMessage> Driver<M> {
         targets.retain(|at| {
             let member = &roster.members[*at];
             is_harmless
-                || fault.target.split(',').any(|of| of == member.name || of == member.group)
+                || fault.target.split(',').any(|name| name == member.name || name == member.group)
                 || !(self.system.budget.spared.contains(&member.group)
                     || member.is_client && fault.kind.kills())
         });
@@ -343,7 +346,7 @@ impl<M: UserMessage> Driver<M> {
                 return kind != FaultKind::Crash && self.world.is_machine_up(node.machine);
             }
             down.push(group);
-            down.iter().filter(|of| **of == group).count() <= self.system.budget.down
+            down.iter().filter(|other| **other == group).count() <= self.system.budget.down
         });
     }
 

@@ -25,42 +25,46 @@ pub fn select(outcome: &ProtocolOutcome, also: &[u64]) -> BTreeSet<usize> {
     let (entries, causes) = (&outcome.journal.entries, &outcome.journal.causes);
     let end = entries
         .iter()
-        .rposition(|of| of.at <= failure.at || of.event == failure.event)
+        .rposition(|entry| entry.at <= failure.at || entry.event == failure.event)
         .map_or(0, |at| at + 1);
     let last = |count: usize, test: &dyn Fn(&JournalEntry) -> bool| {
         Vec::from_iter((0..end).rev().filter(|at| test(&entries[*at])).take(count))
     };
-    let is_fault = |of: &JournalEntry| matches!(of.kind, EntryKind::Fault | EntryKind::FaultEnds);
-    let is_first_start = |of: &JournalEntry| of.kind == EntryKind::Starts && of.number == 1;
-    let is_note = |of: &JournalEntry| matches!(of.kind, EntryKind::Note | EntryKind::Observes);
-    let mut chosen = BTreeSet::from_iter(last(usize::MAX, &|of| {
-        is_fault(of) && outcome.effects[of.number as usize].took_effect
+    let is_fault =
+        |entry: &JournalEntry| matches!(entry.kind, EntryKind::Fault | EntryKind::FaultEnds);
+    let is_first_start =
+        |entry: &JournalEntry| entry.kind == EntryKind::Starts && entry.number == 1;
+    let is_note =
+        |entry: &JournalEntry| matches!(entry.kind, EntryKind::Note | EntryKind::Observes);
+    let mut chosen = BTreeSet::from_iter(last(usize::MAX, &|entry| {
+        is_fault(entry) && outcome.effects[entry.number as usize].took_effect
     }));
-    chosen.extend(last(MAX_LANDMARKS, &|of| {
-        of.kind.is_landmark() && !is_fault(of) && !is_first_start(of)
+    chosen.extend(last(MAX_LANDMARKS, &|entry| {
+        entry.kind.is_landmark() && !is_fault(entry) && !is_first_start(entry)
     }));
     chosen.extend(last(RECENT, &is_note));
 
     // Handlers that are shown in full.
     let mut whole = BTreeSet::from_iter(also.iter().copied());
     let mut received = BTreeSet::new();
-    let copies = Vec::from_iter(entries[..end].iter().filter(|of| {
-        of.kind == EntryKind::Receives && of.number > 0 && !received.insert(of.number)
+    let copies = Vec::from_iter(entries[..end].iter().filter(|entry| {
+        entry.kind == EntryKind::Receives && entry.number > 0 && !received.insert(entry.number)
     }));
     // A monitor often rejects the second of two equal observations.
-    for own in last(1, &|of| of.kind == EntryKind::Observes && of.event == failure.event) {
-        chosen.extend(last(2, &|of| of.text == entries[own].text));
+    for own in last(1, &|entry| entry.kind == EntryKind::Observes && entry.event == failure.event) {
+        chosen.extend(last(2, &|entry| entry.text == entries[own].text));
     }
     for (fault, effect) in outcome.case.plan().iter().zip(&outcome.effects) {
         let Some(at) = effect.at.filter(|at| *at <= failure.at) else { continue };
         whole.extend(effect.event);
         if matches!(fault.kind, FaultKind::ClockAhead | FaultKind::ClockBehind) {
             // The wrong time may be stored, and used much later.
-            let is_during = |of: &JournalEntry| {
-                effect.processes.contains(&of.process) && (at..at + fault.duration).contains(&of.at)
+            let is_during = |entry: &JournalEntry| {
+                effect.processes.contains(&entry.process)
+                    && (at..at + fault.duration).contains(&entry.at)
             };
             whole.extend(
-                last(1, &|of| is_during(of) && of.kind == EntryKind::Sends)
+                last(1, &|entry| is_during(entry) && entry.kind == EntryKind::Sends)
                     .iter()
                     .map(|at| entries[*at].event),
             );
@@ -71,10 +75,10 @@ pub fn select(outcome: &ProtocolOutcome, also: &[u64]) -> BTreeSet<usize> {
             .take(3)
             .filter(|_| fault.kind.kills() || fault.kind == FaultKind::Pause)
         {
-            let is_before = |of: &JournalEntry| of.process == *process && of.at <= at;
-            chosen.extend(last(1, &|of| is_before(of) && is_note(of)));
-            let unsynced = last(usize::from(effect.loses_data), &|of| {
-                is_before(of) && of.kind == EntryKind::Disk
+            let is_before = |entry: &JournalEntry| entry.process == *process && entry.at <= at;
+            chosen.extend(last(1, &|entry| is_before(entry) && is_note(entry)));
+            let unsynced = last(usize::from(effect.loses_data), &|entry| {
+                is_before(entry) && entry.kind == EntryKind::Disk
             });
             whole.extend(unsynced.iter().map(|at| entries[*at].event));
         }
@@ -83,36 +87,40 @@ pub fn select(outcome: &ProtocolOutcome, also: &[u64]) -> BTreeSet<usize> {
         chosen
             .iter()
             .map(|at| &entries[*at])
-            .filter(|of| of.kind == EntryKind::Starts)
-            .map(|of| of.event),
+            .filter(|entry| entry.kind == EntryKind::Starts)
+            .map(|entry| entry.event),
     );
-    chosen.extend(last(RECENT, &|of| restarts.contains(&of.event) && is_note(of)));
+    chosen.extend(last(RECENT, &|entry| restarts.contains(&entry.event) && is_note(entry)));
 
     // Without progress there is no guilty event: show what the process, or any, did last.
-    let is_own = |of: &JournalEntry| {
-        failure.process.is_none_or(|own| own == of.process || of.peer == Some(own))
+    let is_own = |entry: &JournalEntry| {
+        failure.process.is_none_or(|own| own == entry.process || entry.peer == Some(own))
     };
     let mut chain = Vec::new();
     match &failure.evidence {
         FailureEvidence::Stuck(_)
         | FailureEvidence::Unsettled(..)
         | FailureEvidence::EventLimit(_) => {
-            chosen.extend(last(1, &|of| is_own(of) && of.kind == EntryKind::Completes));
-            chosen.extend(last(RECENT, &|of| {
-                is_own(of)
-                    && matches!(of.kind, EntryKind::Sends | EntryKind::Receives | EntryKind::Stream)
+            chosen.extend(last(1, &|entry| is_own(entry) && entry.kind == EntryKind::Completes));
+            chosen.extend(last(RECENT, &|entry| {
+                is_own(entry)
+                    && matches!(
+                        entry.kind,
+                        EntryKind::Sends | EntryKind::Receives | EntryKind::Stream
+                    )
             }));
-            let faults_end = last(1, &|of| of.kind.is_landmark()).first().map(|at| entries[*at].at);
-            chosen.extend(last(2, &|of| {
-                of.kind == EntryKind::Sends
-                    && Some(of.at) <= faults_end
-                    && !received.contains(&of.number)
+            let faults_end =
+                last(1, &|entry| entry.kind.is_landmark()).first().map(|at| entries[*at].at);
+            chosen.extend(last(2, &|entry| {
+                entry.kind == EntryKind::Sends
+                    && Some(entry.at) <= faults_end
+                    && !received.contains(&entry.number)
             }));
         }
         evidence => {
             if let FailureEvidence::NotLinearizable { operation, .. } = evidence {
-                let invoked = last(1, &|of| {
-                    (of.kind, of.at, of.process)
+                let invoked = last(1, &|entry| {
+                    (entry.kind, entry.at, entry.process)
                         == (EntryKind::Invokes, operation.invoked, operation.process)
                 });
                 whole.extend(invoked.iter().map(|at| entries[*at].event));
@@ -120,21 +128,25 @@ pub fn select(outcome: &ProtocolOutcome, also: &[u64]) -> BTreeSet<usize> {
             whole.insert(failure.event);
             // A timer that a timer has set is periodic, and explains nothing.
             let is_timer =
-                |event: u64| causes.get(event).is_some_and(|of| of.kind == CausalKind::Timer);
+                |event: u64| causes.get(event).is_some_and(|cause| cause.kind == CausalKind::Timer);
             let cause = |event: &u64| {
-                causes.get(*event)?.cause.filter(|of| !is_timer(*event) || !is_timer(*of))
+                causes.get(*event)?.cause.filter(|cause| !is_timer(*event) || !is_timer(*cause))
             };
             let begins = |event: &u64| {
-                entries.iter().any(|of| of.event == *event && of.kind == EntryKind::Invokes)
+                entries
+                    .iter()
+                    .any(|entry| entry.event == *event && entry.kind == EntryKind::Invokes)
             };
             chain.extend(
-                std::iter::successors(Some(failure.event), |of| cause(of).filter(|_| !begins(of)))
-                    .take(MAX_CAUSES),
+                std::iter::successors(Some(failure.event), |event| {
+                    cause(event).filter(|_| !begins(event))
+                })
+                .take(MAX_CAUSES),
             );
         }
     }
-    if !copies.iter().any(|of| chain.contains(&of.event)) {
-        whole.extend(copies.iter().rev().take(RECENT / 2).map(|of| of.event));
+    if !copies.iter().any(|entry| chain.contains(&entry.event)) {
+        whole.extend(copies.iter().rev().take(RECENT / 2).map(|entry| entry.event));
     }
     let mut shown = BTreeMap::<u64, usize>::new();
     let mut messages = BTreeSet::new();
@@ -159,8 +171,8 @@ pub fn select(outcome: &ProtocolOutcome, also: &[u64]) -> BTreeSet<usize> {
             );
         }
     }
-    chosen.extend(last(usize::MAX, &|of| {
-        of.kind == EntryKind::Receives && messages.contains(&of.number)
+    chosen.extend(last(usize::MAX, &|entry| {
+        entry.kind == EntryKind::Receives && messages.contains(&entry.number)
     }));
     chosen
 }
@@ -175,11 +187,14 @@ pub fn first_reaction(
     let kind = outcome.case.plan()[fault].kind;
     let processes = &outcome.effects[fault].processes;
     let [own, other] = [outcome, without].map(|run| {
-        run.journal.entries.iter().filter(|of| of.event > 0 && processes.contains(&of.process))
+        run.journal
+            .entries
+            .iter()
+            .filter(|entry| entry.event > 0 && processes.contains(&entry.process))
     });
     let differing =
         own.zip(other).find(|(own, other)| (own.kind, &own.text) != (other.kind, &other.text));
     differing
         .filter(|_| !kind.has_peers() && !kind.kills() && kind != FaultKind::Pause)
-        .map(|of| of.0.event)
+        .map(|pair| pair.0.event)
 }

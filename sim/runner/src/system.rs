@@ -65,7 +65,7 @@ impl LiveProcesses<'_> {
     /// If there is none, because a check of nothing would pass.
     #[track_caller]
     pub fn all<H: Any>(&self) -> Vec<&H> {
-        let all = Vec::from_iter(self.handlers.iter().filter_map(|of| of.downcast_ref()));
+        let all = Vec::from_iter(self.handlers.iter().filter_map(|handler| handler.downcast_ref()));
         assert!(!all.is_empty(), "no process has the handler `{}`", std::any::type_name::<H>());
         all
     }
@@ -176,7 +176,8 @@ impl<M: UserMessage> System<M> {
     /// Shrinking tries the first.
     pub fn setting<T: Clone + Debug>(&mut self, name: &str, choices: &[T]) -> T {
         assert!(!choices.is_empty(), "the setting `{name}` needs a value");
-        let texts = choices.iter().map(|of| format!("{of:?}").trim_matches('"').to_string());
+        let texts =
+            choices.iter().map(|choice| format!("{choice:?}").trim_matches('"').to_string());
         choices[self.choose(name, &Vec::from_iter(texts))].clone()
     }
 
@@ -187,7 +188,7 @@ impl<M: UserMessage> System<M> {
             .below(choices.len() as u64);
         let value =
             self.case.settings.entry(name.to_string()).or_insert(choices[drawn as usize].clone());
-        choices.iter().position(|of| of == value).unwrap_or_else(|| {
+        choices.iter().position(|choice| choice == value).unwrap_or_else(|| {
             let mut all = choices.to_vec();
             all.dedup();
             self.recorder.refuse(format!(
@@ -281,7 +282,8 @@ impl<M: UserMessage> System<M> {
         if self.processes.is_empty() {
             return Err("the system has no process; call `system.server`".to_string());
         }
-        if let Some(bug) = self.case.bugs.iter().find(|of| !self.known_bugs.contains(of.as_str())) {
+        if let Some(bug) = self.case.bugs.iter().find(|bug| !self.known_bugs.contains(bug.as_str()))
+        {
             let help = suggest(bug, self.known_bugs.iter().copied(), "planted bugs");
             return Err(format!("`{bug}` is not a planted bug; {help}"));
         }

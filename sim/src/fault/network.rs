@@ -60,7 +60,9 @@ impl Links {
             Links::All => all().flat_map(|from| all().map(move |to| (from, to))).collect(),
             Links::From(from) => all().map(|to| (*from, to)).collect(),
             Links::To(to) => all().map(|from| (from, *to)).collect(),
-            Links::Of(one) => all().flat_map(|other| [(*one, other), (other, *one)]).collect(),
+            Links::Of(machine) => {
+                all().flat_map(|other| [(*machine, other), (other, *machine)]).collect()
+            }
             Links::Pairs(pairs) => pairs.clone(),
         };
         pairs.retain(|(from, to)| from != to);
@@ -73,7 +75,7 @@ impl Links {
     pub(crate) fn named_machines(&self) -> Vec<MachineId> {
         match self {
             Links::All => Vec::new(),
-            Links::From(one) | Links::To(one) | Links::Of(one) => Vec::from([*one]),
+            Links::From(machine) | Links::To(machine) | Links::Of(machine) => Vec::from([*machine]),
             Links::Pairs(pairs) => pairs.iter().flat_map(|(from, to)| [*from, *to]).collect(),
         }
     }
@@ -175,7 +177,7 @@ impl Party {
     pub fn contains(self, node: NodeId) -> bool {
         match self {
             Party::Machine(machine) => node.machine == machine,
-            Party::Node(one) => node == one,
+            Party::Node(own) => node == own,
         }
     }
 }

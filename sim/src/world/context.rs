@@ -293,7 +293,10 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         if self.stopped || observations.is_empty() {
             return;
         }
-        observations.iter().filter(|one| !one.is_implied()).for_each(|one| self.digest(one));
+        observations
+            .iter()
+            .filter(|observation| !observation.is_implied())
+            .for_each(|observation| self.digest(observation));
         let response = self.watcher.on_observations(self.stamp(), observations);
         self.apply_response(response);
     }

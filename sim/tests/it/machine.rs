@@ -106,11 +106,11 @@ impl Process for Actor {
 
     fn on_event(&mut self, _: Lane, event: Event<TestMessage>, cx: &mut Cx<'_>) {
         match self {
-            Actor::Detector(of) => of.on_event(event, cx),
-            Actor::Lease(of) => of.on_event(event, cx),
-            Actor::Register(of) => of.on_event(event, cx),
-            Actor::Relay(of) => of.on_event(event, cx),
-            Actor::Total(of) => of.on_event(event, cx),
+            Actor::Detector(actor) => actor.on_event(event, cx),
+            Actor::Lease(actor) => actor.on_event(event, cx),
+            Actor::Register(actor) => actor.on_event(event, cx),
+            Actor::Relay(actor) => actor.on_event(event, cx),
+            Actor::Total(actor) => actor.on_event(event, cx),
         }
     }
 }

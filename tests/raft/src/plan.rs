@@ -160,15 +160,16 @@ impl Plan {
         ];
         let network = network
             .iter()
-            .filter(|of| of.0 > 0)
+            .filter(|entry| entry.0 > 0)
             .map(|(ppm, fault)| format!("{fault} at 0s for {end} rate {ppm}ppm"));
         network.chain((0..self.actions.len()).filter_map(|index| self.fault(index))).collect()
     }
 
     fn fault(&self, index: usize) -> Option<String> {
         let (start, action) = self.actions[index];
-        let heal = self.actions[index..].iter().find(|of| of.1 == Action::Heal);
-        let until_healed = |during: Span| during.min(heal.map_or(self.end, |of| of.0).since(start));
+        let heal = self.actions[index..].iter().find(|entry| entry.1 == Action::Heal);
+        let until_healed =
+            |during: Span| during.min(heal.map_or(self.end, |entry| entry.0).since(start));
         let name = |target| match target {
             ReplicaTarget::Leader => "leader".to_string(),
             ReplicaTarget::OldLeader => "leader#1".to_string(),

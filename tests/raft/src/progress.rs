@@ -52,9 +52,12 @@ pub(crate) fn add_check(
             }
         }
         cluster.awaited = Some(None);
-        let longest = replicas.iter().filter_map(|of| Some(of.raft.as_ref()?.last_index().0)).max();
-        let backlog =
-            replicas.iter().map(|of| longest.unwrap_or(0).saturating_sub(of.applied)).max();
+        let longest =
+            replicas.iter().filter_map(|replica| Some(replica.raft.as_ref()?.last_index().0)).max();
+        let backlog = replicas
+            .iter()
+            .map(|replica| longest.unwrap_or(0).saturating_sub(replica.applied))
+            .max();
         deadline = live.now + PATIENCE + TIME_PER_ENTRY * backlog.unwrap_or(0);
         Err("the round has just begun".to_string())
     });
@@ -65,12 +68,13 @@ fn is_applied(
     isolated: Option<ReplicaId>,
     replicas: &[&Replica],
 ) -> Result<(), String> {
-    let connected = || replicas.iter().filter(|of| Some(of.id) != isolated);
-    let leaders =
-        connected().filter_map(|of| of.raft.as_ref()).filter(|of| of.role() == RaftRole::Leader);
-    let members = leaders.max_by_key(|of| of.term()).ok_or("nobody leads")?.membership();
+    let connected = || replicas.iter().filter(|replica| Some(replica.id) != isolated);
+    let leaders = connected()
+        .filter_map(|replica| replica.raft.as_ref())
+        .filter(|raft| raft.role() == RaftRole::Leader);
+    let members = leaders.max_by_key(|raft| raft.term()).ok_or("nobody leads")?.membership();
     let is_member = |id| members.voters.contains(id) || members.learners.contains(id);
-    match connected().find(|of| is_member(&of.id) && of.applied < index) {
+    match connected().find(|replica| is_member(&replica.id) && replica.applied < index) {
         Some(behind) => {
             Err(format!("{} has applied {} of {index} entries", behind.id, behind.applied))
         }

@@ -99,7 +99,9 @@ impl Replica {
     fn recover(&mut self, Step { cluster, host, now, out }: &mut Step) -> StepResult {
         let (durable, len) = recover(&self.file)
             .or_else(|error| violated(RaftInvariant::Recovery, error.to_string()))?;
-        if let Some(frame) = cluster.unfinished.remove(&self.id).filter(|of| of.is_in(&self.file)) {
+        if let Some(frame) =
+            cluster.unfinished.remove(&self.id).filter(|write| write.is_in(&self.file))
+        {
             frame.on_durable(self.id, &mut cluster.checker)?;
         }
         cluster.checker.on_start(self.id, &durable)?;
@@ -145,7 +147,7 @@ impl Replica {
         host.role("leader", self.raft().role() == RaftRole::Leader);
         // A single replica has no deadline, but must propose when progress is checked.
         let deadline = self.raft().deadline().min(host.now() + Span::millis(500));
-        if self.timer.is_none_or(|of| of.0 > deadline) {
+        if self.timer.is_none_or(|timer| timer.0 > deadline) {
             let timer = host.set_timer(deadline.since(host.now()), 0);
             self.timer
                 .replace((deadline, timer))
@@ -199,8 +201,8 @@ impl Replica {
                 (before..checker.last_committed()).for_each(|_| host.sometimes("commit", true));
                 FaultPoint::ALL
                     .iter()
-                    .filter(|of| of.matches(&point))
-                    .for_each(|of| self.pass(*of, host));
+                    .filter(|fault_point| fault_point.matches(&point))
+                    .for_each(|fault_point| self.pass(*fault_point, host));
             }
             RaftOutput::Persist(number, write) => {
                 if let RaftWrite::Entries(entries) = &write {
@@ -223,7 +225,7 @@ impl Replica {
                     _ => (None, None),
                 };
                 vote.map_or(Ok(()), |candidate| checker.on_vote_sent(id, message.term, candidate))?;
-                if step.cluster.isolated.is_none_or(|of| of != id && of != to) {
+                if step.cluster.isolated.is_none_or(|isolated| isolated != id && isolated != to) {
                     host.send(NodeId::new(to.0, 0), message);
                 }
                 point.into_iter().for_each(|point| self.pass(point, host));
@@ -293,7 +295,9 @@ impl Replica {
                 _ = self.raft().transfer(ReplicaId(n + u16::from(n >= own)), now, out)
             }
             ("compact", &[bytes]) => {
-                if self.raft().state_to_persist().snapshot.map_or(0, |of| of.index.0) < applied {
+                if self.raft().state_to_persist().snapshot.map_or(0, |snapshot| snapshot.index.0)
+                    < applied
+                {
                     self.raft().compact(Index(applied), padded(state, bytes).into(), out);
                 }
             }
@@ -333,7 +337,7 @@ impl Handler<RaftMessage> for Replica {
         host: &mut Host<RaftMessage>,
     ) {
         result.expect("no plan has errors of the disk");
-        let Some((_, through)) = self.storage.in_flight.take_if(|of| of.0 == ticket) else {
+        let Some((_, through)) = self.storage.in_flight.take_if(|write| write.0 == ticket) else {
             return;
         };
         self.drive(host, |own, step| {
@@ -345,7 +349,7 @@ impl Handler<RaftMessage> for Replica {
 
     fn on_command(&mut self, command: &str, host: &mut Host<RaftMessage>) {
         let words = Vec::from_iter(command.split(':'));
-        let numbers = Vec::from_iter(words[1..].iter().map(|of| of.parse().expect("a number")));
+        let numbers = Vec::from_iter(words[1..].iter().map(|word| word.parse().expect("a number")));
         self.drive(host, |own, step| {
             own.execute(words[0], &numbers, step);
             Ok(())

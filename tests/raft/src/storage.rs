@@ -58,10 +58,10 @@ impl Storage {
         host: &mut Host<RaftMessage>,
     ) -> Option<Frame> {
         let through = self.waiting.last().filter(|_| self.in_flight.is_none())?.0;
-        let writes = Vec::from_iter(self.waiting.drain(..).map(|of| of.1));
+        let writes = Vec::from_iter(self.waiting.drain(..).map(|entry| entry.1));
         let whole = writes
             .iter()
-            .any(|of| matches!(of, RaftWrite::Snapshot(_)))
+            .any(|write| matches!(write, RaftWrite::Snapshot(_)))
             .then(|| raft.state_to_persist());
         let (offset, bytes) = match &whole {
             Some(state) => (0, rewrite(state, switches, |_| {})),

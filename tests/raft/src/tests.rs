@@ -34,7 +34,7 @@ fn the_invariants_hold() {
         let (harness, mut at_points) = (with_profile(harness(CheckScope::All), profile), 0);
         let tally = harness.campaign(0..400, 1, &mut |run| {
             assert!(run.holds(), "{}", harness.explain(&harness.run(run.case.seed)));
-            at_points += run.effects.iter().filter(|of| of.event.is_some()).count() as u64;
+            at_points += run.effects.iter().filter(|effect| effect.event.is_some()).count() as u64;
         });
         let mut counts: BTreeMap<_, _> = tally.unwrap().counts.sometimes;
         counts.insert("at-a-point", at_points);

@@ -43,7 +43,7 @@ fn a_bug_in_the_model_of_rabbitmq_fails_a_recorded_case_and_a_campaign() {
     let scenario = scenario("queue", &["input.words.count=300", "input.rate=50/s"]);
     let is_broken = |seed| {
         let outcome = Setup { bugs: vec![bug], ..setup(&scenario, seed) }.run();
-        outcome.violations().iter().any(|of| of.invariant() == Invariant::QueueOrder)
+        outcome.violations().iter().any(|violation| violation.invariant() == Invariant::QueueOrder)
     };
     assert!((0..10).any(is_broken));
 }

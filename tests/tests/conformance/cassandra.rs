@@ -56,7 +56,7 @@ fn run_with(case: &Value, bug: Option<PlantedBug>) -> Outcome {
     };
     let has_cache = case["parameters"]["counter_cache_mib"] != 0;
     let mut node = Node { schema, table: TableReplica::new(has_cache), now: START, elements: 0 };
-    node.table.plant_bugs(|of| Some(of) == bug);
+    node.table.plant_bugs(|other| Some(other) == bug);
     let (mut rows, mut refusals) = (Vec::new(), String::new());
     for (after, step) in steps.iter().enumerate() {
         if let Some(wait) = step["wait_ms"].as_i64() {

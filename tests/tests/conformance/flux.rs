@@ -13,8 +13,8 @@ use stormglass_topologies::Registry;
 
 use crate::Outcome;
 
-fn describe(of: &FluxComponent) -> Value {
-    let inputs = of.inputs.iter().map(|input| {
+fn describe(component: &FluxComponent) -> Value {
+    let inputs = component.inputs.iter().map(|input| {
         let grouping =
             input.grouping.name().to_uppercase().replace('-', "_").replace("GLOBAL", "FIELDS");
         let mut json = json!({ "from": input.from, "stream": input.stream, "grouping": grouping });
@@ -23,13 +23,13 @@ fn describe(of: &FluxComponent) -> Value {
         }
         json
     });
-    let streams = of
+    let streams = component
         .streams
         .iter()
         .map(|(name, fields)| (name, json!({ "direct": false, "fields": fields })));
     json!({
-        "class": of.class, "command": of.command, "env": of.env, "parallelism": of.parallelism,
-        "conf": of.conf, "streams": Value::from_iter(streams), "inputs": Value::from_iter(inputs),
+        "class": component.class, "command": component.command, "env": component.env, "parallelism": component.parallelism,
+        "conf": component.conf, "streams": Value::from_iter(streams), "inputs": Value::from_iter(inputs),
     })
 }
 
@@ -39,7 +39,7 @@ fn build(case: &Value) -> Result<Value, Diagnostic> {
     let read = |path: &str| {
         case["files"][path].as_str().map(String::from).ok_or(Diagnostic::new(path, "is missing"))
     };
-    let filter = arguments.iter().skip_while(|of| **of != "--filter").nth(1).copied();
+    let filter = arguments.iter().skip_while(|arg| **arg != "--filter").nth(1).copied();
     let environment = serde_json::from_value(case["environment"].clone())
         .ok()
         .filter(|_| arguments.contains(&"--env-filter"));
@@ -52,8 +52,8 @@ fn build(case: &Value) -> Result<Value, Diagnostic> {
         Value::from_iter(
             flux.components
                 .iter()
-                .filter(|(_, of)| of.kind.is_spout() == is_spout)
-                .map(|(id, of)| (id, describe(of))),
+                .filter(|(_, component)| component.kind.is_spout() == is_spout)
+                .map(|(id, component)| (id, describe(component))),
         )
     });
     Ok(json!({
@@ -100,7 +100,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
     match build(case) {
         Ok(got) => compare(built, &got),
         Err(_) if built["error"].is_object() => Outcome::Equal,
-        Err(of) if of.message.contains("Java class") => {
+        Err(error) if error.message.contains("Java class") => {
             Outcome::DiffersByDesign("a Java class is refused by name")
         }
         Err(problem) => Outcome::Differs(problem.to_string()),

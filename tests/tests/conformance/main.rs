@@ -234,7 +234,9 @@ fn recorded_traces_are_reproduced() {
     assert!(equal + on_purpose > 0, "no case in the folders of {} was run", root.display());
     if env::var_os(GOLDEN_DIR_VAR).is_none() {
         assert!(unknown.is_empty(), "cases of unknown systems: {unknown:?}");
-        for system in SYSTEMS.iter().filter(|of| skipped.keys().all(|(name, _)| *name != of.name)) {
+        for system in
+            SYSTEMS.iter().filter(|system| skipped.keys().all(|(name, _)| *name != system.name))
+        {
             let counts = by_system.get(system.name).copied().unwrap_or_default();
             let counts = [counts.equal, counts.on_purpose, counts.not_run];
             assert_eq!(counts, system.expected, "{}: equal, on purpose, not run", system.name);

@@ -47,7 +47,7 @@ fn text(value: &Json) -> &str {
 /// missing program.
 pub(crate) fn folder(case: &Json, resources: &str) -> Result<TempDir, &'static str> {
     let output = |program, words: &[&str]| {
-        Command::new(program).args(words).output().ok().filter(|of| of.status.success())
+        Command::new(program).args(words).output().ok().filter(|output| output.status.success())
     };
     let found = output("python3", &["-c", "import pystorm, storm; print(storm.__file__, end='')"])
         .ok_or("PYTHONPATH=$(.ci/libraries)")?;
@@ -55,7 +55,7 @@ pub(crate) fn folder(case: &Json, resources: &str) -> Result<TempDir, &'static s
     fs::create_dir_all(folder.path().join(resources)).unwrap();
     for (name, source) in case["files"].as_object().unwrap() {
         for (_, program) in
-            [(".js", "node"), (".rb", "ruby")].into_iter().filter(|of| name.ends_with(of.0))
+            [(".js", "node"), (".rb", "ruby")].into_iter().filter(|entry| name.ends_with(entry.0))
         {
             output(program, &["--version"]).ok_or(program)?;
         }
@@ -73,7 +73,7 @@ pub(crate) fn folder(case: &Json, resources: &str) -> Result<TempDir, &'static s
 
 /// Converts a value of the Java source; `None` if no value of a tuple is like its class.
 fn java_value(json: &Json) -> Option<Value> {
-    match json.as_object().and_then(|of| of.iter().next()) {
+    match json.as_object().and_then(|object| object.iter().next()) {
         Some((class, digits)) if class == "Double" => text(digits).parse().ok().map(Value::Float),
         Some((class, digits)) if class == "Long" || class == "BigInteger" => {
             from_json(text(digits))
@@ -107,7 +107,7 @@ impl Spout for Source {
     }
     fn next(&mut self, _: &Record, out: &mut dyn SpoutContext) -> component::Outcome {
         if let Some(input) =
-            self.input.get(out.position().offset() as usize).filter(|of| of["emit"].is_array())
+            self.input.get(out.position().offset() as usize).filter(|step| step["emit"].is_array())
         {
             let values = Vec::from_iter(items(&input["emit"]).iter().filter_map(java_value));
             out.emit_to(input["stream"].as_str().unwrap_or("default"), &values);
@@ -130,9 +130,11 @@ impl Bolt for Sink {
     fn declare(&self, _: &mut Declarer) {}
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> component::Outcome {
         let (task, topology) = (cx.task(), Topology::of_host(cx.host().unwrap()));
-        let number = self.0.tasks(topology).iter().position(|of| *of == Some(task)).unwrap() + 1;
-        let printed =
-            |of: &Value| of.as_json().or(of.as_str()).map_or_else(|| to_json(of), String::from);
+        let number =
+            self.0.tasks(topology).iter().position(|other| *other == Some(task)).unwrap() + 1;
+        let printed = |value: &Value| {
+            value.as_json().or(value.as_str()).map_or_else(|| to_json(value), String::from)
+        };
         let event = json!({
             "event": "received",
             "component": &*topology.component_of(task).name,
@@ -152,30 +154,30 @@ impl Bolt for Sink {
 /// Builds the Java components of the current case.
 fn java_side() -> TopologyBuilder {
     let (case, mut builder) = (CASE.with_borrow(Json::clone), TopologyBuilder::new("case"));
-    let streams = |of: &Json| {
-        let names = of["streams"].as_object().into_iter().flat_map(|all| all.keys());
+    let streams = |component: &Json| {
+        let names = component["streams"].as_object().into_iter().flat_map(|all| all.keys());
         Vec::from_iter(
             names
                 .map(String::as_str)
                 .chain(["out"])
-                .map(|name| format!("{}-{name}", text(&of["id"]))),
+                .map(|name| format!("{}-{name}", text(&component["id"]))),
         )
     };
     let hidden_sinks = items(&case["components"]).iter().flat_map(streams).collect();
     let job =
         StormJob { conf: case["conf"].as_object().unwrap().clone(), hidden_sinks, is_strict: true };
-    for of in items(&case["components"]) {
-        let (id, tasks) = (text(&of["id"]), of["tasks"].as_u64().unwrap_or(1) as u16);
-        let component = match text(&of["kind"]) {
+    for spec in items(&case["components"]) {
+        let (id, tasks) = (text(&spec["id"]), spec["tasks"].as_u64().unwrap_or(1) as u16);
+        let component = match text(&spec["kind"]) {
             "source" => builder.spout(
                 id,
-                Source { streams: of["streams"].clone(), input: items(&case["input"]).into() },
+                Source { streams: spec["streams"].clone(), input: items(&case["input"]).into() },
                 tasks,
             ),
             "sink" => builder.bolt(id, Sink(job.clone()), tasks),
             _ => continue,
         };
-        for input in items(&of["inputs"]) {
+        for input in items(&spec["inputs"]) {
             let (from, stream) =
                 (text(&input["from"]), input["stream"].as_str().unwrap_or("default"));
             let fields = || items(&input["fields"]).iter().map(text);
@@ -202,35 +204,38 @@ fn java_side() -> TopologyBuilder {
 
 fn scenario(case: &Json, is_old: bool) -> String {
     let (mut components, conf) = (json!({}), &case["conf"]);
-    for of in items(&case["components"]).iter().filter(|of| of["command"].is_array()) {
+    for component in
+        items(&case["components"]).iter().filter(|component| component["command"].is_array())
+    {
         // The input of each child is copied to a file.
         let tee = [
             "bash",
             "-c",
             "PATH+=:$PYTHONPATH/bin; exec \"$@\" < <(tee $0.$$.input 2>/dev/null)",
-            text(&of["id"]),
+            text(&component["id"]),
         ];
-        let command = tee.into_iter().chain(items(&of["command"]).iter().map(text));
+        let command = tee.into_iter().chain(items(&component["command"]).iter().map(text));
         let mut spec = json!({
-            "kind": if of["kind"] == "shellSpout" { "spout" } else { "bolt" },
+            "kind": if component["kind"] == "shellSpout" { "spout" } else { "bolt" },
             "command": Vec::from_iter(command),
             "env": { "PYTHONUNBUFFERED": "" },
         });
         for key in ["tasks", "streams", "inputs", "conf", "env"]
             .into_iter()
-            .filter(|key| !of[key].is_null())
+            .filter(|key| !component[key].is_null())
         {
-            spec[key] = of[key].clone();
+            spec[key] = component[key].clone();
         }
         if case["library"] == "storm.py" {
             // The case was recorded without simplejson.
             spec["env"]["PYTHONPATH"] = "".into();
         }
-        components[text(&of["id"])] = spec;
+        components[text(&component["id"])] = spec;
     }
-    let operations = (2..).zip(items(&case["input"])).filter(|(_, of)| of["topology"].is_string());
+    let operations =
+        (2..).zip(items(&case["input"])).filter(|(_, step)| step["topology"].is_string());
     let operations = operations
-        .map(|(at, of)| json!({ "at": format!("{}s", 2 * at), text(&of["topology"]): {} }));
+        .map(|(at, step)| json!({ "at": format!("{}s", 2 * at), text(&step["topology"]): {} }));
     // The recording cluster had 120 s as its default.
     let timeout = conf["topology.message.timeout.secs"].as_u64().unwrap_or(120);
     let keys = json!({
@@ -252,28 +257,29 @@ fn scenario(case: &Json, is_old: bool) -> String {
 
 /// Returns the events that do not depend on chance, sorted.
 fn comparable_events(case: &Json, events: &[Json]) -> Vec<String> {
-    let line = |of: &Json| match text(&of["event"]) {
+    let line = |entry: &Json| match text(&entry["event"]) {
         "received" => {
             let sink =
-                items(&case["components"]).iter().find(|sink| sink["id"] == of["component"])?;
+                items(&case["components"]).iter().find(|sink| sink["id"] == entry["component"])?;
             let is_fixed = ["fields", "all", "global", "direct"]
                 .contains(&text(&sink["inputs"][0]["grouping"]));
-            let values = items(&of["values"]).iter().zip(items(&of["types"])).map(
-                |(value, class)| match text(class) {
-                    "String" => value.to_string(),
-                    class => format!("{class} {:?}", from_json(text(value))),
-                },
-            );
+            let values =
+                items(&entry["values"]).iter().zip(items(&entry["types"])).map(|(value, class)| {
+                    match text(class) {
+                        "String" => value.to_string(),
+                        class => format!("{class} {:?}", from_json(text(value))),
+                    }
+                });
             Some(format!(
                 "{} {:?} {} {:?}",
-                of["component"],
-                is_fixed.then(|| &of["task"]),
-                of["stream"],
+                entry["component"],
+                is_fixed.then(|| &entry["task"]),
+                entry["stream"],
                 Vec::from_iter(values)
             ))
         }
         event @ ("sourceAck" | "sourceFail" | "workerExit") => {
-            Some(format!("{event} {}", of["id"]))
+            Some(format!("{event} {}", entry["id"]))
         }
         _ => None,
     };
@@ -284,18 +290,24 @@ fn comparable_events(case: &Json, events: &[Json]) -> Vec<String> {
 
 /// Returns the distinct messages to a child, without the parts that depend on chance.
 fn comparable_input(case: &Json, input: &str) -> BTreeSet<String> {
-    let own =
-        items(&case["components"]).iter().chain([case]).filter_map(|of| of["conf"].as_object());
+    let own = items(&case["components"])
+        .iter()
+        .chain([case])
+        .filter_map(|owner| owner["conf"].as_object());
     let own: Vec<&String> = own.flat_map(|conf| conf.keys()).collect();
-    let line = |mut of: Json| match of.as_object_mut()? {
+    let line = |mut message: Json| match message.as_object_mut()? {
         all if all.contains_key("pidDir") => {
-            of["context"]["streams"].as_array_mut()?.sort_by_key(Json::to_string);
-            Some(json!([of["context"], Vec::from_iter(own.iter().map(|key| &of["conf"][key]))]))
+            message["context"]["streams"].as_array_mut()?.sort_by_key(Json::to_string);
+            Some(json!([
+                message["context"],
+                Vec::from_iter(own.iter().map(|key| &message["conf"][key]))
+            ]))
         }
-        all if all.contains_key("command") => {
-            Some(of).filter(|of| of["command"] != "deactivate" || case["input"] != json!([]))
+        all if all.contains_key("command") => Some(message)
+            .filter(|message| message["command"] != "deactivate" || case["input"] != json!([])),
+        all => {
+            all.remove("id").and(Some(message)).filter(|message| message["stream"] != "__heartbeat")
         }
-        all => all.remove("id").and(Some(of)).filter(|of| of["stream"] != "__heartbeat"),
     };
     input.split("\nend\n").filter_map(|json| Some(line(json.parse().ok()?)?.to_string())).collect()
 }
@@ -303,8 +315,8 @@ fn comparable_input(case: &Json, input: &str) -> BTreeSet<String> {
 pub(crate) fn run(case: &Json) -> Outcome {
     if items(&case["input"])
         .iter()
-        .flat_map(|of| items(&of["emit"]))
-        .any(|of| java_value(of).is_none())
+        .flat_map(|step| items(&step["emit"]))
+        .any(|json| java_value(json).is_none())
     {
         return Outcome::DiffersByDesign("a tuple has no values of Java's own classes");
     }
@@ -315,7 +327,7 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let is_old = text(&case["system"]).contains("2.5.0");
     let source = folder.path().join("case.toml").display().to_string();
     let scenario =
-        Scenario::parse(&scenario(case, is_old), &source).unwrap_or_else(|of| panic!("{of}"));
+        Scenario::parse(&scenario(case, is_old), &source).unwrap_or_else(|error| panic!("{error}"));
     CASE.set(case.clone());
     EVENTS.take();
     let registry = Registry::default().with("case", java_side).with_programs(Programs::Allowed);
@@ -323,14 +335,14 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let mut events = EVENTS.take();
     match &outcome.verdict {
         _ if outcome.program_failure().is_some() => events.push(json!({ "event": "workerExit" })),
-        Verdict::CouldNotJudge(of) if matches!(of.why, Why::NotRepeatable { .. }) => {
+        Verdict::CouldNotJudge(unjudged) if matches!(unjudged.why, Why::NotRepeatable { .. }) => {
             return Outcome::DiffersByDesign("a child with a timer is named as not repeatable");
         }
         Verdict::Holds => {}
         other => return Outcome::Differs(format!("  {other:?}")),
     }
     let [mut recorded, mut got] =
-        [items(&case["events"]), &events].map(|of| comparable_events(case, of));
+        [items(&case["events"]), &events].map(|events| comparable_events(case, events));
     // The real Storm writes ahead, so a child that ends has received more there.
     if outcome.program_failure().is_none() {
         let rows = case["dialogue"].as_object().unwrap().values().flat_map(items);
@@ -340,10 +352,10 @@ pub(crate) fn run(case: &Json) -> Outcome {
         ));
         let files = crate::entries(folder.path())
             .into_iter()
-            .filter(|of| of.extension().is_some_and(|of| of == "input"));
+            .filter(|path| path.extension().is_some_and(|extension| extension == "input"));
         got.extend(comparable_input(
             case,
-            &String::from_iter(files.map(|of| fs::read_to_string(of).unwrap() + "\nend\n")),
+            &String::from_iter(files.map(|path| fs::read_to_string(path).unwrap() + "\nend\n")),
         ));
     }
     match (0..=recorded.len()).find(|at| recorded.get(*at) != got.get(*at)) {

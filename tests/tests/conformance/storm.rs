@@ -111,12 +111,12 @@ impl Replayer {
                     let act = |act: &Json| act.as_str().unwrap_or_default().to_string();
                     scripts.extend(all.iter().map(|(bolt, does)| (bolt.clone(), act(does))));
                 }
-                ("messageTimeoutSeconds", of) => timeout = of.as_u64().unwrap_or(timeout),
-                ("topology.max.spout.pending", of) => {
-                    max_pending = of.as_u64().unwrap_or(1) as usize
+                ("messageTimeoutSeconds", value) => timeout = value.as_u64().unwrap_or(timeout),
+                ("topology.max.spout.pending", value) => {
+                    max_pending = value.as_u64().unwrap_or(1) as usize
                 }
-                ("topology.acker.executors", of) => has_acker = of.as_u64() != Some(0),
-                ("spoutEmitsFailedTuplesAgain", of) => replays_failed = of == &json!(true),
+                ("topology.acker.executors", value) => has_acker = value.as_u64() != Some(0),
+                ("spoutEmitsFailedTuplesAgain", value) => replays_failed = value == &json!(true),
                 (other, _) => return Err(format!("unknown parameter {other}")),
             }
         }
@@ -156,7 +156,7 @@ impl Replayer {
             while let Some((step, input)) = steps.next_if(|(_, what)| what["at"] == json!(now)) {
                 let values = match &input["emit"] {
                     Json::Array(all) => all.clone(),
-                    one => vec![one.clone()],
+                    single => vec![single.clone()],
                 };
                 let text = |value: &Json| value.as_str().unwrap_or_default().to_string();
                 let values = values.iter().map(text).collect();

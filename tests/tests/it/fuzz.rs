@@ -98,7 +98,7 @@ impl Fuzz {
         let has_same_unit = |all: &[&str]| {
             let unit =
                 |text: &str| text.trim_start_matches(|c: char| !c.is_alphabetic()).to_string();
-            !old.is_empty() && all.iter().any(|of| unit(of) == unit(old))
+            !old.is_empty() && all.iter().any(|other| unit(other) == unit(old))
         };
         match kinds
             .into_iter()

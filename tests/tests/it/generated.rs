@@ -38,7 +38,9 @@ fn generated_jobs_hold() {
 fn wrong_rows_of_generated_scripts_have_causes() {
     let mut unexplained = Vec::new();
     for seed in range_from_env("CHECKED_JOBS", 0..30) {
-        let job = GeneratedJob::draw_among(seed, &|(of, name)| of != "job" || name == "script");
+        let job = GeneratedJob::draw_among(seed, &|(dimension, name)| {
+            dimension != "job" || name == "script"
+        });
         let scenario = job.scenario(&[""; 0]).unwrap();
         let (parsed, asked) = (scenario.origin.script().unwrap(), HazardKind::ALL);
         let asked = if seed % 5 == 0 { asked } else { &[] };

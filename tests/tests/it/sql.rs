@@ -200,7 +200,8 @@ fn over_json(sql: &str, lines: &str, more: &str) -> Result<Setup, String> {
     );
     let scenario = Scenario::parse_with(&text, "q.toml", &[] as &[&str]);
     let load = |_: &str| Ok(InputFile::from_text(lines.to_string()));
-    let setup = scenario.and_then(|of| Setup::new(&Arc::new(of), &Registry::default(), &load, 1));
+    let setup = scenario
+        .and_then(|scenario| Setup::new(&Arc::new(scenario), &Registry::default(), &load, 1));
     setup.map_err(|problem| problem.to_string())
 }
 
@@ -210,7 +211,7 @@ fn a_column_that_records_have_only_in_another_case_is_reported_once() {
         let sql = "CREATE TABLE t (k INT, v INT, w INT); SELECT * FROM t";
         over_json(sql, &lines.join("\n"), "").unwrap().run().warnings
     };
-    let [table, column, field, place] = ["t", "v", "V", "in.jsonl"].map(|of| Name(of.into()));
+    let [table, column, field, place] = ["t", "v", "V", "in.jsonl"].map(|name| Name(name.into()));
     let lines = [r#"{"k":1}"#, r#"{"k":2,"V":1}"#, r#"{"K":3,"V":1}"#, r#"{"v":1}"#];
     assert_eq!(warnings(&lines[..3]), [Warning::MiscasedColumn { table, column, field, place }]);
     assert!(warnings(&lines).is_empty());

@@ -88,7 +88,7 @@ fn a_wrong_table_is_found_under_every_mechanism() {
         assert!(clean.checked(CheckKind::WholeInput), "{settings:?}: {:?}", clean.checks);
         setup.bugs.push(RANK_FORGETS_OTHERS);
         let outcome = setup.run();
-        let found = outcome.violations().first().map(|of| of.finding.name());
+        let found = outcome.violations().first().map(|violation| violation.finding.name());
         // A state oracle, where one runs, finds the bug before the final comparison.
         let differs =
             found.is_some() && (clean.checked(CheckKind::State) || found == Some("table-differs"));
@@ -132,7 +132,7 @@ fn a_late_row_is_listed_under_every_mechanism() {
         let outcome = setup(text, file, settings, &Registry::default(), 0).run();
         assert_holds(&outcome);
         assert!(outcome.checked(CheckKind::WholeInput), "{settings:?}: {:?}", outcome.checks);
-        let late: Vec<_> = outcome.late.iter().map(|of| (&*of.record, of.dropped)).collect();
+        let late: Vec<_> = outcome.late.iter().map(|late| (&*late.record, late.dropped)).collect();
         assert_eq!((outcome.flow.late, &late[..]), (1, &[("p0@2", true)][..]), "{settings:?}");
     }
 }
@@ -337,8 +337,8 @@ fn an_error_that_needs_state_is_reported_as_it_is() {
             panic!("{:?}", outcome.verdict)
         };
         assert!(error.0.contains("zero"), "{error}");
-        assert_eq!(outcome.unjudged().map(|of| of.cause), Some(Cause::JobFailed));
-        assert!(outcome.errors.iter().map(|of| of.times).sum::<u64>() <= 4, "{settings:?}");
+        assert_eq!(outcome.unjudged().map(|unjudged| unjudged.cause), Some(Cause::JobFailed));
+        assert!(outcome.errors.iter().map(|error| error.times).sum::<u64>() <= 4, "{settings:?}");
     }
 }
 
@@ -473,7 +473,9 @@ fn a_standstill_is_found_in_the_calm_before_a_later_fault() {
     let mut setup = runs::setup(&runs::scenario("word-count", &settings), 0);
     setup.bugs.push(find_engine_bug("raft-vote-kept").unwrap());
     let outcome = setup.run();
-    assert!(outcome.violations().iter().any(|of| of.invariant().name() == "progress"));
+    assert!(
+        outcome.violations().iter().any(|violation| violation.invariant().name() == "progress")
+    );
     assert_eq!(outcome.faults[1].at, None);
 }
 

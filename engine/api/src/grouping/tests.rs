@@ -102,9 +102,9 @@ fn several_fields_hash_as_a_list_and_a_negative_hash_takes_the_floor() {
     let mut both = router(&topology(4, 4, "x, y"), 1);
     assert_eq!(targets(&mut both, &["JFK".into(), "LAX".into()]), [(1, 2_350_229)]);
     // Long.hashCode(2^31) is -2^31, and 31 - 2^31 leaves 3, where a remainder would be -1.
-    let mut one = router(&topology(4, 4, "x"), 1);
+    let mut single = router(&topology(4, 4, "x"), 1);
     let negative = 31 - (1i64 << 31);
-    assert_eq!(targets(&mut one, &[Value::Int(1 << 31), 0.into()]), [(3, negative as i32)]);
+    assert_eq!(targets(&mut single, &[Value::Int(1 << 31), 0.into()]), [(3, negative as i32)]);
 }
 
 #[test]

@@ -209,8 +209,10 @@ impl TopologyHarness {
 
     /// Returns the number of keys with state in a bolt, and the bytes of keys and state.
     pub fn state_size(&self, bolt: &str) -> (u64, u64) {
-        let bolt =
-            self.topology.find(bolt).and_then(|of| self.bolts[usize::from(of.id.0)].as_ref());
+        let bolt = self
+            .topology
+            .find(bolt)
+            .and_then(|component| self.bolts[usize::from(component.id.0)].as_ref());
         let Some(state) = bolt.and_then(|bolt| bolt.keyed.as_ref()) else { return (0, 0) };
         (state.keys(), state.values().flatten().map(Value::size).sum())
     }
@@ -305,8 +307,10 @@ impl TopologyHarness {
         queue: &mut VecDeque<(Sender, StreamElement)>,
     ) -> Option<(Sender, StreamElement)> {
         let Some(draws) = &mut self.race else { return queue.pop_front() };
-        let tuples =
-            queue.iter().take_while(|(_, of)| matches!(of, StreamElement::Tuple(_))).count();
+        let tuples = queue
+            .iter()
+            .take_while(|(_, element)| matches!(element, StreamElement::Tuple(_)))
+            .count();
         let (sender, _) = queue.get((draw(TaskId(0), draws) % tuples.max(1) as u64) as usize)?;
         queue.remove(queue.iter().position(|(other, _)| other == sender)?)
     }

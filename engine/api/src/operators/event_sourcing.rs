@@ -96,7 +96,7 @@ impl Bolt for EventSourced {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (mut sequence, mut state) = match cx.get(SNAPSHOT) {
-            Some(Value::List(of)) => (of[0].as_int().unwrap_or(0), of[1].clone()),
+            Some(Value::List(pair)) => (pair[0].as_int().unwrap_or(0), pair[1].clone()),
             _ => (0, Value::Null),
         };
         for event in JOURNAL.get(cx) {

@@ -273,7 +273,7 @@ fn insert_sorted<const N: usize>(cell: &mut Value, entry: [Value; N]) {
 
 /// Removes and returns the leading entries, of `N` values each, for which `is_due` holds.
 fn drain_while<const N: usize>(cell: &mut Value, is_due: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-    let count = list_items(cell).chunks(N).take_while(|of| is_due(of)).count();
+    let count = list_items(cell).chunks(N).take_while(|entry| is_due(entry)).count();
     let Value::List(entries) = cell else { return Vec::new() };
     if count == 0 {
         return Vec::new();

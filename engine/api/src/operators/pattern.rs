@@ -148,15 +148,15 @@ impl Candidate<'_> {
     /// A field of the events that a stage of the partial match has taken, in order. The bolt fails
     /// if the pattern has no such stage.
     pub fn taken(&self, stage: &str, field: &str) -> impl Iterator<Item = &Value> {
-        let stages = || self.plan.stages.iter().map(|of| of.name.as_str());
+        let stages = || self.plan.stages.iter().map(|stage| stage.name.as_str());
         if stages().all(|name| name != stage) {
             let help = suggest(stage, stages(), "stages");
             self.fail(format!("a condition of the pattern reads stage `{stage}`: {help}"));
         }
         let events = self.path.iter().filter(move |(at, _)| self.plan.stages[*at].name == stage);
-        let buffered =
-            events.filter_map(|(_, event)| self.events.iter().find(|of| of.number == *event));
-        buffered.map(move |of| self.value(matcher::list_items(&of.row), field))
+        let buffered = events
+            .filter_map(|(_, event)| self.events.iter().find(|buffered| buffered.number == *event));
+        buffered.map(move |buffered| self.value(matcher::list_items(&buffered.row), field))
     }
 
     fn value<'v>(&self, row: &'v [Value], field: &str) -> &'v Value {

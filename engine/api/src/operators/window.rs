@@ -418,9 +418,9 @@ impl WindowOperator {
             (Some(evictor), Value::List(elements)) => {
                 evict(*evictor, Arc::make_mut(elements));
                 let mut result = self.aggregate.create();
-                elements
-                    .iter()
-                    .for_each(|one| self.aggregate.add(&mut result, &decode_element(one).1));
+                elements.iter().for_each(|element| {
+                    self.aggregate.add(&mut result, &decode_element(element).1)
+                });
                 self.aggregate.result(&result)
             }
             (_, contents) => self.aggregate.result(contents),
@@ -452,7 +452,7 @@ impl WindowOperator {
                 continue;
             }
             accepted = true;
-            let found = open.chunks(stride).position(|of| self.bounds(of) == (start, end));
+            let found = open.chunks(stride).position(|window| self.bounds(window) == (start, end));
             let at = stride * found.unwrap_or(open.len() / stride);
             if found.is_none() {
                 open.reserve_exact(stride);
@@ -487,12 +487,12 @@ impl WindowOperator {
         now: i64,
         effects: &mut WindowEffects,
     ) -> (i64, i64) {
-        let (stride, bounds) = (self.stride(), |of: &[Value]| self.bounds(of));
-        let touches = |of: &&[Value]| bounds(of).0 <= new.1 && bounds(of).1 >= new.0;
+        let (stride, bounds) = (self.stride(), |window: &[Value]| self.bounds(window));
+        let touches = |window: &&[Value]| bounds(window).0 <= new.1 && bounds(window).1 >= new.0;
         let mut old: Vec<Vec<Value>> =
             open.chunks(stride).filter(touches).map(<[Value]>::to_vec).collect();
-        old.sort_by_key(|of| bounds(of));
-        let all_bounds = old.iter().map(|of| bounds(of)).chain([new]);
+        old.sort_by_key(|window| bounds(window));
+        let all_bounds = old.iter().map(|window| bounds(window)).chain([new]);
         let (start, end) = all_bounds.fold(new, |a, b| (a.0.min(b.0), a.1.max(b.1)));
         let Some((first, others)) = old.split_first() else { return new };
         if others.is_empty() && bounds(first) == (start, end) {
@@ -516,13 +516,14 @@ impl WindowOperator {
                 (_, all, more) => self.aggregate.merge(all, more),
             }
         }
-        let untouched = open.chunks(stride).filter(|of| !touches(of)).flatten().cloned();
+        let untouched = open.chunks(stride).filter(|window| !touches(window)).flatten().cloned();
         *open = untouched.chain(merged).collect();
         let timers = |end: i64| [Window::max_timestamp(end), self.window.close_time(end)];
-        let is_needed = |at: &i64| open.chunks(stride).any(|of| timers(bounds(of).1).contains(at));
-        effects
-            .timers_to_delete
-            .extend(old.iter().flat_map(|of| timers(bounds(of).1)).filter(|at| !is_needed(at)));
+        let is_needed =
+            |at: &i64| open.chunks(stride).any(|window| timers(bounds(window).1).contains(at));
+        effects.timers_to_delete.extend(
+            old.iter().flat_map(|window| timers(bounds(window).1)).filter(|at| !is_needed(at)),
+        );
         effects.timers_to_set.extend(timers(end).into_iter().filter(|at| *at > now));
         (start, end)
     }
@@ -706,7 +707,7 @@ impl WindowBolt {
 /// Returns time and value of a tuple stored for an evictor.
 fn decode_element(element: &Value) -> (i64, Value) {
     match element {
-        Value::List(of) => (of[0].as_int().unwrap_or(0), of[1].clone()),
+        Value::List(pair) => (pair[0].as_int().unwrap_or(0), pair[1].clone()),
         other => (0, other.clone()),
     }
 }
@@ -718,8 +719,11 @@ fn evict(evictor: Evictor, elements: &mut Vec<Value>) {
             elements.drain(..excess);
         }
         Evictor::Time(span) => {
-            let newest = elements.iter().map(|one| decode_element(one).0).max().unwrap_or(0);
-            elements.retain(|one| decode_element(one).0 > newest.saturating_sub(span.as_millis()));
+            let newest =
+                elements.iter().map(|element| decode_element(element).0).max().unwrap_or(0);
+            elements.retain(|element| {
+                decode_element(element).0 > newest.saturating_sub(span.as_millis())
+            });
         }
     }
 }

@@ -386,7 +386,7 @@ proptest! {
     ) {
         let (at, to) = (at.min(items.len()), to.min(items.len()));
         let (at, to) = (at.min(to), at.max(to));
-        let of = |items: &[i64]| {
+        let mean = |items: &[i64]| {
             let mut accumulator = Mean.create();
             items.iter().for_each(|item| Mean.add(&mut accumulator, &Value::Int(*item)));
             accumulator
@@ -396,9 +396,9 @@ proptest! {
             Mean.merge(&mut both, b);
             both
         };
-        let (a, b, c) = (of(&items[..at]), of(&items[at..to]), of(&items[to..]));
+        let (a, b, c) = (mean(&items[..at]), mean(&items[at..to]), mean(&items[to..]));
         prop_assert_eq!(merged(&merged(&a, &b), &c), merged(&a, &merged(&b, &c)));
-        prop_assert_eq!(merged(&merged(&a, &b), &c), of(&items));
+        prop_assert_eq!(merged(&merged(&a, &b), &c), mean(&items));
         prop_assert_eq!(merged(&a, &Mean.create()), a);
     }
 }

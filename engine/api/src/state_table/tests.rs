@@ -51,9 +51,9 @@ fn snapshots_are_shared_until_a_row_changes_or_a_group_is_restored() {
     let both = state.snapshot();
     assert!(Arc::ptr_eq(&both, &state.snapshot()));
     state.clear();
-    let one = state.snapshot();
-    assert_ne!(one, both);
-    assert!(Arc::ptr_eq(&one, &state.snapshot()));
+    let first = state.snapshot();
+    assert_ne!(first, both);
+    assert!(Arc::ptr_eq(&first, &state.snapshot()));
     assert!(both.iter().all(|group| state.restore(group)));
     assert_eq!(state.snapshot(), both);
 }
@@ -463,7 +463,7 @@ proptest! {
             }
         }
         let keys: alloc::collections::BTreeSet<_> = model.iter().map(|(_, key)| key).collect();
-        let left: u32 = state.snapshot().iter().map(|of| of.keys).sum();
+        let left: u32 = state.snapshot().iter().map(|snapshot| snapshot.keys).sum();
         prop_assert_eq!(left as usize, keys.len());
     }
 }

@@ -182,7 +182,7 @@ impl KeyedState {
             let due = queue
                 .iter()
                 .take(if queue.peek() >= Some(&last) { 512 } else { 0 })
-                .filter(|of| **of >= last);
+                .filter(|timer| **timer >= last);
             self.prefetch(due.map(|Reverse(entry)| *entry as i32 ^ i32::MIN));
         }
     }

@@ -92,7 +92,7 @@ pub(crate) fn combined_watermark(inputs: impl Iterator<Item = (i64, bool)> + Clo
 /// Whether at least one input has not ended, and all such inputs are idle.
 pub(crate) fn all_idle(mut inputs: impl Iterator<Item = (i64, bool)> + Clone) -> bool {
     let is_open = |(watermark, _): &(i64, bool)| *watermark != END;
-    inputs.clone().any(|of| is_open(&of)) && inputs.all(|of| of.1 || !is_open(&of))
+    inputs.clone().any(|input| is_open(&input)) && inputs.all(|input| input.1 || !is_open(&input))
 }
 
 impl Input {
@@ -190,7 +190,7 @@ impl WatermarkValve {
             input.on_event(usize::from(from.0 - input.first_task.0), event);
         }
         let mut next = combined_watermark(self.statuses());
-        let fastest = self.inputs.iter().map(|of| of.watermark).max().unwrap_or(next);
+        let fastest = self.inputs.iter().map(|input| input.watermark).max().unwrap_or(next);
         if fastest > next && bug(bugs::WATERMARK_OF_FASTEST) {
             next = fastest;
         }

@@ -71,27 +71,28 @@ impl SourceProgress {
     /// returns whether a position is past the last record.
     pub fn init_partitions(&mut self, positions: &[Root], is_end: impl Fn(Root) -> bool) {
         let before = core::mem::take(&mut self.partitions);
-        let known = |partition| before.iter().find(|of| of.partition == partition).copied();
+        let known =
+            |partition| before.iter().find(|progress| progress.partition == partition).copied();
         self.partitions.extend(positions.iter().map(|next| {
             let partition = next.partition();
             let fresh =
                 PartitionTime { partition, highest: None, is_idle: false, has_ended: false };
             PartitionTime { has_ended: is_end(*next), ..known(partition).unwrap_or(fresh) }
         }));
-        self.partitions.sort_by_key(|of| of.partition);
+        self.partitions.sort_by_key(|progress| progress.partition);
     }
 
     /// Moves the progress of the partitions for which `reads` is true into a new task's state. The
     /// last watermark is not copied: the new task sends it again, because its receivers may differ.
     /// Nor is idleness, which the new task detects again.
     pub fn redistribute(self, into: &mut SourceProgress, reads: impl Fn(Partition) -> bool) {
-        let moved = self.partitions.into_iter().filter(|of| reads(of.partition));
-        into.partitions.extend(moved.map(|of| PartitionTime { is_idle: false, ..of }));
+        let moved = self.partitions.into_iter().filter(|progress| reads(progress.partition));
+        into.partitions.extend(moved.map(|progress| PartitionTime { is_idle: false, ..progress }));
         into.ticks = into.ticks.max(self.ticks);
     }
 
     fn partition_mut(&mut self, partition: Partition) -> Option<&mut PartitionTime> {
-        self.partitions.iter_mut().find(|of| of.partition == partition)
+        self.partitions.iter_mut().find(|progress| progress.partition == partition)
     }
 
     /// Marks a partition active before its next record is read. Returns the status to send first if
@@ -113,30 +114,33 @@ impl SourceProgress {
 
     /// Marks a partition idle, unless it has ended.
     pub fn mark_idle(&mut self, partition: Partition) {
-        if let Some(progress) = self.partition_mut(partition).filter(|of| !of.has_ended) {
+        if let Some(progress) = self.partition_mut(partition).filter(|progress| !progress.has_ended)
+        {
             progress.is_idle = true;
         }
     }
 
     pub fn has_ended(&self, partition: Partition) -> bool {
-        self.partitions.iter().any(|of| of.partition == partition && of.has_ended)
+        self.partitions.iter().any(|progress| progress.partition == partition && progress.has_ended)
     }
 
     /// Whether a partition is neither idle nor ended.
     pub fn is_active(&self, partition: Partition) -> bool {
-        self.partitions.iter().any(|of| of.partition == partition && !of.is_idle && !of.has_ended)
+        self.partitions.iter().any(|progress| {
+            progress.partition == partition && !progress.is_idle && !progress.has_ended
+        })
     }
 
     /// Returns the minimum watermark of the partitions that are not idle.
     pub fn min_watermark(&self, disorder: i64) -> i64 {
-        let active = self.partitions.iter().filter(|of| !of.is_idle);
-        active.map(|of| of.watermark(disorder)).min().unwrap_or(END)
+        let active = self.partitions.iter().filter(|progress| !progress.is_idle);
+        active.map(|progress| progress.watermark(disorder)).min().unwrap_or(END)
     }
 
     /// Whether a partition has not ended and its watermark is above `limit`.
     pub fn is_ahead_of(&self, partition: Partition, limit: i64, disorder: i64) -> bool {
-        let progress = self.partitions.iter().find(|of| of.partition == partition);
-        progress.is_some_and(|of| !of.has_ended && of.watermark(disorder) > limit)
+        let progress = self.partitions.iter().find(|progress| progress.partition == partition);
+        progress.is_some_and(|progress| !progress.has_ended && progress.watermark(disorder) > limit)
     }
 
     /// Whether the final watermark has been sent.
@@ -155,7 +159,8 @@ impl SourceProgress {
         if disorder > 0 && bug(bugs::DISORDER_IGNORED) {
             disorder = 0;
         }
-        let all = self.partitions.iter().map(|of| (of.watermark(disorder), of.is_idle));
+        let all =
+            self.partitions.iter().map(|progress| (progress.watermark(disorder), progress.is_idle));
         let (watermark, is_idle) = (combined_watermark(all.clone()), all_idle(all));
         let sent = self.last_watermark.unwrap_or(BEGINNING);
         let is_due = watermark > sent

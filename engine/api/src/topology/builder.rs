@@ -198,9 +198,9 @@ impl TopologyBuilder {
     /// Multiplies the CPU time per tuple of each component by the factor for its name. The result
     /// is at most a day.
     pub fn scale_cpu(&mut self, factor: impl Fn(&str) -> f64) {
-        for of in &mut self.components {
-            of.cpu =
-                Span((of.cpu.0 as f64 * factor(&of.name)) as u64).min(of.cpu.max(Span::hours(24)));
+        for component in &mut self.components {
+            component.cpu = Span((component.cpu.0 as f64 * factor(&component.name)) as u64)
+                .min(component.cpu.max(Span::hours(24)));
         }
     }
 
@@ -247,20 +247,25 @@ impl TopologyBuilder {
     }
     /// Removes a component, if it exists. Subscriptions to it stay.
     pub fn remove(&mut self, component: &str) {
-        self.components.retain(|of| of.name != component);
+        self.components.retain(|spec| spec.name != component);
     }
     /// Returns the stream of each subscription to a component, and whether its grouping is direct.
     pub fn subscriptions_to(&self, component: &str) -> impl Iterator<Item = (&str, bool)> {
-        let all =
-            self.components.iter().flat_map(|of| &of.inputs).filter(move |of| of.from == component);
-        all.map(|of| (&*of.stream, matches!(of.grouping, GroupingSpec::Other(Grouping::Direct))))
+        let all = self
+            .components
+            .iter()
+            .flat_map(|spec| &spec.inputs)
+            .filter(move |input| input.from == component);
+        all.map(|input| {
+            (&*input.stream, matches!(input.grouping, GroupingSpec::Other(Grouping::Direct)))
+        })
     }
     /// Returns the streams that a component declares.
     pub fn streams_of(&self, component: &str) -> Vec<Stream> {
         self.components
             .iter()
-            .filter(|of| of.name == component)
-            .flat_map(|of| of.declarations().streams)
+            .filter(|spec| spec.name == component)
+            .flat_map(|spec| spec.declarations().streams)
             .collect()
     }
     /// Names of the components, in the order in which they were added.
@@ -346,7 +351,7 @@ impl TopologyBuilder {
             components.push(component);
         }
         let order = sort_topologically(&components)?;
-        let has_processing_timers = declared.iter().any(|of| of.has_processing_timers);
+        let has_processing_timers = declared.iter().any(|declared| declared.has_processing_timers);
         if self.commutative && !with_watermarks.is_empty()
             || self.commutative_outputs && has_processing_timers
         {

@@ -160,14 +160,16 @@ impl<'a> ReadPartition<'a> {
 impl WholeRun<'_> {
     /// Loads all records into memory, and passes them to `read` by spout, partition and offset.
     pub fn with_records<T>(&self, read: impl FnOnce(&[ReadRecord<'_>]) -> T) -> T {
-        let loaded = Vec::from_iter(self.input.iter().map(|of| Vec::from_iter(of.log.records())));
-        let records = self.input.iter().zip(&loaded).flat_map(|(of, records)| {
+        let loaded = Vec::from_iter(
+            self.input.iter().map(|partition| Vec::from_iter(partition.log.records())),
+        );
+        let records = self.input.iter().zip(&loaded).flat_map(|(partition, records)| {
             records.iter().enumerate().map(|(offset, record)| ReadRecord {
-                spout: of.spout,
-                partition: of.partition,
-                position: Root::new(of.in_topic, offset as u64),
+                spout: partition.spout,
+                partition: partition.partition,
+                position: Root::new(partition.in_topic, offset as u64),
                 record,
-                watermark: of.watermarks.get(offset).copied().unwrap_or(BEGINNING),
+                watermark: partition.watermarks.get(offset).copied().unwrap_or(BEGINNING),
             })
         });
         read(&Vec::from_iter(records))

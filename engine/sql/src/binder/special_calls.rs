@@ -120,7 +120,9 @@ impl Binder<'_> {
                 let help = "write MAP[key, value, key, value]";
                 return Err(error_at(location, format!("MAP has {} arguments", args.len()), help));
             }
-            ("[]", [of, index]) => self.build_item(of.clone(), index.clone(), location)?,
+            ("[]", [collection, index]) => {
+                self.build_item(collection.clone(), index.clone(), location)?
+            }
             ("IS JSON", _) => function(&json::IS_JSON, args)?,
             ("RETURNING ARRAY", _) => function(&json::JSON_ELEMENTS, args)?,
             (
@@ -138,16 +140,24 @@ impl Binder<'_> {
     }
 
     /// Builds `array[position]`, `map[key]` or `row['field']`.
-    fn build_item(&self, of: Expression, index: Expression, location: &TextRange) -> BindResult {
+    fn build_item(
+        &self,
+        collection: Expression,
+        index: Expression,
+        location: &TextRange,
+    ) -> BindResult {
         // The elements of a stand-in are texts.
-        let of = of.typed_if_null(if index.ty.is_text() {
+        let collection = collection.typed_if_null(if index.ty.is_text() {
             SqlType::map(STRING, STRING)
         } else {
             SqlType::array(STRING)
         });
-        let args = match (of.ty, index.as_literal()) {
+        let args = match (collection.ty, index.as_literal()) {
             (SqlType::Row(_), Some(Value::Str(name))) => {
-                return field(of, &Ident { name: name.to_string(), location: location.clone() });
+                return field(
+                    collection,
+                    &Ident { name: name.to_string(), location: location.clone() },
+                );
             }
             (SqlType::Array(_), Some(Value::Int(..1))) => {
                 let help = "the first element is [1]";
@@ -157,9 +167,16 @@ impl Binder<'_> {
                 let index =
                     self.coerce(vec![Expression::column(0, *key), index], location)?.remove(1);
                 let is_same = key.is_text() && index.ty.is_text();
-                vec![if is_same { of } else { of.cast(SqlType::map(index.ty, *value)) }, index]
+                vec![
+                    if is_same {
+                        collection
+                    } else {
+                        collection.cast(SqlType::map(index.ty, *value))
+                    },
+                    index,
+                ]
             }
-            _ => vec![of, index],
+            _ => vec![collection, index],
         };
         self.build_function(&collections::ITEM, args, location)
     }

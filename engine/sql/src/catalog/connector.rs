@@ -74,7 +74,8 @@ pub(crate) struct Declaration<'a> {
 }
 
 fn is_listed(list: &str, key: &str) -> bool {
-    list.split(' ').any(|one| one.strip_suffix('*').map_or(one == key, |of| key.starts_with(of)))
+    list.split(' ')
+        .any(|entry| entry.strip_suffix('*').map_or(entry == key, |prefix| key.starts_with(prefix)))
 }
 
 fn kind_of(connector: &str) -> TableConnector {
@@ -105,14 +106,15 @@ impl TableDescription {
     /// Whether an option changes the job.
     fn takes_effect(&self, key: &str) -> bool {
         let is_kafka = matches!(self.connector, Kafka | UpsertKafka);
-        let mode =
-            |of: &str| self.option(&format!("scan.{of}.mode")).unwrap_or_default().to_lowercase();
+        let mode = |phase: &str| {
+            self.option(&format!("scan.{phase}.mode")).unwrap_or_default().to_lowercase()
+        };
         match key.split('.').collect::<Vec<_>>()[..] {
             _ if self
                 .format
                 .iter()
                 .chain(&self.key_format)
-                .any(|of| key.starts_with(&of.prefix)) =>
+                .any(|format| key.starts_with(&format.prefix)) =>
             {
                 true
             }
@@ -121,17 +123,17 @@ impl TableDescription {
             ["number-of-rows"] => self.connector == Generator,
             ["fields", .., last] => self.connector == Generator && is_listed(FIELD_OPTIONS, last),
             ["sink", "buffer-flush", "max-rows" | "interval"] => self.accepts == Upsert,
-            ["scan", of @ ("startup" | "bounded"), last] => {
+            ["scan", phase @ ("startup" | "bounded"), last] => {
                 is_kafka
                     && matches!(
-                        (&*mode(of), last),
+                        (&*mode(phase), last),
                         ("timestamp", "mode" | "timestamp-millis")
                             | ("specific-offsets", "mode" | "specific-offsets")
                     )
             }
             ["key", _] | ["value", "fields-include"] => is_kafka,
             ["lookup", "cache"] => {
-                !self.option(key).is_some_and(|of| of.eq_ignore_ascii_case("FULL"))
+                !self.option(key).is_some_and(|value| value.eq_ignore_ascii_case("FULL"))
             }
             _ => key == RECORD_KEY || is_listed(TAKES_EFFECT, key),
         }
@@ -139,7 +141,7 @@ impl TableDescription {
 
     /// Whether two declarations differ only in options that are passed over.
     pub(crate) fn is_equivalent(&self, other: &TableDescription) -> bool {
-        let mut keys = self.options.iter().chain(&other.options).map(|of| &of.key);
+        let mut keys = self.options.iter().chain(&other.options).map(|option| &option.key);
         (&self.declared_name, &self.storage, &self.columns, &self.key)
             == (&other.declared_name, &other.storage, &other.columns, &other.key)
             && keys.all(|key| {
@@ -201,8 +203,10 @@ fn locate(table: &mut TableDescription, connector: &str, database: &str) {
     };
     let name = table.option(key).unwrap_or(&table.declared_name);
     table.place = format!("{scheme}:{}", name.strip_prefix("file://").unwrap_or(name));
-    let address = table.options.iter().filter(|of| of.key != key && is_listed(ADDRESS, &of.key));
-    let mut address: Vec<_> = address.map(|of| format!("{}={}", of.key, of.value)).collect();
+    let address =
+        table.options.iter().filter(|option| option.key != key && is_listed(ADDRESS, &option.key));
+    let mut address: Vec<_> =
+        address.map(|option| format!("{}={}", option.key, option.value)).collect();
     address.sort();
     address.extend(table.option(key).is_none().then(|| database.to_string()));
     table.storage = format!("{} {}", table.place, address.join(" "));
@@ -317,7 +321,7 @@ fn check_rules(table: &TableDescription) -> Result<(), SettingsError> {
         return refuse(message, "use physical columns, not computed or metadata columns");
     }
     let interval = "sink.buffer-flush.interval";
-    if table.option(interval).is_some_and(|of| parse_duration(of).is_none()) {
+    if table.option(interval).is_some_and(|value| parse_duration(value).is_none()) {
         return Err(table.invalid(interval, "write a duration such as '1 s'"));
     }
     let is_positive = |key: &str| {
@@ -372,7 +376,12 @@ fn check_options(
     let (mut notes, mut passed_over) = (Vec::new(), Vec::new());
     for option in &table.options {
         let key = option.key.as_str();
-        if table.format.iter().chain(&table.key_format).any(|of| key.starts_with(&of.prefix)) {
+        if table
+            .format
+            .iter()
+            .chain(&table.key_format)
+            .any(|format| key.starts_with(&format.prefix))
+        {
             continue;
         }
         let unknown = |help| error_at(&option.location, format!("unknown option `{key}`"), help);
@@ -405,7 +414,7 @@ fn check_options(
         notes.push(version.tolerate(error_at(location, message, "add it, with a unique value"))?);
     }
     for key in ["sink.delivery-guarantee", "sink.semantic"] {
-        if table.option(key).is_some_and(|of| of.eq_ignore_ascii_case("none")) {
+        if table.option(key).is_some_and(|value| value.eq_ignore_ascii_case("none")) {
             let text = format!(
                 "table `{}`: at-least-once stands in for the guarantee 'none', with which Flink \
                  can lose rows in a failure",

@@ -182,8 +182,9 @@ fn declare_columns(
 fn watermark_delay(watermark: &Expression, time: usize) -> Option<i64> {
     match &watermark.node {
         Node::Column(at) if *at == time => Some(0),
-        Node::Call(Operation::Arithmetic(sign), of) if of[0].as_column() == Some(time) => {
-            let length = of[1].as_literal().filter(|_| of[1].ty != SqlType::Months)?.as_int()?;
+        Node::Call(Operation::Arithmetic(sign), args) if args[0].as_column() == Some(time) => {
+            let length =
+                args[1].as_literal().filter(|_| args[1].ty != SqlType::Months)?.as_int()?;
             let behind = if *sign == Arithmetic::Minus { length } else { length.checked_neg()? };
             (behind >= 0).then_some(behind)
         }

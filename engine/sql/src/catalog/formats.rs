@@ -46,7 +46,8 @@ impl Table {
         let table = self.description.clone();
         let is_physical = |at: &usize| table.columns[*at].origin == ColumnOrigin::Physical;
         let physical: Vec<usize> = (0..self.columns.len()).filter(is_physical).collect();
-        let key = table.key_format.as_ref().map(|of| self.key_part(of, &physical)).transpose()?;
+        let key =
+            table.key_format.as_ref().map(|format| self.key_part(format, &physical)).transpose()?;
         let include = table.option("value.fields-include").map(str::to_ascii_uppercase);
         let left_out = match (include.as_deref(), &key) {
             (Some("EXCEPT_KEY"), Some(key)) => &key.positions[..],
@@ -65,7 +66,7 @@ impl Table {
         if let Some(format) = &table.format {
             (self.format, self.format_name) = (build_format(&table, format)?, Some(format.name));
             let lenient = format!("{}ignore-parse-errors", format.prefix);
-            if table.option(&lenient).is_some_and(|of| of.eq_ignore_ascii_case("true")) {
+            if table.option(&lenient).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
                 let mut strict = (*table).clone();
                 strict.options.retain(|option| option.key != lenient);
                 self.parts.strict = Some(build_format(&strict, format)?);
@@ -149,9 +150,9 @@ impl Table {
         self.key.iter().chain(&self.not_null).copied().chain(times).for_each(|at| used[at] = true);
         // Computed columns and retractions need the stored row. But unread metadata would make a
         // retraction differ from its row, so Flink prunes it.
-        let is_computed = |(needed, of): (&bool, &Option<_>)| *needed && of.is_some();
+        let is_computed = |(needed, computed): (&bool, &Option<_>)| *needed && computed.is_some();
         if self.mode != ChangelogMode::Insert || used.iter().zip(&self.computed).any(is_computed) {
-            let is_metadata = |at| self.parts.metadata.iter().any(|of| of.at == at);
+            let is_metadata = |at| self.parts.metadata.iter().any(|metadata| metadata.at == at);
             for (at, is_used) in used.iter_mut().enumerate() {
                 *is_used |= self.computed[at].is_none() && !is_metadata(at);
             }

@@ -85,8 +85,13 @@ fn properties(table: &TableDescription) -> Vec<(String, Property, SqlType)> {
         ("leader-epoch", Constant(0.into()), SqlType::Int),
     ];
     let prefix = if table.connector == TableConnector::Cdc { "" } else { "value." };
-    let in_events = in_events.into_iter().map(|(key, of, ty)| (format!("{prefix}{key}"), of, ty));
-    in_records.into_iter().map(|(key, of, ty)| (key.into(), of, ty)).chain(in_events).collect()
+    let in_events =
+        in_events.into_iter().map(|(key, metadata, ty)| (format!("{prefix}{key}"), metadata, ty));
+    in_records
+        .into_iter()
+        .map(|(key, metadata, ty)| (key.into(), metadata, ty))
+        .chain(in_events)
+        .collect()
 }
 
 /// Returns the field of a change event at a path, as it is written.
@@ -113,7 +118,7 @@ impl MetadataColumn {
             let (property, from) = match known.iter().find(|(known, ..)| known == key) {
                 Some((_, property, from)) => (property.clone(), *from),
                 None if is_kafka && table.stand_ins.is_empty() => {
-                    let help = suggest(key, known.iter().map(|of| of.0.as_str()), "keys");
+                    let help = suggest(key, known.iter().map(|entry| entry.0.as_str()), "keys");
                     let message = format!("`{name}` has the unknown metadata key '{key}'");
                     return Err(error_at(&table.location, message, help));
                 }
@@ -121,7 +126,7 @@ impl MetadataColumn {
                 None if ty.is_text() => (Property::Constant(key.as_str().into()), ty),
                 None => (Property::Constant(Value::Null), ty),
             };
-            let is_text_map = |ty| matches!(ty, SqlType::Map(of) if of.0.is_text());
+            let is_text_map = |ty| matches!(ty, SqlType::Map(types) if types.0.is_text());
             let is_epoch = from == INSTANT && ty == SqlType::BigInt;
             if !(cast::can_cast(from, ty) || is_epoch || is_text_map(from) && is_text_map(ty)) {
                 let message = format!("`{name}` is {ty}, but the metadata '{key}' is {from}");

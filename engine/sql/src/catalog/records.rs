@@ -39,12 +39,17 @@ impl Table {
         rows: &mut DecodedRows,
     ) -> Outcome {
         rows.clear();
-        if self.parts.range.as_ref().is_some_and(|of| !of.contains(position, record.timestamp())) {
+        if self
+            .parts
+            .range
+            .as_ref()
+            .is_some_and(|range| !range.contains(position, record.timestamp()))
+        {
             return Ok(());
         }
         let decoded = self.decode_stored(record, rows).and_then(|()| {
             rows.iter_mut().try_for_each(|(kind, row)| {
-                for column in self.parts.metadata.iter().filter(|of| self.used[of.at]) {
+                for column in self.parts.metadata.iter().filter(|metadata| self.used[metadata.at]) {
                     row[column.at] = column.read(record, position)?;
                 }
                 self.complete(*kind, row, environment)
@@ -352,7 +357,9 @@ impl TableCodec<'_> {
         if !table.has_record_keys() || table.format.has_changes() {
             return Ok(self.read_value(arrival, line));
         }
-        if let Some((column, _)) = table.given_metadata(line).find(|(of, _)| !of.is_writable()) {
+        if let Some((column, _)) =
+            table.given_metadata(line).find(|(metadata, _)| !metadata.is_writable())
+        {
             let name = &table.columns[column.at].name;
             return Err(ComponentError(format!(
                 "`{name}` is metadata that the broker sets: remove the field"

@@ -52,7 +52,9 @@ impl ScanLimit {
 
     fn is_reached(&self, position: Root, timestamp: i64) -> Option<bool> {
         Some(match self {
-            ScanLimit::Offsets(of) => position.offset() >= *of.get(&position.partition().0)?,
+            ScanLimit::Offsets(offsets) => {
+                position.offset() >= *offsets.get(&position.partition().0)?
+            }
             ScanLimit::Timestamp(limit) => timestamp >= *limit,
         })
     }
@@ -80,14 +82,14 @@ impl ScanRange {
 impl TableDescription {
     /// Returns the timestamps at which the scan starts and ends, if it has such limits.
     pub(crate) fn scan_times(&self) -> [Option<i64>; 2] {
-        let limits = ScanRange::of(self).ok().flatten().map(|of| of.0).unwrap_or_default();
-        limits.map(|of| if let Some(ScanLimit::Timestamp(at)) = of { Some(at) } else { None })
+        let limits = ScanRange::of(self).ok().flatten().map(|range| range.0).unwrap_or_default();
+        limits.map(|limit| if let Some(ScanLimit::Timestamp(at)) = limit { Some(at) } else { None })
     }
 
     /// Returns the offset at which the scan of the first partition starts, if one is given.
     pub fn first_offset(&self) -> Option<u64> {
         match &ScanRange::of(self).ok()??.0[0] {
-            Some(ScanLimit::Offsets(of)) => of.get(&0).copied(),
+            Some(ScanLimit::Offsets(offsets)) => offsets.get(&0).copied(),
             _ => None,
         }
     }

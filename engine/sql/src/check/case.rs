@@ -58,7 +58,9 @@ impl Case {
         if let Some(HazardKind::ArrivalOrder | HazardKind::LateRows) = self.trial.hazard()
             && let Some(TableEvent { table, id, time, .. }) = self.marked()
         {
-            events.sort_by_key(|(of, _)| (&of.table, &of.id) == (table, id) && of.time >= *time);
+            events.sort_by_key(|(other, _)| {
+                (&other.table, &other.id) == (table, id) && other.time >= *time
+            });
         }
         events
     }
@@ -103,7 +105,8 @@ impl Case {
                 self.trial == CheckTrial::QuietTable(*at) && table.idle_timeout.is_none();
             table.watermark.is_some() && !is_stuck
         };
-        let ended = tables.iter().enumerate().filter(ends).map(|(_, of)| of.name.clone()).collect();
+        let ended =
+            tables.iter().enumerate().filter(ends).map(|(_, table)| table.name.clone()).collect();
         steps.push(InputStep {
             clock: steps[steps.len() - 1].clock + 1,
             ended,
@@ -157,7 +160,7 @@ impl<'a> TopicWriter<'a> {
         let moved = self.live.len().checked_sub(1).filter(|_| fault == Some(HazardKind::KeyChange));
         let old = own.or(moved).map(|at| self.live.remove(at));
         let mut records = Vec::new();
-        for record in self.records(event, old.as_ref().map(|of| &of.written[..]), fault)? {
+        for record in self.records(event, old.as_ref().map(|old| &old.written[..]), fault)? {
             let (table, position) = (self.table.name.clone(), Root(self.offset));
             records.push(StepRecord { table, position, record: stamped(record, event) });
             self.offset += 1;

@@ -52,10 +52,9 @@ impl Subject<'_> {
         use HazardKind::{Disorder, NonDeterministic, Recovery, Ttl};
         let (insert, tables) = (self.insert(), &self.script.job.tables);
         let reports: Vec<_> = comparison.run.reports.iter().collect();
-        let changes_lookups = case
-            .events
-            .iter()
-            .any(|(of, _)| !of.is_initial && self.script.is_looked_up(&tables[of.table].name));
+        let changes_lookups = case.events.iter().any(|(event, _)| {
+            !event.is_initial && self.script.is_looked_up(&tables[event.table].name)
+        });
         let kinds: &[HazardKind] = match case.trial {
             CheckTrial::Changes | CheckTrial::Pauses => &[Ttl, NonDeterministic, Disorder],
             CheckTrial::Races => &[Disorder],
@@ -90,8 +89,8 @@ impl Subject<'_> {
                 return vec![cause];
             }
         };
-        let fits = |of: &&PlanHazard| {
-            kinds.contains(&of.kind) && of.can_have_occurred(&reports, changes_lookups)
+        let fits = |hazard: &&PlanHazard| {
+            kinds.contains(&hazard.kind) && hazard.can_have_occurred(&reports, changes_lookups)
         };
         let mut causes: Vec<PlanHazard> =
             self.oracle.hazards.iter().filter(fits).cloned().collect();
@@ -110,7 +109,7 @@ impl Subject<'_> {
             + DAY;
         let tables = self.script.job.tables.iter().enumerate();
         let records =
-            tables.filter(|(_, of)| ended.contains(&of.name)).filter_map(|(at, table)| {
+            tables.filter(|(_, table)| ended.contains(&table.name)).filter_map(|(at, table)| {
                 let event = self.source.stranger(at, time)?;
                 let record = stamped(table.encode(RowKind::Insert, &event.row).ok()?, &event);
                 Some(StepRecord { table: table.name.clone(), position: Root(0), record })
@@ -122,8 +121,9 @@ impl Subject<'_> {
     pub(super) fn explain(&self, text: &str, case: Case, comparison: Comparison) -> CheckFinding {
         let mut causes = self.causes(&case, &comparison);
         causes.dedup_by_key(|cause| cause.kind);
-        let cured =
-            causes.iter().find_map(|of| Some((of.clone(), self.remedy(text, of.kind, &case)?)));
+        let cured = causes
+            .iter()
+            .find_map(|hazard| Some((hazard.clone(), self.remedy(text, hazard.kind, &case)?)));
         let (cause, remedy) = cured.unzip();
         let Comparison { run, expected, undetermined, wrong } = comparison;
         let mut rest = run.found.clone();
@@ -141,7 +141,7 @@ impl Subject<'_> {
             closing: self.closing_records(&case, &run.steps[run.steps.len() - 1].ended),
             steps: run.steps,
             columns: columns
-                .map(|(at, of)| (of.name.clone(), expected.unstable.contains(&at)))
+                .map(|(at, column)| (column.name.clone(), expected.unstable.contains(&at)))
                 .collect(),
             correct: Meaning::of_table(&rest, expected.unstable).rows,
             wrong: wrong.into_iter().collect(),

@@ -92,7 +92,7 @@ impl TriedRemedy {
 /// Returns a duration above this number of milliseconds, in a whole unit.
 fn duration_above(millis: i64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min")];
-    let (length, unit) = units.into_iter().find(|of| millis >= of.0).unwrap_or((1_000, "s"));
+    let (length, unit) = units.into_iter().find(|unit| millis >= unit.0).unwrap_or((1_000, "s"));
     format!("{} {unit}", millis * 5 / 4 / length + 1)
 }
 
@@ -100,7 +100,8 @@ impl Subject<'_> {
     fn candidates(&self, text: &str, kind: HazardKind, case: &Case) -> Vec<TriedRemedy> {
         use HazardKind::*;
         let edit = || TriedRemedy { changes: Vec::new(), script: text.to_string() };
-        let normalize = |of: TriedRemedy| of.set("table.exec.source.cdc-events-duplicate", "true");
+        let normalize =
+            |remedy: TriedRemedy| remedy.set("table.exec.source.cdc-events-duplicate", "true");
         let materialize = |mode| {
             edit()
                 .set("table.exec.sink.upsert-materialize", mode)
@@ -110,14 +111,14 @@ impl Subject<'_> {
             .script
             .sources()
             .into_iter()
-            .filter(|of| of.mode == ChangelogMode::All && of.key.is_empty());
+            .filter(|source| source.mode == ChangelogMode::All && source.key.is_empty());
         let keyed = keyless.filter_map(|table| edit().primary_key(table));
         let of_sources =
             [normalize(edit())].into_iter().chain(keyed.clone()).chain(keyed.map(normalize));
         match kind {
             Ttl => {
                 let ttl = duration_above(case.duration());
-                let raise = |of: TriedRemedy| of.set("table.exec.state.ttl", &ttl);
+                let raise = |remedy: TriedRemedy| remedy.set("table.exec.state.ttl", &ttl);
                 vec![edit().hints(&ttl), raise(edit()), raise(edit().hints(&ttl))]
             }
             NonDeterministic => {
@@ -129,8 +130,8 @@ impl Subject<'_> {
             Recovery => {
                 let target =
                     self.insert().target.map(|at| &*self.script.job.tables[at].description);
-                let kafka = target.filter(|of| {
-                    matches!(of.connector, TableConnector::Kafka | TableConnector::UpsertKafka)
+                let kafka = target.filter(|table| {
+                    matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka)
                 });
                 let unbatched = edit().set("table.exec.mini-batch.enabled", "false");
                 kafka

@@ -49,7 +49,7 @@ impl Subject<'_> {
         let target = insert.target.map(|at| &*tables[at].description);
         let is_keyed = self.oracle.upsert_key.is_some();
         add(
-            self.oracle.hazards.iter().any(|of| matches!(of.kind, Ttl | NonDeterministic)),
+            self.oracle.hazards.iter().any(|hazard| matches!(hazard.kind, Ttl | NonDeterministic)),
             Pauses,
             true,
         );
@@ -94,7 +94,7 @@ impl Subject<'_> {
             .oracle
             .hazards
             .iter()
-            .filter_map(|of| Some(of.state.as_ref()?.ttl.as_millis()))
+            .filter_map(|hazard| Some(hazard.state.as_ref()?.ttl.as_millis()))
             .collect();
         if trial == CheckTrial::Pauses && !ttls.is_empty() {
             // The first seeds aim at the shortest time to live, which gives the shortest case.
@@ -109,8 +109,8 @@ impl Subject<'_> {
         let tables = &self.script.job.tables;
         let has_cache = tables
             .iter()
-            .flat_map(|of| &of.description.options)
-            .any(|of| of.key.starts_with("lookup.cache"));
+            .flat_map(|table| &table.description.options)
+            .any(|option| option.key.starts_with("lookup.cache"));
         let is_paced = match trial {
             CheckTrial::Pauses => true,
             CheckTrial::LookupChanges | CheckTrial::Crash if has_cache => true,
@@ -118,7 +118,8 @@ impl Subject<'_> {
             _ => false,
         };
         let period = self.source.period();
-        let delay = tables.iter().filter_map(|of| Some(of.watermark?.1)).min().unwrap_or(period);
+        let delay =
+            tables.iter().filter_map(|table| Some(table.watermark?.1)).min().unwrap_or(period);
         let units = [delay.min(period) / 10, period / 10, period / 10, period / 2, LONG_GAP];
         let unit = if is_paced { LONG_GAP } else { *dice.pick(&units) };
         // Whole seconds stay different in columns without fractions.
@@ -150,15 +151,15 @@ impl Subject<'_> {
         let case = Case { trial, seed, events, is_paced };
         let can_be_struck = |event: &TableEvent| {
             let table = &tables[event.table];
-            let mut others = case.events.iter().filter(|(of, _)| of.table == event.table);
+            let mut others = case.events.iter().filter(|(other, _)| other.table == event.table);
             let is_late_at_the_end = table.watermark.is_some_and(|(_, delay)| {
-                others.any(|(of, _)| of.time > event.time && of.time - delay >= event.time)
+                others.any(|(other, _)| other.time > event.time && other.time - delay >= event.time)
             });
             match trial {
                 _ if event.is_initial || is_looked_up(event) => false,
                 CheckTrial::Reordering => {
                     !is_late_at_the_end
-                        && case.events.last().is_some_and(|of| of.0.time > event.time)
+                        && case.events.last().is_some_and(|last| last.0.time > event.time)
                 }
                 CheckTrial::FaultyRecord(HazardKind::LateRows) => is_late_at_the_end,
                 CheckTrial::FaultyRecord(HazardKind::Watermark) => table.watermark.is_some(),
@@ -209,7 +210,8 @@ impl Subject<'_> {
             let pairs = (0..count).flat_map(|first| (0..first).map(move |second| (first, second)));
             let smaller = (0..count).rev().map(|at| (at, at)).chain(pairs).map(without);
             let wrong = smaller.take_while(|_| has_time()).find_map(|case| {
-                let comparison = self.compare(&case).ok().filter(|of| !of.wrong.is_empty())?;
+                let comparison =
+                    self.compare(&case).ok().filter(|comparison| !comparison.wrong.is_empty())?;
                 Some((case, comparison))
             });
             match wrong {

@@ -27,7 +27,8 @@ impl OperatorSize {
     /// has a new key, until there are `keys`.
     pub fn after(&self, seconds: f64, rate: f64, keys: Option<u64>) -> Option<f64> {
         let StateGrowth { horizon, entries_per_key, has_one_key, .. } = self.growth;
-        let seconds = horizon.map_or(seconds, |of| seconds.min(of.as_nanos() as f64 / 1e9));
+        let seconds =
+            horizon.map_or(seconds, |horizon| seconds.min(horizon.as_nanos() as f64 / 1e9));
         let limit = has_one_key.then_some(1).or(keys).zip(entries_per_key);
         let limit = limit.map_or(f64::MAX, |(keys, each)| keys as f64 * each as f64);
         Some((rate * seconds).min(limit).max(1.0) * self.entry? as f64)

@@ -87,7 +87,8 @@ impl<'a> Subject<'a> {
         let can_meet = oracle.upsert_key.as_ref().is_some_and(|sink_key| {
             inserts.len() > 1 || !keys.iter().any(|key| key.iter().all(|at| sink_key.contains(at)))
         });
-        let has_groups = oracle.relation.any(&|of| matches!(of.operator, Operator::Group { .. }));
+        let has_groups =
+            oracle.relation.any(&|part| matches!(part.operator, Operator::Group { .. }));
         let is_table = oracle.has_updates || has_groups || !keys.is_empty();
         let merges_keys = can_meet && is_table && inserts[0].on_conflict.is_none();
         Ok(Subject {
@@ -118,7 +119,9 @@ impl<'a> Subject<'a> {
         for step in &steps {
             let (outputs, mut deleted) = (job.step(step).map_err(Void::Fails)?, BTreeSet::new());
             self.work.update(|work| work + 1);
-            for (times, row) in outputs.iter().flat_map(|of| &of.1).map(|of| RowKind::count(of)) {
+            for (times, row) in
+                outputs.iter().flat_map(|output| &output.1).map(|row| RowKind::count(row))
+            {
                 self.work.update(|work| work + 1);
                 let key = self.oracle.upsert_key.as_ref();
                 match key.map(|key| key.iter().map(|at| row[*at].clone()).collect::<Row>()) {
@@ -134,7 +137,8 @@ impl<'a> Subject<'a> {
         found.retain(|_, times| *times != 0);
         found.extend(by_key.into_values().map(|row| (row, 1)));
         let reports: Vec<LateTuple> = job.harness.late().into_iter().cloned().collect();
-        if !case.trial.has_late_rows() && reports.iter().any(|of| of.kind != LateKind::Note) {
+        if !case.trial.has_late_rows() && reports.iter().any(|report| report.kind != LateKind::Note)
+        {
             return Err(Void::Unfit);
         }
         Ok(CaseRun { steps, tables, found, rewritten, reports })
@@ -160,7 +164,9 @@ impl<'a> Subject<'a> {
         // Several schedules, so that neither a smaller case nor a remedy is right by luck.
         if case.trial == CheckTrial::Races && self.plans(HazardKind::Disorder) {
             let other = |seed| self.compare_once(&Case { seed, ..case.clone() }).ok();
-            if let Some(wrong) = (0..SCHEDULES).filter_map(other).find(|of| !of.wrong.is_empty()) {
+            if let Some(wrong) =
+                (0..SCHEDULES).filter_map(other).find(|comparison| !comparison.wrong.is_empty())
+            {
                 return Ok(wrong);
             }
         }
@@ -194,9 +200,9 @@ impl<'a> Subject<'a> {
             Err(why) => return Err(Void::Undetermined(why.to_string())),
         };
         let differs = |meaning: &Result<Meaning, _>, found| {
-            meaning
-                .as_ref()
-                .is_ok_and(|of| !of.difference(self.oracle.upsert_key.as_deref(), found).is_empty())
+            meaning.as_ref().is_ok_and(|meaning| {
+                !meaning.difference(self.oracle.upsert_key.as_deref(), found).is_empty()
+            })
         };
         let has_wrong_values = differs(&meaning, &run.found);
         let mut expected = meaning.unwrap_or_default();
@@ -225,7 +231,7 @@ impl<'a> Subject<'a> {
     /// Whether the disturbance may not change a result that the oracle cannot compute.
     fn must_equal_control(&self, trial: CheckTrial, why: &BatchEvalError) -> bool {
         let tables = &self.script.job.tables;
-        let is_looked_up = tables.iter().any(|of| self.script.is_looked_up(&of.name));
+        let is_looked_up = tables.iter().any(|table| self.script.is_looked_up(&table.name));
         // The reason names only the first obstacle of the oracle.
         if self.oracle.relation.any(&|part| self.follows_clock(part)) {
             return false;

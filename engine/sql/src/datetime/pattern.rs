@@ -125,7 +125,9 @@ impl DatePattern {
     }
 
     pub(crate) fn has_letter(&self, letter: char) -> bool {
-        self.items.iter().any(|item| matches!(item, PatternItem::Field(of, _) if *of == letter))
+        self.items
+            .iter()
+            .any(|item| matches!(item, PatternItem::Field(other, _) if *other == letter))
     }
 
     pub(crate) fn format(&self, timestamp: i64) -> String {
@@ -219,7 +221,9 @@ impl DatePattern {
 
     /// Combines parsed fields into a timestamp.
     fn resolve(&self, fields: &[(char, i64)]) -> Option<i64> {
-        let get = |letters: &str| fields.iter().find(|of| letters.contains(of.0)).map(|of| of.1);
+        let get = |letters: &str| {
+            fields.iter().find(|field| letters.contains(field.0)).map(|field| field.1)
+        };
         // Without AM or PM, Flink's TO_TIMESTAMP drops an hour from 1 to 12.
         let half_day = get("a").map(|half| half - 1).or(self.is_lenient.then_some(0));
         let clock_hour = get("hK").zip(half_day).map(|(hour, half)| hour % 12 + 12 * half);

@@ -46,7 +46,9 @@ impl BinlogJsonFormat {
         let fields = find_fields(json, ["database", "table", "type", "data", "old"].into_iter())?;
         let text = |at: usize| fields[at].unwrap_or_default().trim_matches('"');
         let mut patterns = self.includes.iter().enumerate();
-        if patterns.any(|(at, of)| of.as_ref().is_some_and(|of| !of.is_match(text(at)))) {
+        if patterns.any(|(at, pattern)| {
+            pattern.as_ref().is_some_and(|pattern| !pattern.is_match(text(at)))
+        }) {
             return Ok(());
         }
         let kind = match (self.is_canal, text(2)) {

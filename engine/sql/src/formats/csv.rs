@@ -124,7 +124,9 @@ impl CsvFormat {
         }
         match is_quoted {
             true => error("a quote is not closed"),
-            false => Ok(fields.into_iter().chain([field]).map(|of| of.map(Cow::from)).collect()),
+            false => {
+                Ok(fields.into_iter().chain([field]).map(|field| field.map(Cow::from)).collect())
+            }
         }
     }
 
@@ -267,7 +269,9 @@ impl RowFormat for CsvFormat {
             let scanned = match ty {
                 _ if !is_read => None,
                 SqlType::Timestamp(_) => datetime::scan_timestamp(rest),
-                _ if ty.is_integer() => scan_digits(rest).filter(|of| ty.wrap(of.0) == of.0),
+                _ if ty.is_integer() => {
+                    scan_digits(rest).filter(|digits| ty.wrap(digits.0) == digits.0)
+                }
                 _ => None,
             };
             if let Some((number, length)) = scanned.filter(|(_, length)| ends_at(*length)) {

@@ -8,7 +8,7 @@ use crate::types::SqlType;
 
 /// Formats a change: `-U[eu, 1, null]`.
 pub(crate) fn line(kind: RowKind, types: impl Iterator<Item = SqlType>, row: &[Value]) -> String {
-    format!("{}[{}]", kind.name(), join(row.iter().zip(types).map(|(of, ty)| text(of, ty))))
+    format!("{}[{}]", kind.name(), join(row.iter().zip(types).map(|(value, ty)| text(value, ty))))
 }
 
 fn join(parts: impl Iterator<Item = String>) -> String {
@@ -36,8 +36,8 @@ fn text(value: &Value, ty: SqlType) -> String {
         (_, SqlType::Array(element)) => {
             format!("[{}]", join(cast::items(value).iter().map(|item| text(item, *element))))
         }
-        (_, SqlType::Map(of)) => {
-            let entry = |(key, value)| format!("{}={}", text(key, of.0), text(value, of.1));
+        (_, SqlType::Map(types)) => {
+            let entry = |(key, value)| format!("{}={}", text(key, types.0), text(value, types.1));
             format!("{{{}}}", join(cast::entries(value).map(entry)))
         }
         _ => cast::to_text(value, ty),

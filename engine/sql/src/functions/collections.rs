@@ -77,10 +77,12 @@ fn slice(args: &[Argument]) -> Value {
 pub(crate) const ITEM: ScalarFunction = strict(
     "[]",
     (2, 2),
-    |t| element_type(t[0]).filter(|_| t[1].is_integer()).or(entry_types(t[0]).map(|of| of.1)),
+    |t| element_type(t[0]).filter(|_| t[1].is_integer()).or(entry_types(t[0]).map(|types| types.1)),
     |a, _| {
         let found = match a[0].1 {
-            SqlType::Map(_) => entries(&a[0].0).find(|of| *of.0 == a[1].0).map(|of| of.1),
+            SqlType::Map(_) => {
+                entries(&a[0].0).find(|entry| *entry.0 == a[1].0).map(|entry| entry.1)
+            }
             _ => usize::try_from(int_arg(a, 1).saturating_sub(1))
                 .ok()
                 .and_then(|at| items(&a[0].0).get(at)),
@@ -96,14 +98,14 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
             "ARRAY",
             (1, MANY),
             |t| Some(SqlType::array(t[0])),
-            |a, _| Ok(list(a.iter().map(|of| of.0.clone()))),
+            |a, _| Ok(list(a.iter().map(|arg| arg.0.clone()))),
         )
     },
     lenient(
         "ROW",
         (1, MANY),
         |t| Some(SqlType::row(t.iter().enumerate().map(|(at, ty)| (format!("EXPR${at}"), *ty)))),
-        |a, _| Ok(list(a.iter().map(|of| of.0.clone()))),
+        |a, _| Ok(list(a.iter().map(|arg| arg.0.clone()))),
     ),
     strict(
         "MAP_FROM_ARRAYS",
@@ -135,7 +137,12 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         "ARRAY_POSITION",
         (2, 2),
         |t| element_type(t[0]).map(|_| SqlType::Int),
-        |a, _| Ok(elements(a).position(|of| of == a[1].0).map_or(0, |at| at as i64 + 1).into()),
+        |a, _| {
+            Ok(elements(a)
+                .position(|element| element == a[1].0)
+                .map_or(0, |at| at as i64 + 1)
+                .into())
+        },
     ),
     lenient("ARRAY_APPEND", (2, 2), SAME_ARRAY, |a, _| {
         unless_null(a, || list(elements(a).chain([a[1].0.clone()])))
@@ -259,8 +266,10 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
                 let mut found = Vec::new();
                 for pair in pairs {
                     let parts = given.as_ref().unwrap_or(&equals).split(pair, 2)?;
-                    found
-                        .push((parts[0].into(), parts.get(1).map_or(Value::Null, |&of| of.into())));
+                    found.push((
+                        parts[0].into(),
+                        parts.get(1).map_or(Value::Null, |&part| part.into()),
+                    ));
                 }
                 Ok(map_of(found))
             }))

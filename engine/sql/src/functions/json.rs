@@ -201,13 +201,15 @@ fn to_json(value: &Value, ty: SqlType) -> String {
             let all = items(value).iter().map(|item| to_json(item, *element));
             format!("[{}]", all.collect::<Vec<_>>().join(","))
         }
-        (_, SqlType::Map(of)) => {
-            let member = |(key, value)| (cast::to_text(key, of.0), to_json(value, of.1));
+        (_, SqlType::Map(types)) => {
+            let member = |(key, value)| (cast::to_text(key, types.0), to_json(value, types.1));
             of_members(entries(value).map(member).collect())
         }
         (_, SqlType::Row(row)) => {
             let fields = row.fields.iter().zip(items(value));
-            of_members(fields.map(|((name, ty), of)| (name.clone(), to_json(of, *ty))).collect())
+            of_members(
+                fields.map(|((name, ty), field)| (name.clone(), to_json(field, *ty))).collect(),
+            )
         }
         (Value::Float(number), _) if !number.is_finite() => quote(&cast::to_text(value, ty)),
         (_, ty) if ty.is_number() => cast::to_text(value, ty),
@@ -291,7 +293,8 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         if a.iter().step_by(2).any(|(key, _)| *key == Value::Null) {
             return Err("a key of JSON_OBJECT is null".into());
         }
-        let members = a.chunks_exact(2).filter_map(|of| of[0].0.as_str().zip(of[1].0.as_str()));
+        let members =
+            a.chunks_exact(2).filter_map(|pair| pair[0].0.as_str().zip(pair[1].0.as_str()));
         text_result(object(members))
     }),
     lenient("JSON_ARRAY", (0, MANY), TEXT_TO_TEXT, |a, _| {

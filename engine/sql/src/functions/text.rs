@@ -60,7 +60,7 @@ fn url_part<'a>(url: &'a str, part: &str, key: Option<&str>) -> Option<&'a str> 
         None => ("", rest),
     };
     let (user, host) =
-        authority.rsplit_once('@').map_or((None, authority), |of| (Some(of.0), of.1));
+        authority.rsplit_once('@').map_or((None, authority), |parts| (Some(parts.0), parts.1));
     let (host, port) = host.rsplit_once(':').filter(|_| !host.ends_with(']')).unwrap_or((host, ""));
     let (path, query) = split(file, '?');
     match (part, key) {
@@ -156,7 +156,9 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
                 return Ok(Value::Bytes(bytes_arg(a).into()));
             };
             let code = |letter| u8::try_from(letter).ok().filter(|code| *code <= highest);
-            Ok(Value::Bytes(string_arg(a, 0).chars().map(|of| code(of).unwrap_or(b'?')).collect()))
+            Ok(Value::Bytes(
+                string_arg(a, 0).chars().map(|letter| code(letter).unwrap_or(b'?')).collect(),
+            ))
         },
     ),
     strict(
@@ -220,7 +222,7 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     ),
     lenient("TRANSLATE", (3, 3), TEXT_TO_TEXT, |a, _| {
         let Some(text) = a[0].0.as_str() else { return Ok(Value::Null) };
-        let translate = |letter| match string_arg(a, 1).chars().position(|of| of == letter) {
+        let translate = |letter| match string_arg(a, 1).chars().position(|other| other == letter) {
             Some(at) => string_arg(a, 2).chars().nth(at),
             None => Some(letter),
         };
@@ -259,7 +261,9 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     strict("ENDSWITH", (2, 2), TEXT_TO_BOOLEAN, |a, _| {
         Ok(string_arg(a, 0).ends_with(string_arg(a, 1)).into())
     }),
-    lenient("IS_DIGIT", (1, 1), TEXT_TO_BOOLEAN, |a, _| consists_of(a, |of| of.is_ascii_digit())),
+    lenient("IS_DIGIT", (1, 1), TEXT_TO_BOOLEAN, |a, _| {
+        consists_of(a, |letter| letter.is_ascii_digit())
+    }),
     lenient("IS_ALPHA", (1, 1), TEXT_TO_BOOLEAN, |a, _| consists_of(a, char::is_alphabetic)),
     lenient("IS_DECIMAL", (1, 1), TEXT_TO_BOOLEAN, |a, _| {
         Ok(string_arg(a, 0).trim().parse::<f64>().is_ok_and(f64::is_finite).into())

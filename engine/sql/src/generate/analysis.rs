@@ -33,13 +33,13 @@ impl Lineage {
 
     fn merge<'a>(all: impl IntoIterator<Item = &'a Lineage>) -> Lineage {
         fn append<T: PartialEq + Clone>(to: &mut Vec<T>, more: &[T]) {
-            let new: Vec<T> = more.iter().filter(|one| !to.contains(one)).cloned().collect();
+            let new: Vec<T> = more.iter().filter(|item| !to.contains(item)).cloned().collect();
             to.extend(new);
         }
-        all.into_iter().fold(Lineage::default(), |mut merged, one| {
-            append(&mut merged.slots, &one.slots);
-            append(&mut merged.reads, &one.reads);
-            append(&mut merged.literals, &one.literals);
+        all.into_iter().fold(Lineage::default(), |mut merged, lineage| {
+            append(&mut merged.slots, &lineage.slots);
+            append(&mut merged.reads, &lineage.reads);
+            append(&mut merged.literals, &lineage.literals);
             merged
         })
     }
@@ -127,7 +127,7 @@ impl<'a> Analysis<'a> {
                 usage.slots[other
                     .columns
                     .iter()
-                    .position(|of| of.name == column.name && of.ty == column.ty)?]
+                    .position(|other| other.name == column.name && other.ty == column.ty)?]
             });
             slots.push(match self.tables.get(original) {
                 Some(original) => original.slots[at],
@@ -164,7 +164,8 @@ impl<'a> Analysis<'a> {
             row.resize(relation.width(), Lineage::default());
             return row;
         }
-        let inputs: Vec<_> = relation.inputs.iter().map(|of| self.relation(of, vec![])).collect();
+        let inputs: Vec<_> =
+            relation.inputs.iter().map(|input| self.relation(input, vec![])).collect();
         let mut row = inputs.concat();
         match &relation.operator {
             Operator::Table(at) => {
@@ -244,10 +245,10 @@ impl<'a> Analysis<'a> {
     fn step(&mut self, step: &Step, mut row: Vec<Lineage>) -> Vec<Lineage> {
         match step {
             Step::Filter(condition) => self.condition(condition, true, &row),
-            Step::Project(all) => return all.iter().map(|one| self.trace(one, &row)).collect(),
+            Step::Project(all) => return all.iter().map(|expr| self.trace(expr, &row)).collect(),
             Step::Extend(more) => {
-                for one in more {
-                    row.push(self.trace(one, &row));
+                for expr in more {
+                    row.push(self.trace(expr, &row));
                 }
             }
             Step::Windows(_, windows) => {
@@ -263,8 +264,8 @@ impl<'a> Analysis<'a> {
                     SqlType::Map(_) => {
                         row.extend([self.member(&collection, &Access::MapKey), element]);
                     }
-                    SqlType::Array(SqlType::Row(of)) if unnest.flattens => {
-                        let fields = (0..of.fields.len()).map(Access::Field);
+                    SqlType::Array(SqlType::Row(row_type)) if unnest.flattens => {
+                        let fields = (0..row_type.fields.len()).map(Access::Field);
                         row.extend(fields.map(|field| self.member(&element, &field)));
                     }
                     _ => row.push(element),
@@ -282,7 +283,7 @@ impl<'a> Analysis<'a> {
 
     fn match_row(&mut self, expr: &MatchExpr, input: &[Lineage]) -> Vec<Lineage> {
         let extra = expr.refs.iter().map(|reference| match &reference.selector {
-            MatchSelector::First(_, of) | MatchSelector::Last(_, of) => self.trace(of, input),
+            MatchSelector::First(_, expr) | MatchSelector::Last(_, expr) => self.trace(expr, input),
             MatchSelector::Aggregate(call) => self.aggregate(call, input),
             _ => Lineage::default(),
         });
@@ -341,27 +342,28 @@ impl<'a> Analysis<'a> {
             }
             Node::Call(operation, args) => (operation, args),
         };
-        let of: Vec<Lineage> = args.iter().map(|arg| self.trace(arg, row)).collect();
-        let reads = Lineage::merge(&of).reads;
-        let first = of.first().cloned().unwrap_or_default();
+        let lineages: Vec<Lineage> = args.iter().map(|arg| self.trace(arg, row)).collect();
+        let reads = Lineage::merge(&lineages).reads;
+        let first = lineages.first().cloned().unwrap_or_default();
         let mut result = match operation {
             Operation::Compare(_) | Operation::IsDistinct => {
                 self.compares_with_clock |= args[0].ty.is_timestamp() && !expr.is_deterministic();
                 let is_equality = matches!(operation, &EQUAL | Operation::IsDistinct);
-                self.compare(&of[0], &of[1], args[0].ty, is_equality);
-                self.compare(&of[1], &of[0], args[0].ty, is_equality);
+                self.compare(&lineages[0], &lineages[1], args[0].ty, is_equality);
+                self.compare(&lineages[1], &lineages[0], args[0].ty, is_equality);
                 if let Operation::Compare([less, _, greater]) = operation
-                    && of.iter().all(|side| !side.slots.is_empty())
+                    && lineages.iter().all(|side| !side.slots.is_empty())
                 {
                     let sign = i64::from(*greater) - i64::from(*less);
-                    for (side, sign) in of.iter().zip([sign, -sign]) {
+                    for (side, sign) in lineages.iter().zip([sign, -sign]) {
                         side.slots.iter().for_each(|at| self.slots.demands_mut(*at).bound += sign);
                     }
                 }
                 Lineage::default()
             }
             Operation::Like => {
-                let escape = args.get(2).and_then(text_literal).and_then(|it| it.chars().next());
+                let escape =
+                    args.get(2).and_then(text_literal).and_then(|text| text.chars().next());
                 let pattern = text_literal(&args[1]).map(|like| patterns::from_like(like, escape));
                 self.matched(&first, pattern.as_deref());
                 Lineage::default()
@@ -374,18 +376,22 @@ impl<'a> Analysis<'a> {
             | Operation::Shift { .. }
             | Operation::AddMonths => first,
             Operation::Field(at) => self.member(&first, &Access::Field(*at)),
-            Operation::Coalesce => Lineage::merge(&of),
-            Operation::Case => Lineage::merge(of.iter().skip(1).step_by(2).chain(of.last())),
+            Operation::Coalesce => Lineage::merge(&lineages),
+            Operation::Case => {
+                Lineage::merge(lineages.iter().skip(1).step_by(2).chain(lineages.last()))
+            }
             Operation::Arithmetic(op) => {
                 let number = args[1].as_literal().filter(|_| args[1].ty.is_integer());
                 match (op, number.and_then(Value::as_int).filter(|number| *number > 1)) {
                     (Arithmetic::Divide, Some(by)) => self.scale(first, Access::Quotient(by)),
                     (Arithmetic::Times, Some(by)) => self.scale(first, Access::Product(by)),
                     (Arithmetic::Remainder, Some(by)) => self.scale(first, Access::Remainder(by)),
-                    _ => Lineage::of(Lineage::merge(&of).slots),
+                    _ => Lineage::of(Lineage::merge(&lineages).slots),
                 }
             }
-            Operation::Function(function) => self.function(function.name(), args, of, expr.ty),
+            Operation::Function(function) => {
+                self.function(function.name(), args, lineages, expr.ty)
+            }
             _ => Lineage::default(),
         };
         result.reads = Lineage::merge([&result, &Lineage::of(reads)]).reads;
@@ -396,12 +402,12 @@ impl<'a> Analysis<'a> {
         &mut self,
         name: &str,
         args: &[Expression],
-        of: Vec<Lineage>,
+        lineages: Vec<Lineage>,
         ty: SqlType,
     ) -> Lineage {
         let text = |at: usize| args.get(at).and_then(text_literal).map(str::to_string);
         let number = |at: usize| args.get(at)?.as_literal()?.as_int();
-        let first = of.first().cloned().unwrap_or_default();
+        let first = lineages.first().cloned().unwrap_or_default();
         let is_of_text = args.first().is_some_and(|arg| arg.ty.is_text());
         match (name, text(1)) {
             ("TO_TIMESTAMP" | "TO_TIMESTAMP_LTZ" | "TO_DATE" | "UNIX_TIMESTAMP", Some(pattern))
@@ -434,7 +440,7 @@ impl<'a> Analysis<'a> {
                 Lineage::default()
             }
             ("[]", _) => {
-                self.compare(&self.member(&first, &Access::MapKey), &of[1], args[1].ty, true);
+                self.compare(&self.member(&first, &Access::MapKey), &lineages[1], args[1].ty, true);
                 self.member(&first, &Access::Element)
             }
             ("DATE_FORMAT", _) => first,
@@ -442,7 +448,7 @@ impl<'a> Analysis<'a> {
             _ if ty == SqlType::Boolean => Lineage::default(),
             _ => {
                 let is_kept = |arg: &Expression| arg.ty.common_type(ty).is_some();
-                let kept = args.iter().zip(&of).filter(|(arg, _)| is_kept(arg));
+                let kept = args.iter().zip(&lineages).filter(|(arg, _)| is_kept(arg));
                 Lineage::of(Lineage::merge(kept.map(|(_, lineage)| lineage)).slots)
             }
         }
@@ -450,26 +456,28 @@ impl<'a> Analysis<'a> {
 
     /// Returns a part of each slot. A slot of another type than `access` takes has been converted
     /// on its way, and stays as it is.
-    fn extract(&mut self, of: Lineage, access: Access, ty: SqlType) -> Lineage {
+    fn extract(&mut self, lineage: Lineage, access: Access, ty: SqlType) -> Lineage {
         let part = |slot: usize| {
             let whole = self.slots[slot].ty;
             let fits =
                 if let Access::Epoch(_) = access { whole.is_number() } else { whole.is_text() };
             if fits { self.slots.part(slot, access.clone(), ty) } else { slot }
         };
-        Lineage::of(of.slots.into_iter().map(part).collect())
+        Lineage::of(lineage.slots.into_iter().map(part).collect())
     }
 
-    fn scale(&mut self, of: Lineage, access: Access) -> Lineage {
+    fn scale(&mut self, lineage: Lineage, access: Access) -> Lineage {
         let part = |slot: usize| match self.slots[slot].ty {
             ty if ty.is_integer() => self.slots.part(slot, access.clone(), SqlType::BigInt),
             _ => slot,
         };
-        Lineage::of(of.slots.into_iter().map(part).collect())
+        Lineage::of(lineage.slots.into_iter().map(part).collect())
     }
 
-    fn member(&self, of: &Lineage, access: &Access) -> Lineage {
-        Lineage::of(of.slots.iter().filter_map(|slot| self.slots.member(*slot, access)).collect())
+    fn member(&self, lineage: &Lineage, access: &Access) -> Lineage {
+        Lineage::of(
+            lineage.slots.iter().filter_map(|slot| self.slots.member(*slot, access)).collect(),
+        )
     }
 
     fn matched(&mut self, text: &Lineage, pattern: Option<&str>) {
@@ -488,7 +496,7 @@ impl<'a> Analysis<'a> {
                 self.slots.demands_mut(slot).candidates.extend(values);
             }
             for &other in b.slots.iter().filter(|_| is_equality) {
-                let types = [slot, other].map(|of| self.slots[of].ty);
+                let types = [slot, other].map(|at| self.slots[at].ty);
                 if !types.iter().any(|ty| ty.is_timestamp() || *ty == SqlType::Date) {
                     self.slots.unite(slot, other);
                     self.slots.demands_mut(slot).is_identifier = true;

@@ -63,7 +63,7 @@ impl<'a> HistorySource<'a> {
             let has_rows = self.analysis.tables[table].is_looked_up || is_database(table);
             for entity in (0..entities).filter(|_| has_rows) {
                 let event = self.event(&mut values, &events, table, entity, time);
-                let event = event.filter(|of| !of.deletes && values.chance(90));
+                let event = event.filter(|event| !event.deletes && values.chance(90));
                 events.extend(event.map(|event| TableEvent { is_initial: true, ..event }));
             }
         }
@@ -109,7 +109,7 @@ impl<'a> HistorySource<'a> {
         time: i64,
     ) -> Option<TableEvent> {
         let (table, uses) = (&self.job.tables[at], &self.analysis.tables);
-        let earlier: Vec<&TableEvent> = earlier.iter().filter(|of| of.table == at).collect();
+        let earlier: Vec<&TableEvent> = earlier.iter().filter(|other| other.table == at).collect();
         let has_changes = table.mode != ChangelogMode::Insert;
         let draw = RowDraw {
             position: earlier.len(),
@@ -128,11 +128,11 @@ impl<'a> HistorySource<'a> {
             }
             false => table.key.iter().map(|at| row[*at].clone()).collect(),
         };
-        let old = earlier.iter().rfind(|of| of.id == id).filter(|of| !of.deletes);
+        let old = earlier.iter().rfind(|other| other.id == id).filter(|other| !other.deletes);
         // Values of other rows make ties, and rows that meet under one key of a sink.
         let other =
             (!earlier.is_empty() && values.chance(40)).then(|| values.random.pick(&earlier));
-        if let Some(mut model) = other.or(old).map(|of| of.row.clone()) {
+        if let Some(mut model) = other.or(old).map(|other| other.row.clone()) {
             table.key.iter().for_each(|at| model[*at] = row[*at].clone());
             row = source.row(values, draw, Some(&model));
         }

@@ -81,13 +81,17 @@ impl FieldOptions {
     ) -> Result<FieldOptions, SettingsError> {
         let key = |option: &str| format!("fields.{path}.{option}");
         // The expression of an array is that of its elements.
-        let of_array = path.strip_suffix(".element").map(|of| format!("fields.{of}.expression"));
+        let of_array =
+            path.strip_suffix(".element").map(|parent| format!("fields.{parent}.expression"));
         let mut expressions = of_array.into_iter().chain([key("expression")]);
         let expression = expressions.find_map(|key| Some((table.option(&key)?, key)));
         let (min, max) = (number::<f64>(table, &key("min"))?, number::<f64>(table, &key("max"))?);
         let rule = if let Some((expression, key)) = expression {
             faker(expression).map_err(|help| table.invalid(&key, help))?
-        } else if table.option(&key("kind")).is_some_and(|of| of.eq_ignore_ascii_case("sequence")) {
+        } else if table
+            .option(&key("kind"))
+            .is_some_and(|kind| kind.eq_ignore_ascii_case("sequence"))
+        {
             match (number(table, &key("start"))?, number(table, &key("end"))?) {
                 (Some(start), Some(end)) if start <= end => Some(FieldRule::Sequence(start, end)),
                 _ => {
@@ -162,9 +166,11 @@ fn faker_call(call: &str) -> TemplatePart {
         ("randomdigit", ..) => range(0.0, 9.0, 0.0),
         ("past" | "future", [.., unit], [most, least @ ..]) => {
             let units = [("MILLI", 1), ("SEC", 1_000), ("MIN", 60_000), ("HOUR", 3_600_000)];
-            let unit = units.iter().find(|(name, _)| unit.starts_with(name)).map_or(DAY, |of| of.1);
+            let unit =
+                units.iter().find(|(name, _)| unit.starts_with(name)).map_or(DAY, |unit| unit.1);
             let ms = |count: f64| (count * unit as f64).clamp(0.0, 1e13) as i64;
-            let (most, least) = (ms(*most), ms(least.first().map_or(0.0, |it| it.min(*most))));
+            let (most, least) =
+                (ms(*most), ms(least.first().map_or(0.0, |least| least.min(*most))));
             let (min, max) = if method == "past" { (-most, -least) } else { (least, most) };
             Some(TemplatePart::Rule(FieldRule::TimeOffset(min, max)))
         }

@@ -45,9 +45,11 @@ fn append(pattern: &Hir, random: &mut Dice, text: &mut String) {
         HirKind::Literal(literal) => *text += &String::from_utf8_lossy(&literal.0),
         HirKind::Class(class) => {
             let ranges: Vec<(char, char)> = match class {
-                Class::Unicode(of) => of.iter().map(|it| (it.start(), it.end())).collect(),
-                Class::Bytes(of) => {
-                    of.iter().map(|it| (it.start().into(), it.end().into())).collect()
+                Class::Unicode(class) => {
+                    class.iter().map(|range| (range.start(), range.end())).collect()
+                }
+                Class::Bytes(class) => {
+                    class.iter().map(|range| (range.start().into(), range.end().into())).collect()
                 }
             };
             let all = ranges.iter().flat_map(|(first, last)| (*first..=*last).take(128));
@@ -71,7 +73,7 @@ fn append(pattern: &Hir, random: &mut Dice, text: &mut String) {
             }
         }
         HirKind::Capture(group) => append(&group.sub, random, text),
-        HirKind::Concat(all) => all.iter().for_each(|one| append(one, random, text)),
+        HirKind::Concat(all) => all.iter().for_each(|part| append(part, random, text)),
         HirKind::Alternation(all) => {
             append(&all[random.below(all.len() as u64) as usize], random, text);
         }

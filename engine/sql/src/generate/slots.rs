@@ -103,7 +103,7 @@ impl Slots {
 
     /// Returns a member of a value of a nested type.
     pub(super) fn member(&self, slot: usize, access: &Access) -> Option<usize> {
-        self.0[slot].parts.iter().find(|(of, _)| of == access).map(|(_, part)| *part)
+        self.0[slot].parts.iter().find(|(known, _)| known == access).map(|(_, part)| *part)
     }
 
     /// Returns a part of a slot, which is added if it is new.

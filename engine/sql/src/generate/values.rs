@@ -100,7 +100,7 @@ impl<'a> ValueSource<'a> {
     pub(super) fn keeps(&mut self, slot: usize) -> bool {
         let slots = self.slots;
         let is_stable = slots.demands(slot).is_identifier || slots.demands(slot).is_grouped;
-        !slots.any(slot, &|of| slots[of].ty.is_timestamp())
+        !slots.any(slot, &|at| slots[at].ty.is_timestamp())
             && self.chance(if is_stable { 70 } else { 40 })
     }
 
@@ -132,8 +132,9 @@ impl<'a> ValueSource<'a> {
             }
         }
         let score = |value: &Value| {
-            let tests = demands.tests.iter().filter(|(test, of, wanted)| {
-                test.eval(&[convert(value, ty, *of)]).is_ok_and(|is| is == Value::Bool(*wanted))
+            let tests = demands.tests.iter().filter(|(test, test_type, wanted)| {
+                test.eval(&[convert(value, ty, *test_type)])
+                    .is_ok_and(|is| is == Value::Bool(*wanted))
             });
             tests.count()
         };
@@ -179,7 +180,7 @@ impl<'a> ValueSource<'a> {
 
     pub(super) fn draw(&mut self, slot: usize, mut row: RowDraw) -> Value {
         let slots = self.slots;
-        let may_be_null = !row.is_required && !slots.any(slot, &|of| slots[of].is_required);
+        let may_be_null = !row.is_required && !slots.any(slot, &|at| slots[at].is_required);
         let is_null = match &self.options[slot] {
             Some(options) => (self.random.below(1_000) as f64) < options.null_rate * 1_000.0,
             None if row.passes => self.choices[slot].passing == [Value::Null],
@@ -211,12 +212,12 @@ impl<'a> ValueSource<'a> {
     }
 
     fn scalar(&mut self, slot: usize, row: RowDraw) -> Value {
-        let (of, demands) = (&self.slots[slot], self.slots.demands(slot));
+        let (own, demands) = (&self.slots[slot], self.slots.demands(slot));
         let (all, passing) = (self.choices[slot].all.len(), self.can_pass(slot));
-        if row.is_key && !of.ty.is_timestamp() && of.ty != SqlType::Date {
+        if row.is_key && !own.ty.is_timestamp() && own.ty != SqlType::Date {
             return self.identifier(slot, row.entity);
         }
-        if !of.is_event_time && (row.passes && passing || all > 0 && self.chance(40)) {
+        if !own.is_event_time && (row.passes && passing || all > 0 && self.chance(40)) {
             let choices = &self.choices[slot];
             let values = if row.passes && passing { &choices.passing } else { &choices.all };
             let value = Self::pick(&mut self.random, values);
@@ -224,11 +225,11 @@ impl<'a> ValueSource<'a> {
                 return value;
             }
         }
-        match of.ty {
+        match own.ty {
             SqlType::Timestamp(_) | SqlType::TimestampLtz(_) | SqlType::Time(_) => {
-                let distance = if of.is_event_time { 0 } else { self.random.below(row.period) };
+                let distance = if own.is_event_time { 0 } else { self.random.below(row.period) };
                 let time = row.time + demands.bound.signum() * distance as i64;
-                convert(&time.into(), SqlType::Timestamp(3), of.ty)
+                convert(&time.into(), SqlType::Timestamp(3), own.ty)
             }
             SqlType::Date => Value::Int(row.time.div_euclid(DAY) - self.random.below(3) as i64),
             _ if demands.is_identifier => {
@@ -258,21 +259,21 @@ impl<'a> ValueSource<'a> {
     }
 
     fn nested(&mut self, slot: usize, row: RowDraw) -> Value {
-        let of = &self.slots[slot];
-        if let SqlType::Row(_) = of.ty {
-            let row = RowDraw { is_required: row.is_required || of.is_required, ..row };
-            return list(of.parts.iter().map(|(_, field)| self.draw(*field, row)).collect());
+        let own = &self.slots[slot];
+        if let SqlType::Row(_) = own.ty {
+            let row = RowDraw { is_required: row.is_required || own.is_required, ..row };
+            return list(own.parts.iter().map(|(_, field)| self.draw(*field, row)).collect());
         }
         let length = self.options[slot].as_ref().and_then(|options| options.length);
         let length = length.unwrap_or_else(|| {
-            self.random.between((row.passes || of.is_required).into(), 3) as usize
+            self.random.between((row.passes || own.is_required).into(), 3) as usize
         });
-        let (row, first) = (RowDraw { is_required: true, ..row }, of.parts[0].1);
-        let Some((_, value)) = of.parts.get(1) else {
+        let (row, first) = (RowDraw { is_required: true, ..row }, own.parts[0].1);
+        let Some((_, value)) = own.parts.get(1) else {
             return list((0..length.min(100)).map(|_| self.draw(first, row)).collect());
         };
         // A map has the keys that the queries ask for.
-        let has_all = row.passes || self.slots.any(*value, &|of| self.slots[of].is_required);
+        let has_all = row.passes || self.slots.any(*value, &|at| self.slots[at].is_required);
         let mut keys = if has_all { self.choices[first].all.clone() } else { Vec::new() };
         for _ in keys.len()..length.min(100) {
             let key = self.draw(first, row);
@@ -286,7 +287,7 @@ impl<'a> ValueSource<'a> {
     /// Composes a text or a number of the parts that the queries extract, if there are any.
     fn composed(&mut self, slot: usize, row: RowDraw) -> Option<Value> {
         let slots = self.slots;
-        let has_time = |part: usize| slots.any(part, &|of| slots[of].ty.is_timestamp());
+        let has_time = |part: usize| slots.any(part, &|at| slots[at].ty.is_timestamp());
         let is_tested = |part: usize| !slots.demands(part).tests.is_empty();
         let mut parts = slots[slot].parts.iter();
         let timed = parts.clone().find(|(_, part)| has_time(*part));
@@ -350,7 +351,8 @@ fn set_json(mut at: &mut serde_json::Value, path: &str, value: serde_json::Value
     let steps = path.split_once('$').map_or("", |(_, steps)| steps).split(['.', '[']);
     for step in steps.filter(|step| !step.is_empty()) {
         let inside = step.strip_suffix(']');
-        let index = inside.and_then(|of| if of == "*" { Some(0) } else { of.parse::<u8>().ok() });
+        let index =
+            inside.and_then(|index| if index == "*" { Some(0) } else { index.parse::<u8>().ok() });
         at = match index.map(usize::from) {
             Some(index) => {
                 let mut elements = at.as_array().cloned().unwrap_or_default();

@@ -45,7 +45,7 @@ impl Chain {
                     }
                     _ => None,
                 };
-                all.iter_mut().for_each(|one| *one = one.transform(&source));
+                all.iter_mut().for_each(|expr| *expr = expr.transform(&source));
                 fused.pop();
             }
             fused.push(step);
@@ -93,10 +93,10 @@ impl Chain {
 /// nothing.
 fn copied_columns(steps: &[Step], width: usize) -> Option<(usize, &[Expression])> {
     match steps {
-        [.., Step::Project(all)] if all.iter().all(|one| !matches!(one.node, Node::Call(..))) => {
+        [.., Step::Project(all)] if all.iter().all(|expr| !matches!(expr.node, Node::Call(..))) => {
             Some((0, all))
         }
-        [Step::Extend(more)] if more.iter().all(|one| one.as_literal().is_some()) => {
+        [Step::Extend(more)] if more.iter().all(|expr| expr.as_literal().is_some()) => {
             Some((width, more))
         }
         _ => None,
@@ -139,8 +139,8 @@ impl ChainPass<'_> {
             Some(Step::Filter(_) | Step::DropUpdateBefore) => self.apply(rest, row, buffers),
             Some(Step::Project(all)) => {
                 self.begin(tuple, &[]);
-                for one in all {
-                    one.eval_onto(row, environment, tuple)?;
+                for expr in all {
+                    expr.eval_onto(row, environment, tuple)?;
                 }
                 self.apply_in_place(rest, tuple, buffers)
             }
@@ -203,10 +203,10 @@ impl ChainPass<'_> {
         for (at, step) in steps.iter().enumerate() {
             match step {
                 Step::Extend(more) => {
-                    for one in more {
-                        match one.as_literal() {
+                    for expr in more {
+                        match expr.as_literal() {
                             Some(value) => value.push_to(tuple),
-                            None => tuple.push(one.eval_in(&tuple[1..], self.environment)?),
+                            None => tuple.push(expr.eval_in(&tuple[1..], self.environment)?),
                         }
                     }
                 }

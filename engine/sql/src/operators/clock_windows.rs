@@ -89,11 +89,12 @@ impl StreamOperator for ClockAggregate {
         let mut groups = BTreeMap::<Vec<Value>, (i64, Vec<Value>)>::new();
         for (index, entry) in entries.chunks_exact(3).enumerate() {
             let windows = self.windows(&entries, index);
-            if let Some(end) = windows.iter().map(|of| of[2]).filter(|end| *end > at).min() {
+            if let Some(end) = windows.iter().map(|window| window[2]).filter(|end| *end > at).min()
+            {
                 next = next.min(end);
                 kept.extend_from_slice(entry);
             }
-            let Some([start, end, _]) = windows.into_iter().find(|of| of[2] == at) else {
+            let Some([start, end, _]) = windows.into_iter().find(|window| window[2] == at) else {
                 continue;
             };
             let added = [time_of(entry), start, end, at - 1].map(Value::Int);

@@ -49,7 +49,8 @@ impl StreamOperator for FirstRowWins {
         let mut live = Vec::from_iter(written.clone());
         for entry in cx.take_list(&WAITING).chunks_exact(2) {
             let row = unpack_row(&entry[1]);
-            let known = live.iter().position(|of| is_same_row(self.row_key.as_deref(), of, row));
+            let known =
+                live.iter().position(|other| is_same_row(self.row_key.as_deref(), other, row));
             match (known, decode_kind(&entry[0]).adds()) {
                 (Some(at), true) => live[at] = entry[1].clone(),
                 (Some(at), false) => drop(live.remove(at)),

@@ -48,7 +48,9 @@ impl GroupAggregate {
         for (index, call) in self.calls.calls.iter().enumerate() {
             let is_extreme = matches!(call.function, Aggregate::Minimum | Aggregate::Maximum);
             let stores_values = if is_extreme { retracts && !call.distinct } else { call.distinct };
-            if !stores_values || !call.filter.as_ref().map_or(Ok(true), |of| of.holds(row))? {
+            if !stores_values
+                || !call.filter.as_ref().map_or(Ok(true), |filter| filter.holds(row))?
+            {
                 continue;
             }
             let own = pack_row(&[Value::Int(index as i64), call.args[0].eval(row)?]);
@@ -57,12 +59,14 @@ impl GroupAggregate {
                 true => DEADLINES.entries(cx.bolt).map(|(entry, _)| entry.clone()).collect(),
                 false => vec![own.clone()],
             };
-            for entry in met.iter().filter(|of| unpack_row(of)[0] == unpack_row(&own)[0]) {
+            for entry in met.iter().filter(|other| unpack_row(other)[0] == unpack_row(&own)[0]) {
                 let forget = |state: &mut Vec<Value>| {
                     let accumulator = state.get_mut(index + 1);
-                    accumulator.is_none_or(|of| self.calls.forget(call, of, &unpack_row(entry)[1]))
+                    accumulator.is_none_or(|accumulator| {
+                        self.calls.forget(call, accumulator, &unpack_row(entry)[1])
+                    })
                 };
-                if DEADLINES.get(cx.bolt, entry).is_some_and(|of| has_passed(of, now))
+                if DEADLINES.get(cx.bolt, entry).is_some_and(|deadline| has_passed(deadline, now))
                     && cx.update_list(&GROUP, forget)
                 {
                     DEADLINES.remove(cx.bolt, entry);

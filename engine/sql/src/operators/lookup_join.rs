@@ -65,7 +65,7 @@ fn range_of(table: &[Value], key: &Value) -> std::ops::Range<usize> {
 
 impl LookupJoin {
     fn key(&self, side: usize, row: &[Value]) -> Result<Value, ComponentError> {
-        let key = self.keys[side].iter().map(|one| one.eval(row));
+        let key = self.keys[side].iter().map(|key| key.eval(row));
         Ok(pack_row(&key.collect::<Result<Vec<_>, _>>()?))
     }
 
@@ -82,7 +82,7 @@ impl LookupJoin {
             return self.key(1, row).map(drop);
         }
         let earlier = cx.update_list(&CHANGES, |count| {
-            let earlier = count.pop().and_then(|of| of.as_int()).unwrap_or(0);
+            let earlier = count.pop().and_then(|count| count.as_int()).unwrap_or(0);
             count.push((earlier + 1).into());
             earlier as usize
         });
@@ -109,7 +109,7 @@ impl LookupJoin {
             }
         };
         let is_stable =
-            |one: &Expression| one.as_column().is_some_and(|at| self.primary_key.contains(&at));
+            |expr: &Expression| expr.as_column().is_some_and(|at| self.primary_key.contains(&at));
         // The old row has the same look-up key, unless an update can change that key.
         let mut candidates = match self.primary_key.is_empty() {
             true if change.adds() => 0..0,

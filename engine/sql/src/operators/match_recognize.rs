@@ -28,15 +28,15 @@ impl MatchSpec {
             let (names, name) = (Arc::clone(&names), self.stage_name(at));
             let test = move |event: &Candidate<'_>| {
                 let Some(condition) = &condition else { return true };
-                let current: Vec<Value> = columns.iter().map(|of| event.get(of).clone()).collect();
+                let current: Vec<Value> = columns.iter().map(|at| event.get(at).clone()).collect();
                 let rows = |variable: Option<usize>| {
                     let mut matched = Vec::new();
                     for (number, name) in names.iter().enumerate() {
-                        if variable.is_none_or(|of| of == number) {
+                        if variable.is_none_or(|wanted| wanted == number) {
                             matched.extend(matched_rows(event, name, &columns));
                         }
                     }
-                    if variable.is_none_or(|of| of == at) {
+                    if variable.is_none_or(|wanted| wanted == at) {
                         matched.push(current.clone());
                     }
                     matched
@@ -122,13 +122,13 @@ impl StreamOperator for MatchMeasures {
         let (keys, found) = input.split_at(self.spec.partition.len());
         let [time, stages @ ..] = found else { return Ok(()) };
         // An event with a single field is stored as that field, not as a list.
-        let event = |of: &Value| match self.width {
-            1 => vec![of.clone()],
-            _ => unpack_row(of).to_vec(),
+        let event = |stored: &Value| match self.width {
+            1 => vec![stored.clone()],
+            _ => unpack_row(stored).to_vec(),
         };
         let rows = |variable: Option<usize>| -> Vec<Vec<Value>> {
             let stages = stages.iter().enumerate();
-            let stages = stages.filter(|(at, _)| variable.is_none_or(|of| of == *at));
+            let stages = stages.filter(|(at, _)| variable.is_none_or(|wanted| wanted == *at));
             stages.flat_map(|(_, events)| unpack_row(events).iter().map(event)).collect()
         };
         let mut result = keys.to_vec();

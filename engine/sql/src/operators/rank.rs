@@ -120,7 +120,7 @@ impl TopN {
     fn is_before(&self, stored: &[Value], row: &[Value]) -> bool {
         let order = compare_rows(&self.order, stored, row);
         let wins_tie =
-            || row.get(self.width).map_or(!self.newest_first, |of| stored[self.width] < *of);
+            || row.get(self.width).map_or(!self.newest_first, |value| stored[self.width] < *value);
         order.is_lt() || order.is_eq() && wins_tie()
     }
 

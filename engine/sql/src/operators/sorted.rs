@@ -51,14 +51,14 @@ impl StreamOperator for EventTimeSort {
     }
 
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
-        let is_due = |one: &Value| unpack_row(one)[self.order[0].column] <= Value::Int(at);
+        let is_due = |row: &Value| unpack_row(row)[self.order[0].column] <= Value::Int(at);
         let (mut due, waiting): (Vec<_>, Vec<_>) =
             cx.take_list(&WAITING).into_iter().partition(is_due);
         cx.put_list(&WAITING, waiting);
         cx.bolt.put(LAST_EMITTED, at.into());
         due.sort_by(|a, b| compare_rows(&self.order, unpack_row(a), unpack_row(b)));
-        for one in due {
-            cx.emit(RowKind::Insert, unpack_row(&one))?;
+        for row in due {
+            cx.emit(RowKind::Insert, unpack_row(&row))?;
         }
         Ok(())
     }

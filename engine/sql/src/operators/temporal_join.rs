@@ -67,7 +67,7 @@ impl StreamOperator for TemporalJoin {
             let earlier =
                 entries.chunks_exact(3).take_while(|version| entry_time(version) < at).count();
             let is_known =
-                entries.chunks_exact(3).nth(earlier).is_some_and(|of| entry_time(of) == at);
+                entries.chunks_exact(3).nth(earlier).is_some_and(|entry| entry_time(entry) == at);
             let index = 3 * earlier;
             entries.splice(index..index + if is_known { 3 } else { 0 }, entry);
         }
@@ -99,7 +99,8 @@ impl StreamOperator for TemporalJoin {
             let code = entry[1].as_int().unwrap_or(0);
             let (change, spec) = (decode_kind(&Value::Int(code % LATE_OFFSET)), &self.spec);
             if code >= LATE_OFFSET {
-                let matches = Some(valid.iter().map(|of| unpack_row(&of[2]).to_vec()).collect());
+                let matches =
+                    Some(valid.iter().map(|entry| unpack_row(&entry[2]).to_vec()).collect());
                 LateRow { matches, ..LateRow::new(LateKind::Note, 0, change, left_row) }
                     .report(at, cx);
             }

@@ -49,13 +49,13 @@ fn total_type(call: &AggregateCall) -> SqlType {
 
 impl Fold {
     fn values(&self) -> &[Value] {
-        self.lists.as_ref().map_or(&[], |of| &of.values)
+        self.lists.as_ref().map_or(&[], |lists| &lists.values)
     }
 
     #[inline(always)]
     pub(super) fn add_row(&mut self, call: &AggregateCall, row: &[Value]) -> Outcome {
         if call.function.is_ranking()
-            || !call.filter.as_ref().map_or(Ok(true), |of| of.holds(row))?
+            || !call.filter.as_ref().map_or(Ok(true), |filter| filter.holds(row))?
         {
             return Ok(());
         }
@@ -112,7 +112,7 @@ impl Fold {
             return other
                 .lists
                 .iter()
-                .flat_map(|of| &of.seen)
+                .flat_map(|lists| &lists.seen)
                 .try_for_each(|value| self.add_value(call, value));
         }
         let is_sum = matches!(call.function, Aggregate::Sum | Aggregate::Average);
@@ -137,13 +137,14 @@ impl Fold {
             Aggregate::JsonArray => json::array(values.iter()).into(),
             Aggregate::JsonObject => {
                 let members = values.iter().map(cast::items);
-                json::object(members.filter_map(|of| of[0].as_str().zip(of[1].as_str()))).into()
+                json::object(members.filter_map(|pair| pair[0].as_str().zip(pair[1].as_str())))
+                    .into()
             }
             _ if self.count == 0 => Value::Null,
             Aggregate::Average => average(folded, self.count, ty, call.ty),
             Aggregate::ArrayAgg => cast::list(values.iter().cloned()),
             Aggregate::ListAgg => {
-                let separator = call.args.get(1).and_then(|of| of.as_literal()?.as_str());
+                let separator = call.args.get(1).and_then(|arg| arg.as_literal()?.as_str());
                 let texts: Vec<&str> = values.iter().filter_map(Value::as_str).collect();
                 texts.join(separator.unwrap_or(",")).into()
             }

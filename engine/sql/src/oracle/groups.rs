@@ -32,9 +32,10 @@ struct Group {
 impl<'a> GroupCalls<'a> {
     pub(super) fn new(calls: &'a [AggregateCall], evaluator: &BatchEvaluator<'_>) -> Self {
         let is_sum =
-            |of: &AggregateCall| matches!(of.function, Aggregate::Sum | Aggregate::Average);
-        let is_exact =
-            |of: &AggregateCall| of.is_commutative() || evaluator.ignores_rounding && is_sum(of);
+            |call: &AggregateCall| matches!(call.function, Aggregate::Sum | Aggregate::Average);
+        let is_exact = |call: &AggregateCall| {
+            call.is_commutative() || evaluator.ignores_rounding && is_sum(call)
+        };
         let sensitive = calls.iter().find(|call| evaluator.is_unordered && !is_exact(call));
         let order_dependence = sensitive.map(|call| match call.function {
             Aggregate::FirstValue => "FIRST_VALUE takes the row that arrives first",
@@ -232,7 +233,7 @@ impl Stage for OverlappingWindows<'_> {
         keys.retain(until == i64::MAX, |key, spans| {
             let (first, end) = spans
                 .keys()
-                .fold((i64::MAX, i64::MIN), |all, of| (all.0.min(of.0), all.1.max(of.1)));
+                .fold((i64::MAX, i64::MIN), |all, span| (all.0.min(span.0), all.1.max(span.1)));
             let next_after = |time: i64| {
                 first + (time.clamp(first - step, end - step) - first + step) / step * step
             };

@@ -38,8 +38,8 @@ struct HeldRow {
 /// Returns the column of `column` or `column ± literal`, and the size of the literal.
 fn column_with_offset(expression: &Expression) -> Option<(usize, u64)> {
     match &expression.node {
-        Node::Call(Operation::Arithmetic(Arithmetic::Plus | Arithmetic::Minus), of) => {
-            Some((of[0].as_column()?, of[1].as_literal()?.as_int()?.unsigned_abs()))
+        Node::Call(Operation::Arithmetic(Arithmetic::Plus | Arithmetic::Minus), args) => {
+            Some((args[0].as_column()?, args[1].as_literal()?.as_int()?.unsigned_abs()))
         }
         _ => Some((expression.as_column()?, 0)),
     }
@@ -47,7 +47,10 @@ fn column_with_offset(expression: &Expression) -> Option<(usize, u64)> {
 
 /// Returns the expressions of both sides that the conditions equate.
 fn equated(on: &[Expression], left_width: usize) -> Vec<[Expression; 2]> {
-    on.iter().filter_map(|one| as_equi_join(one, left_width)).map(|(a, b, _)| [a, b]).collect()
+    on.iter()
+        .filter_map(|condition| as_equi_join(condition, left_width))
+        .map(|(a, b, _)| [a, b])
+        .collect()
 }
 
 fn key_of(keys: &[[Expression; 2]], side: usize, row: &[Value]) -> BatchResult<Row> {
@@ -60,19 +63,18 @@ impl<'a> NearJoin<'a> {
         // For two columns: a limit on the milliseconds by which the first exceeds the second.
         let (mut limits, widths) = (BTreeMap::new(), widths(join));
         for condition in on {
-            if let Node::Call(Operation::Compare([less, _, greater]), of) = &condition.node
+            if let Node::Call(Operation::Compare([less, _, greater]), args) = &condition.node
                 && let Some(((a, x), (b, y))) =
-                    column_with_offset(&of[0]).zip(column_with_offset(&of[1]))
+                    column_with_offset(&args[0]).zip(column_with_offset(&args[1]))
             {
                 limits.extend((!greater).then_some(((a, b), x.saturating_add(y))));
                 limits.extend((!less).then_some(((b, a), x.saturating_add(y))));
             }
         }
         let is_time = |at| {
-            join.inputs[0]
-                .columns
-                .get(at)
-                .is_some_and(|of: &Column| matches!(of.role, Role::Rowtime | Role::WindowEnd))
+            join.inputs[0].columns.get(at).is_some_and(|column: &Column| {
+                matches!(column.role, Role::Rowtime | Role::WindowEnd)
+            })
         };
         let (times, reach) = limits.iter().filter(|((left, _), _)| is_time(*left)).find_map(
             |(&(left, right), limit)| {
@@ -105,7 +107,7 @@ impl Stage for NearJoin<'_> {
         self.keys.iter().try_for_each(|key| key[side].eval_onto(row, &FixedEnvironment, buffer))?;
         let held = self.rows.entry(buffer.iter(), Default::default);
         'pairs: for other in
-            held[1 - side].iter_mut().filter(|of| of.time.abs_diff(time) <= self.reach)
+            held[1 - side].iter_mut().filter(|held| held.time.abs_diff(time) <= self.reach)
         {
             buffer.clear();
             push_row(buffer, [row, &other.row][side]);
@@ -127,7 +129,8 @@ impl Stage for NearJoin<'_> {
     }
     fn settle(&mut self, until: i64, emit: Emit<'_>) -> BatchResult<()> {
         self.rows.retain(false, |_, held| {
-            let is_over = |of: &mut HeldRow| of.time.saturating_add_unsigned(self.reach) <= until;
+            let is_over =
+                |held: &mut HeldRow| held.time.saturating_add_unsigned(self.reach) <= until;
             for (side, held) in held.iter_mut().enumerate() {
                 for HeldRow { has_match, mut row, .. } in held.extract_if(.., is_over) {
                     self.row_count -= 1;
@@ -203,14 +206,16 @@ pub(super) fn join_with_late(
     on: &[Expression],
     relation: &Relation,
 ) -> BatchResult<Vec<Row>> {
-    let late: Vec<&LateRow> = late.iter().filter(|one| is_processed(one)).collect();
-    let of_side = |side: usize| late.iter().copied().filter(move |one| one.side == side);
+    let late: Vec<&LateRow> = late.iter().filter(|late| is_processed(late)).collect();
+    let of_side = |side: usize| late.iter().copied().filter(move |late| late.side == side);
     let on_time = [without_late(left, of_side(0))?, without_late(right, of_side(1))?];
     let (inner, width) = (JoinType::InnerOrOuter([false; 2]), relation.inputs[0].width());
     let mut pairs = match NearJoin::new(relation, on, [false; 2]) {
-        Some(join) => {
-            collect_rows(staged(join, on_time.each_ref().map(|of| (scan_rows(of), None)), None))?
-        }
+        Some(join) => collect_rows(staged(
+            join,
+            on_time.each_ref().map(|rows| (scan_rows(rows), None)),
+            None,
+        ))?,
         None => join_rows(&on_time[0], &on_time[1], inner, on, widths(relation))?,
     };
     let (keys, mut by_key) = (equated(on, width), ByKey::<[Vec<&Row>; 2]>::new());
@@ -260,7 +265,7 @@ pub(super) fn join_with_late(
     }
     for side in (0..2).filter(|side| outer[*side]) {
         let nulls = vec![Value::Null; relation.inputs[1 - side].width()];
-        let alone = unmatched.iter().filter(|one| one.side == side).map(|one| &one.row);
+        let alone = unmatched.iter().filter(|late| late.side == side).map(|late| &late.row);
         for row in on_time[side].iter().chain(alone) {
             match matched[side].get_mut(row).filter(|copies| **copies > 0) {
                 Some(copies) => *copies -= 1,

@@ -62,10 +62,10 @@ impl Meaning {
         }
         expected.into_iter().for_each(|row| *surplus.entry(row).or_default() -= 1);
         let mut wrong: Vec<_> = surplus.into_iter().filter(|(_, times)| *times != 0).collect();
-        let has_floats = |row: &[Value]| row.iter().any(|of| matches!(of, Value::Float(_)));
+        let has_floats = |row: &[Value]| row.iter().any(|value| matches!(value, Value::Float(_)));
         for at in 0..wrong.len() {
             let Some(((row, times), later)) = wrong[at..].split_first_mut() else { continue };
-            let is_near = |of: &&mut (Vec<Value>, i64)| row.iter().zip(&of.0).all(is_close);
+            let is_near = |other: &&mut (Vec<Value>, i64)| row.iter().zip(&other.0).all(is_close);
             if has_floats(row)
                 && let Some((_, near)) = later.iter_mut().find(is_near)
             {

@@ -168,9 +168,9 @@ impl<'a> Env<'a> {
     }
 
     fn select(&self, select: &Select) -> Known<Grid> {
-        let one = Grid { labels: Vec::new(), rows: vec![Vec::new()] };
+        let one_row = Grid { labels: Vec::new(), rows: vec![Vec::new()] };
         let Grid { labels, rows } =
-            select.from.iter().try_fold(one, |left, next| self.join(left, next))?;
+            select.from.iter().try_fold(one_row, |left, next| self.join(left, next))?;
         let mut kept = Vec::new();
         for row in rows {
             if self.at(&labels, &row).holds(select.filter.as_ref())? {
@@ -185,16 +185,16 @@ impl<'a> Env<'a> {
                 items.push(item);
             };
             match item {
-                SelectItem::Wildcard(..) if select.from.iter().any(|of| of.using.is_some()) => {
+                SelectItem::Wildcard(..) if select.from.iter().any(|item| item.using.is_some()) => {
                     return unknown("`*` after USING");
                 }
                 SelectItem::Wildcard(table, _) => (labels.iter().enumerate())
-                    .filter(|(_, of)| table.as_ref().is_none_or(|table| table.name == of.0))
-                    .for_each(|(at, of)| add(&of.1, Ok(at))),
+                    .filter(|(_, label)| table.as_ref().is_none_or(|table| table.name == label.0))
+                    .for_each(|(at, label)| add(&label.1, Ok(at))),
                 SelectItem::Expr(expr, alias) => {
                     let own =
                         if let ExprKind::Name(path) = &expr.kind { path.last() } else { None };
-                    add(alias.as_ref().or(own).map_or("", |of| &of.name), Err(expr));
+                    add(alias.as_ref().or(own).map_or("", |ident| &ident.name), Err(expr));
                 }
             }
         }
@@ -208,7 +208,7 @@ impl<'a> Env<'a> {
             }
             Ok(())
         };
-        let aggregates = items.iter().filter_map(|of| of.err()).any(values::has_aggregate);
+        let aggregates = items.iter().filter_map(|item| item.err()).any(values::has_aggregate);
         if aggregates || !select.group.is_empty() || select.having.is_some() {
             self.at(&labels, &[]).for_each_group(select, &kept, &mut emit)?;
         } else {
@@ -308,9 +308,9 @@ impl<'a> Env<'a> {
         let mut using = Vec::new();
         for (at, (_, name)) in right.labels.iter().enumerate() {
             let is_named =
-                |all: &Vec<Ident>| all.is_empty() || all.iter().any(|of| of.name == *name);
+                |all: &Vec<Ident>| all.is_empty() || all.iter().any(|other| other.name == *name);
             if clause.using.as_ref().is_some_and(is_named)
-                && let Some(own) = left.labels.iter().position(|of| of.1 == *name)
+                && let Some(own) = left.labels.iter().position(|label| label.1 == *name)
             {
                 using.push([own, left.labels.len() + at]);
             }
@@ -373,8 +373,10 @@ impl<'a> Env<'a> {
                     .into_iter()
                     .zip(1..)
                     .map(|(item, at)| [item, Datum::Int(at)][..width].to_vec());
-                let name =
-                    alias.filter(|_| width == 1).map(|of| of.name.clone()).unwrap_or_default();
+                let name = alias
+                    .filter(|_| width == 1)
+                    .map(|alias| alias.name.clone())
+                    .unwrap_or_default();
                 Grid { labels: vec![(String::new(), name); width], rows: rows.collect() }
             }
         };
@@ -386,7 +388,7 @@ impl<'a> Env<'a> {
 
     fn named(&self, name: &Ident) -> Known<Rc<Grid>> {
         let (position, local) =
-            (name.location.start, self.with.iter().rfind(|of| of.0 == name.name));
+            (name.location.start, self.with.iter().rfind(|view| view.0 == name.name));
         if let Some(grid) = self.cache.borrow().get(&position) {
             return Ok(grid.clone());
         }
@@ -399,9 +401,13 @@ impl<'a> Env<'a> {
             (None, Some(WrittenSource::Table(at))) => {
                 let (columns, rows) = (self.read)(*at)?;
                 let line = |row: &Vec<Value>| {
-                    row.iter().zip(&columns).map(|(value, of)| Datum::new(value, of.ty)).collect()
+                    row.iter()
+                        .zip(&columns)
+                        .map(|(value, column)| Datum::new(value, column.ty))
+                        .collect()
                 };
-                let labels = columns.iter().map(|of| (String::new(), of.name.clone())).collect();
+                let labels =
+                    columns.iter().map(|column| (String::new(), column.name.clone())).collect();
                 Grid { labels, rows: rows.iter().map(line).collect() }
             }
             _ => return unknown(format!("the table `{}`", name.name)),
@@ -413,10 +419,11 @@ impl<'a> Env<'a> {
     fn windows(&self, input: Grid, call: &WindowCall) -> Known<Grid> {
         let mut lengths = Vec::from_iter(&call.lengths);
         let place = |name: &Ident| {
-            ["SIZE", "OFFSET"].iter().position(|of| name.name.eq_ignore_ascii_case(of))
+            ["SIZE", "OFFSET"].iter().position(|known| name.name.eq_ignore_ascii_case(known))
         };
         lengths.sort_by_key(|(name, _)| name.as_ref().and_then(place));
-        let mut lengths = lengths.iter().map(|of| self.millis(&of.1)).collect::<Known<Vec<_>>>()?;
+        let mut lengths =
+            lengths.iter().map(|length| self.millis(&length.1)).collect::<Known<Vec<_>>>()?;
         let kind = call.name.name.to_ascii_uppercase();
         if kind == "TUMBLE" {
             lengths.insert(0, lengths[0]);
@@ -451,7 +458,7 @@ impl<'a> Env<'a> {
         }
         let added = ["window_start", "window_end", "window_time"]
             .map(|name| (String::new(), name.to_string()));
-        if input.labels.iter().any(|of| added.iter().any(|new| new.1 == of.1)) {
+        if input.labels.iter().any(|label| added.iter().any(|new| new.1 == label.1)) {
             return unknown("windows over columns of other windows");
         }
         Ok(Grid { labels: [&input.labels[..], &added].concat(), rows })

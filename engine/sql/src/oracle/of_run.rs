@@ -62,7 +62,7 @@ pub(crate) struct JobOracle {
 
 impl JobOracle {
     fn stage(&self, component: &str) -> Option<&Stage> {
-        self.stages.iter().rfind(|of| of.component == component)
+        self.stages.iter().rfind(|stage| stage.component == component)
     }
 }
 
@@ -84,10 +84,10 @@ impl WholeInput for JobOracle {
         self.sinks[0].1.column_types()
     }
     fn table_of(&self, component: &str, run: &WholeRun<'_>) -> Option<Vec<Row>> {
-        let stage = self.stage(component).filter(|of| of.adds_up)?;
+        let stage = self.stage(component).filter(|stage| stage.adds_up)?;
         let (_, oracle) = self.sinks.iter().find(|(name, _)| name == run.sink)?;
         // A spout emits its records as they are, also those that replace others.
-        if oracle.tables.iter().any(|of| of.name == component) {
+        if oracle.tables.iter().any(|table| table.name == component) {
             return None;
         }
         let meaning = oracle.evaluate(run, |evaluator| evaluator.meaning(&stage.relation)).ok()?;
@@ -169,12 +169,12 @@ impl WholeInput for QueryOracle {
         let planned = self
             .hazards
             .iter()
-            .filter(|of| of.can_have_occurred(run.late, changes_lookups))
+            .filter(|hazard| hazard.can_have_occurred(run.late, changes_lookups))
             .cloned();
-        let hazard = |of: PlanHazard| RunHazard {
-            name: of.kind.name(),
-            offset: of.location.start,
-            cause: format!("{}. Remedy: {}", of.message, of.remedy),
+        let hazard = |hazard: PlanHazard| RunHazard {
+            name: hazard.kind.name(),
+            offset: hazard.location.start,
+            cause: format!("{}. Remedy: {}", hazard.message, hazard.remedy),
         };
         planned.chain(of_input).map(hazard).collect()
     }
@@ -187,28 +187,32 @@ impl QueryOracle {
         };
         let scanned = self.relation.scanned_tables();
         let input = scanned.iter().flat_map(|at| partitions(&self.tables[*at], run));
-        if input.map(|of| of.log.len()).sum::<u64>() > naive::MAX_RECORDS {
+        if input.map(|partition| partition.log.len()).sum::<u64>() > naive::MAX_RECORDS {
             return naive::unknown(format!("more than {} records", naive::MAX_RECORDS));
         }
-        if run.late.iter().any(|late| self.event_time_operators.iter().any(|of| late.bolt == of.1))
+        if run
+            .late
+            .iter()
+            .any(|late| self.event_time_operators.iter().any(|operator| late.bolt == operator.1))
         {
             return naive::unknown("late rows");
         }
         // Only here do values change their type without a CAST.
-        let unknown_type =
-            |of: &Relation| of.columns.iter().map(|of| of.ty).find(|ty| !naive::is_known_type(*ty));
+        let unknown_type = |relation: &Relation| {
+            relation.columns.iter().map(|column| column.ty).find(|ty| !naive::is_known_type(*ty))
+        };
         if let Some(ty) = unknown_type(&self.relation) {
             return naive::unknown(ty);
         } else if self
             .relation
-            .any(&|of| matches!(of.operator, Operator::Union) && unknown_type(of).is_some())
+            .any(&|part| matches!(part.operator, Operator::Union) && unknown_type(part).is_some())
         {
             return naive::unknown("the types of this union");
         }
         match self.meaning(run) {
             Ok(meaning) if !meaning.unstable.is_empty() => return Err(READS_THE_CLOCK.into()),
             Err(BatchEvalError::StreamOnly)
-                if run.late.iter().any(|of| of.bolt.starts_with("match")) =>
+                if run.late.iter().any(|late| late.bolt.starts_with("match")) =>
             {
                 return naive::unknown("late rows");
             }
@@ -283,17 +287,19 @@ impl QueryOracle {
     /// Whether the sink can get a retraction that differs from its row, and then misses that row.
     fn can_retract_other_rows(&self) -> bool {
         self.retracts_whole_rows
-            && self.hazards.iter().any(|of| of.kind == HazardKind::NonDeterministic)
+            && self.hazards.iter().any(|hazard| hazard.kind == HazardKind::NonDeterministic)
     }
 
     /// Returns the wrong rows of the sink, as [`Meaning::difference`] does. A retraction that
     /// differs from its row is wrong with any meaning.
     pub(crate) fn difference(&self, meaning: Option<&Meaning>, found: &RowCounts) -> RowCounts {
-        let wrong = meaning.map(|of| of.difference(self.upsert_key(), found)).unwrap_or_default();
+        let wrong =
+            meaning.map(|meaning| meaning.difference(self.upsert_key(), found)).unwrap_or_default();
         match wrong.is_empty() && self.can_retract_other_rows() {
             true => {
                 // The rows that stay are those that equal such a retraction in the stable columns.
-                let masked = |row: &Row| meaning.map_or_else(|| row.clone(), |of| of.masked(row));
+                let masked =
+                    |row: &Row| meaning.map_or_else(|| row.clone(), |meaning| meaning.masked(row));
                 let unmatched = found.iter().filter(|(_, times)| **times < 0);
                 let unmatched: BTreeSet<Row> = unmatched.map(|(row, _)| masked(row)).collect();
                 found
@@ -346,13 +352,14 @@ fn partitions<'a>(
     table: &Table,
     run: &WholeRun<'a>,
 ) -> impl Iterator<Item = &'a ReadPartition<'a>> {
-    run.input.iter().filter(|of| of.spout == table.name)
+    run.input.iter().filter(|partition| partition.spout == table.name)
 }
 
 /// Returns the records of a table with their positions, partition by partition.
 fn records(table: &Table, run: &WholeRun<'_>) -> impl Iterator<Item = (Record, Root)> {
-    partitions(table, run)
-        .flat_map(|of| of.log.records().zip((0..).map(|at| Root::new(of.in_topic, at))))
+    partitions(table, run).flat_map(|partition| {
+        partition.log.records().zip((0..).map(|at| Root::new(partition.in_topic, at)))
+    })
 }
 
 fn is_static(table: &Table) -> bool {
@@ -361,7 +368,9 @@ fn is_static(table: &Table) -> bool {
 
 /// Returns a table of inserts, whose rows stay in the input.
 fn inserts(table: &Table, cache: &RowCache, run: &WholeRun<'_>) -> BatchResult<TableContents> {
-    let partitions = partitions(table, run).map(|of| (of.in_topic, of.log.clone())).collect();
+    let partitions = partitions(table, run)
+        .map(|partition| (partition.in_topic, partition.log.clone()))
+        .collect();
     let records = TableScan { table: table.clone(), cache: cache.clone(), partitions };
     let is_single_partition = records.is_single_partition()?;
     let is_flink_table = table.description.connector != TableConnector::Scenario;

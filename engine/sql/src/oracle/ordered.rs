@@ -35,19 +35,19 @@ pub(super) struct FrameRows {
 }
 
 impl Frames<'_> {
-    fn emit_until(&self, until: i64, of: &mut FrameRows, emit: Emit<'_>) -> BatchResult<()> {
+    fn emit_until(&self, until: i64, state: &mut FrameRows, emit: Emit<'_>) -> BatchResult<()> {
         let Frames { order, calls, frame, .. } = *self;
-        let (rows, folds) = (&mut of.rows, &mut of.folds);
-        rows[of.emitted..].sort_by(|a, b| compare_rows(order, a, b));
+        let (rows, folds) = (&mut state.rows, &mut state.folds);
+        rows[state.emitted..].sort_by(|a, b| compare_rows(order, a, b));
         let has = |wanted: fn(Aggregate) -> bool| calls.iter().any(|call| wanted(call.function));
-        if self.is_unordered && has(|of| matches!(of, Aggregate::Variance { .. })) {
+        if self.is_unordered && has(|function| matches!(function, Aggregate::Variance { .. })) {
             return Err(BatchEvalError::OrderDependent("a variance is rounded after each row"));
         }
-        let by_position =
-            frame.by_rows || has(|of| matches!(of, Aggregate::RowNumber | Aggregate::Lag(_)));
+        let by_position = frame.by_rows
+            || has(|function| matches!(function, Aggregate::RowNumber | Aggregate::Lag(_)));
         let time = |row: &Row| time_of(row, order.first().map(|by| by.column));
-        let (mut output, mut folded, mut needed) = (Row::new(), of.emitted, 0);
-        let peer_groups = rows[of.emitted..].chunk_by(|a, b| compare_rows(order, a, b).is_eq());
+        let (mut output, mut folded, mut needed) = (Row::new(), state.emitted, 0);
+        let peer_groups = rows[state.emitted..].chunk_by(|a, b| compare_rows(order, a, b).is_eq());
         for peers in peer_groups.take_while(|peers| time(&peers[0]) <= until) {
             // A sum of doubles, for example, depends on the order of its values.
             let differs = |row: &Row| match by_position {
@@ -63,8 +63,8 @@ impl Frames<'_> {
                     "different rows are equal in the ORDER BY of an OVER",
                 ));
             }
-            let (start, end) = (of.emitted, of.emitted + peers.len());
-            (of.emitted, of.peer_groups) = (end, of.peer_groups + 1);
+            let (start, end) = (state.emitted, state.emitted + peers.len());
+            (state.emitted, state.peer_groups) = (end, state.peer_groups + 1);
             for at in start..end {
                 let first = match frame.preceding {
                     None => folded,
@@ -82,9 +82,9 @@ impl Frames<'_> {
                 for (call, fold) in calls.iter().zip(&mut *folds) {
                     rows[first..folded].iter().try_for_each(|row| fold.add_row(call, row))?;
                     output.push(match call.function {
-                        Aggregate::RowNumber => ((of.forgotten + at + 1) as i64).into(),
-                        Aggregate::Rank => ((of.forgotten + start + 1) as i64).into(),
-                        Aggregate::DenseRank => (of.peer_groups as i64).into(),
+                        Aggregate::RowNumber => ((state.forgotten + at + 1) as i64).into(),
+                        Aggregate::Rank => ((state.forgotten + start + 1) as i64).into(),
+                        Aggregate::DenseRank => (state.peer_groups as i64).into(),
                         Aggregate::Lag(back) => {
                             needed = needed.min(at.saturating_sub(back));
                             at.checked_sub(back)
@@ -97,7 +97,7 @@ impl Frames<'_> {
             }
         }
         rows.drain(..needed);
-        (of.emitted, of.forgotten) = (of.emitted - needed, of.forgotten + needed);
+        (state.emitted, state.forgotten) = (state.emitted - needed, state.forgotten + needed);
         Ok(())
     }
 }
@@ -114,9 +114,9 @@ impl Stage for Frames<'_> {
     }
     fn settle(&mut self, until: i64, emit: Emit<'_>) -> BatchResult<()> {
         let (mut keys, mut kept) = (std::mem::replace(&mut self.keys, ByKey::new()), 0);
-        keys.retain(until == i64::MAX, |_, of| {
-            self.emit_until(until, of, emit)?;
-            kept += of.rows.len();
+        keys.retain(until == i64::MAX, |_, frame| {
+            self.emit_until(until, frame, emit)?;
+            kept += frame.rows.len();
             Ok(true)
         })?;
         (self.keys, self.row_count) = (keys, kept);

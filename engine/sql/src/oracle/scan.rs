@@ -205,9 +205,9 @@ impl<T, A: Array<Item = Value>> ByKey<T, A> {
         let at = self
             .index
             .find(hash, |(_, at)| self.entries[*at].0.iter().eq(&self.key))
-            .map_or(next, |of| of.1);
+            .map_or(next, |entry| entry.1);
         if at == next {
-            self.index.insert_unique(hash, (hash, at), |of| of.0);
+            self.index.insert_unique(hash, (hash, at), |entry| entry.0);
             self.entries.push((self.key[..].into(), new()));
         }
         &mut self.entries[at].1
@@ -228,7 +228,7 @@ impl<T, A: Array<Item = Value>> ByKey<T, A> {
         for (key, mut value) in std::mem::replace(&mut self.entries, kept) {
             if visit(&key, &mut value)? {
                 let hash = fingerprint(&key);
-                self.index.insert_unique(hash, (hash, self.entries.len()), |of| of.0);
+                self.index.insert_unique(hash, (hash, self.entries.len()), |entry| entry.0);
                 self.entries.push((key, value));
             }
         }

@@ -22,7 +22,7 @@ fn is_unstable(expression: &Expression, unstable: &ColumnSet) -> bool {
 pub(crate) fn unstable_columns(table: &Table) -> ColumnSet {
     let mut columns = ColumnSet::new();
     for (at, computed) in table.computed.iter().enumerate() {
-        if computed.as_ref().is_some_and(|of| is_unstable(of, &columns)) {
+        if computed.as_ref().is_some_and(|expr| is_unstable(expr, &columns)) {
             columns.insert(at);
         }
     }
@@ -52,12 +52,14 @@ impl Instability {
             _ => input.range(..relation.width()).copied().collect(),
         };
         let decides = match &relation.operator {
-            Operator::Step(Step::Filter(one) | Step::Repeat(one)) => reads(one),
+            Operator::Step(Step::Filter(expr) | Step::Repeat(expr)) => reads(expr),
             Operator::Step(Step::LookUp { on, .. }) => on.iter().any(reads),
-            Operator::Step(Step::Unnest(of)) => reads(&of.collection) || of.on.iter().any(reads),
+            Operator::Step(Step::Unnest(unnest)) => {
+                reads(&unnest.collection) || unnest.on.iter().any(reads)
+            }
             Operator::Step(Step::Windows(time, _)) => has(&[*time]),
             Operator::Join { on, as_of, .. } => {
-                let times = as_of.as_ref().map(|of| of.times);
+                let times = as_of.as_ref().map(|as_of| as_of.times);
                 let left = relation.inputs[0].width();
                 on.iter().any(reads) || times.is_some_and(|[a, b]| has(&[a, left + b]))
             }

@@ -35,7 +35,9 @@ impl Stage {
         for step in steps {
             let mut columns = relation.columns.clone();
             match step {
-                Step::Extend(more) => columns.extend(more.iter().map(|of| Column::new("", of.ty))),
+                Step::Extend(more) => {
+                    columns.extend(more.iter().map(|expr| Column::new("", expr.ty)))
+                }
                 Step::Format(shown, _) => {
                     columns.truncate(shown.len());
                     is_formatted = true;
@@ -70,17 +72,17 @@ pub(crate) fn label_kind(value: &Value) -> (&'static str, Value) {
 
 fn hidden_columns(relation: &Relation, tables: &[Table]) -> Vec<bool> {
     let inputs =
-        || Vec::from_iter(relation.inputs.iter().flat_map(|of| hidden_columns(of, tables)));
+        || Vec::from_iter(relation.inputs.iter().flat_map(|input| hidden_columns(input, tables)));
     let mut hidden = match &relation.operator {
         Operator::Table(at) => tables[*at].used.iter().map(|is_used| !is_used).collect(),
         Operator::Step(Step::Project(all)) => {
             let input = inputs();
-            all.iter().map(|of| of.as_column().is_some_and(|at| input[at])).collect()
+            all.iter().map(|expr| expr.as_column().is_some_and(|at| input[at])).collect()
         }
         // A constant key sends all rows to one task.
         Operator::Step(Step::Extend(more)) => inputs()
             .into_iter()
-            .chain(more.iter().map(|of| matches!(of.node, Node::Literal(_))))
+            .chain(more.iter().map(|expr| matches!(expr.node, Node::Literal(_))))
             .collect(),
         Operator::Step(_)
         | Operator::Join { .. }

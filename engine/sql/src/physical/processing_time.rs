@@ -32,7 +32,7 @@ fn lookup_cache(table: &TableDescription) -> Result<Option<LookupCache>, Setting
         let parse = |text: &str| Some((parse_duration(text)?.as_nanos() / 1_000_000) as i64);
         limit(found, parse, "write a duration such as '10 min'")
     };
-    let max_rows = limit(find("max-rows", "max-rows"), |of| of.parse().ok(), "write a number")?;
+    let max_rows = limit(find("max-rows", "max-rows"), |text| text.parse().ok(), "write a number")?;
     let is_on = match table.option("lookup.cache") {
         Some(kind) if kind.eq_ignore_ascii_case("PARTIAL") => true,
         // Passed over: each look-up sees the current rows.
@@ -79,7 +79,7 @@ impl PhysicalPlanner<'_> {
             && target.is_some_and(|target| target.accepts == ChangelogMode::Upsert);
         self.untimed.extend(changes.emitters.clone());
         self.is_order_sensitive = true;
-        let keys = on.iter().filter_map(|one| as_equi_join(one, widths[0]));
+        let keys = on.iter().filter_map(|condition| as_equi_join(condition, widths[0]));
         let keys: (Vec<_>, Vec<_>) = keys.map(|(left, right, _)| (left, right)).unzip();
         let is_unique = |at: &usize| keys.1.iter().any(|key| key.as_column() == Some(*at));
         let mut traits = rows.changes.clone();
@@ -100,9 +100,9 @@ impl PhysicalPlanner<'_> {
                 && !drops_update_before(&steps)
                 && !is_deleted_by_key,
             initial: [].into(),
-            is_static: table.initial.as_ref().is_some_and(|of| of.is_static),
+            is_static: table.initial.as_ref().is_some_and(|initial| initial.is_static),
         }
-        .with_rows(table.initial.as_ref().map_or(&[], |of| &of.rows));
+        .with_rows(table.initial.as_ref().map_or(&[], |initial| &initial.rows));
         let traits = traits_after(traits, &steps);
         let inputs = [(&rows, &widths[..1]), (&changes, &widths[1..])];
         let name = self.add_bolt(

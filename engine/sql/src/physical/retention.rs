@@ -73,7 +73,9 @@ impl PhysicalPlanner<'_> {
             let input = &relation.inputs[side];
             let effect = format!("a join forgets the rows of its {} side", ["left", "right"][side]);
             let ttl = self.ttl(ttl[side], Some(location), &effect);
-            if let Some(state) = ttl.and(self.hazards.last_mut()).and_then(|of| of.state.as_mut()) {
+            if let Some(state) =
+                ttl.and(self.hazards.last_mut()).and_then(|hazard| hazard.state.as_mut())
+            {
                 state.side = side;
             }
             // The search by key is slower than that by the whole row, which finds the same unless

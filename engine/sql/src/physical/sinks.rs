@@ -123,8 +123,10 @@ pub(crate) fn explain(job: &Job) -> Result<String, SettingsError> {
         let details: String = key.into_iter().chain(materializer).collect();
         planner.end_line(line, &format!("Sink `{}`{details}", insert.sink));
     }
-    let hazards =
-        planner.hazards.iter().map(|of| format!("Hazard {}: {}", of.kind.name(), of.message));
+    let hazards = planner
+        .hazards
+        .iter()
+        .map(|hazard| format!("Hazard {}: {}", hazard.kind.name(), hazard.message));
     let lines = planner.explanation.into_iter().flat_map(|text| text.lines).chain(hazards);
     Ok(lines.map(|line| line + "\n").collect())
 }
@@ -150,7 +152,8 @@ pub(crate) fn traits_of(job: &Job, insert: &Insert, part: &Relation) -> Option<C
 
 /// Returns the primary key of a table among its written columns, if the table takes upserts.
 pub(crate) fn upsert_columns(table: &TableDescription) -> Option<Vec<usize>> {
-    let index = |at: &usize| table.columns[..*at].iter().filter(|of| of.is_written()).count();
+    let index =
+        |at: &usize| table.columns[..*at].iter().filter(|column| column.is_written()).count();
     let is_keyed = table.accepts == ChangelogMode::Upsert && !table.key.is_empty();
     is_keyed.then(|| table.key.iter().map(index).collect())
 }
@@ -176,7 +179,8 @@ impl<'a> PhysicalPlanner<'a> {
         message: String,
         remedy: &str,
     ) {
-        let location = location.filter(|of| !of.is_empty()).unwrap_or(&self.insert.location);
+        let location =
+            location.filter(|location| !location.is_empty()).unwrap_or(&self.insert.location);
         let (sink, location, remedy) = (self.insert.sink.clone(), location.clone(), remedy.into());
 
         let hazard = PlanHazard { kind, sink, location, message, remedy, state: None };
@@ -200,13 +204,15 @@ impl<'a> PhysicalPlanner<'a> {
         self.sinks_change_events = insert.is_keyed && scans_change_events(query, self.tables);
         self.has_mini_batch = false;
         let shown = field_names(columns).into_iter().zip(columns);
-        let encoder = insert.target.map(|at| &self.tables[at]).filter(|of| of.writes_records());
+        let encoder =
+            insert.target.map(|at| &self.tables[at]).filter(|table| table.writes_records());
         let encoder = encoder.map(|table| Arc::new(table.clone()) as _);
-        let format = Step::Format(shown.map(|(name, of)| (name, of.ty)).collect(), encoder);
+        let format = Step::Format(shown.map(|(name, column)| (name, column.ty)).collect(), encoder);
         let constraints = target.and_then(|table| SinkConstraints::of(table, &insert.settings));
         let drops_updates = insert.settings.drops_nulls
             && constraints.as_ref().is_some_and(|constraints| constraints.needs_whole_rows);
-        let checks = Vec::from_iter(constraints.map(|of| Step::Enforce(Arc::new(of))));
+        let checks =
+            Vec::from_iter(constraints.map(|constraints| Step::Enforce(Arc::new(constraints))));
         let steps = [checks.clone(), vec![format.clone()]].concat();
         let add_step = |input: Relation, step: &Step| input.step(step.clone(), columns.clone());
         let relation = steps.iter().fold(query.clone(), add_step);
@@ -282,7 +288,8 @@ impl<'a> PhysicalPlanner<'a> {
         let (sink_key, keys) = (ColumnSet::from_iter(key.to_vec()), self.upsert_keys().of(query));
         let has_key = keys.iter().any(|key| key.is_subset(&sink_key));
         self.check_on_conflict(table, &sink_key)?;
-        let has_updates = traits_of(self.job, self.insert, query).is_some_and(|of| of.has_updates);
+        let has_updates =
+            traits_of(self.job, self.insert, query).is_some_and(|traits| traits.has_updates);
         let waits = matches!(on_conflict, Some(OnConflict::Nothing | OnConflict::Error));
         let materializes = match settings.upsert_materialize {
             UpsertMaterialize::None => false,
@@ -400,7 +407,8 @@ impl<'a> PhysicalPlanner<'a> {
         is_replay: bool,
     ) -> Vec<UnstableValue> {
         let is_repeated = &|part: &Relation| {
-            is_replay || traits_of(self.job, self.insert, part).is_some_and(|of| of.has_updates)
+            is_replay
+                || traits_of(self.job, self.insert, part).is_some_and(|traits| traits.has_updates)
         };
         let (tables, settings) = (self.tables, &self.insert.settings);
         let mut check =
@@ -491,11 +499,11 @@ impl<'a> PhysicalPlanner<'a> {
         let mut hazards: Vec<PlanHazard> = of_sink.cloned().collect();
         let is_timed = |input: &SinkInput| input.relation.uses_event_time();
         let has_passing_rows =
-            |(_, of): &(_, SinkInput)| of.stream.changes.has_deletes || is_timed(of);
+            |(_, input): &(_, SinkInput)| input.stream.changes.has_deletes || is_timed(input);
         let is_unique = |key: &Vec<usize>| {
             let keys = self.upsert_keys().of(&self.insert.relation);
             inputs.len() == 1
-                && keys.iter().any(|of| of.iter().eq(&ColumnSet::from_iter(key.clone())))
+                && keys.iter().any(|other| other.iter().eq(&ColumnSet::from_iter(key.clone())))
         };
         // Many plans allow this and few runs show it, so it is not among the hazards of the plan.
         if self.is_order_sensitive
@@ -511,14 +519,19 @@ impl<'a> PhysicalPlanner<'a> {
                 state: None,
             });
         }
-        let keeps_rows = |of: &Insert| {
-            !of.settings.drops_nulls && of.settings.length_enforcer == LengthEnforcer::Ignore
+        let keeps_rows = |insert: &Insert| {
+            !insert.settings.drops_nulls
+                && insert.settings.length_enforcer == LengthEnforcer::Ignore
         };
-        let written =
-            inputs.iter().map(|(of, _)| of.written.clone().filter(|_| keeps_rows(of))).collect();
+        let written = inputs
+            .iter()
+            .map(|(insert, _)| insert.written.clone().filter(|_| keeps_rows(insert)))
+            .collect();
         let unknowable = inputs.iter().find_map(|(_, input)| input.unknowable);
-        let (mut queries, operators): (Vec<_>, Vec<_>) =
-            inputs.into_iter().map(|(_, of)| (of.relation, of.event_time_operators)).unzip();
+        let (mut queries, operators): (Vec<_>, Vec<_>) = inputs
+            .into_iter()
+            .map(|(_, input)| (input.relation, input.event_time_operators))
+            .unzip();
         let relation = match queries.len() {
             1 => queries.remove(0),
             _ => {

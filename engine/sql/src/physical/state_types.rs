@@ -15,14 +15,14 @@ fn fields(relation: &Relation, tables: &[Table]) -> Vec<StateField> {
     let row = Vec::from_iter(relation.inputs.iter().flat_map(|input| fields(input, tables)));
     let result = |call| StateField::of_call(call, &row);
     let mut known: Vec<_> = match (&relation.operator, projection(relation)) {
-        (_, Some(all)) => all.iter().map(|one| StateField::of(one, &row)).collect(),
+        (_, Some(all)) => all.iter().map(|expr| StateField::of(expr, &row)).collect(),
         (Operator::Table(at), _) => {
             let table = &tables[*at];
             table
                 .description
                 .columns
                 .iter()
-                .map(|of| StateField::new(format!("{}.{}", table.name, of.name), of.ty))
+                .map(|column| StateField::new(format!("{}.{}", table.name, column.name), column.ty))
                 .collect()
         }
         (Operator::Group { keys, calls, .. }, _) => {
@@ -36,13 +36,14 @@ fn fields(relation: &Relation, tables: &[Table]) -> Vec<StateField> {
     };
     known.truncate(relation.width());
     let added = relation.columns.iter().enumerate().skip(known.len());
-    known.extend(added.map(|(at, of)| StateField::new(format!("${at}"), of.ty)));
+    known.extend(added.map(|(at, column)| StateField::new(format!("${at}"), column.ty)));
     known
 }
 
 /// Describes the state of the bolts that compute the root of `relation`.
 pub(super) fn of(relation: &Relation, tables: &[Table]) -> StateTypes {
-    let row = |of: &Relation| list(of.columns.iter().map(|column| column.ty.to_string()));
+    let row =
+        |relation: &Relation| list(relation.columns.iter().map(|column| column.ty.to_string()));
     let input = relation.inputs.first().unwrap_or(relation);
     let (keys, layout) = match &relation.operator {
         Operator::Group { keys, calls, .. } => (&keys[..], accumulators(calls)),
@@ -62,7 +63,9 @@ pub(super) fn of(relation: &Relation, tables: &[Table]) -> StateTypes {
                 JoinType::Anti => "anti",
             };
             // A stored row also has the keys that are no columns, or a constant if there is no key.
-            let keys = Vec::from_iter(on.iter().filter_map(|one| as_equi_join(one, input.width())));
+            let keys = Vec::from_iter(
+                on.iter().filter_map(|condition| as_equi_join(condition, input.width())),
+            );
             let left = keys.iter().filter(|key| key.0.as_column().is_none()).count();
             let computed =
                 match (left, keys.iter().filter(|key| key.1.as_column().is_none()).count()) {
@@ -79,7 +82,7 @@ pub(super) fn of(relation: &Relation, tables: &[Table]) -> StateTypes {
         stored.extend(Vec::from_iter(keys.iter().map(|at| stored[*at].clone())));
     }
     let key = list(keys.iter().map(|at| input.columns[*at].ty.to_string()));
-    StateTypes { key, layout, meanings: stored.into_iter().map(|of| of.meaning).collect() }
+    StateTypes { key, layout, meanings: stored.into_iter().map(|field| field.meaning).collect() }
 }
 
 fn accumulators(calls: &[AggregateCall]) -> String {

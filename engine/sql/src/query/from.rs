@@ -132,11 +132,14 @@ impl Planner<'_> {
         }
         // A comparison with a constant is a key, too.
         let width = sides[0].width();
-        let is_constant_key = |one: &Expression| {
-            matches!(&one.node, Node::Call(EQUAL, of)
-                if of[0].as_column() >= Some(width) && of[1].as_literal().is_some())
+        let is_constant_key = |condition: &Expression| {
+            matches!(&condition.node, Node::Call(EQUAL, args)
+                if args[0].as_column() >= Some(width) && args[1].as_literal().is_some())
         };
-        if !on.iter().any(|one| as_equi_join(one, width).is_some() || is_constant_key(one)) {
+        if !on
+            .iter()
+            .any(|condition| as_equi_join(condition, width).is_some() || is_constant_key(condition))
+        {
             let help = "compare a column of the table with `=`";
             return Err(error_at(locations[1], "a look-up needs a key, and ON has none", help));
         }
@@ -160,14 +163,15 @@ impl Planner<'_> {
             return Err(error_at(locations[0], "this table has no versions", help));
         };
         let column = |expr: &Expression| match &expr.node {
-            Node::Call(Operation::Cast { .. } | Operation::Coalesce, of) if of.len() == 1 => {
-                of[0].as_column()
+            Node::Call(Operation::Cast { .. } | Operation::Coalesce, args) if args.len() == 1 => {
+                args[0].as_column()
             }
             _ => expr.as_column(),
         };
-        let compared = |one: &Expression| column(&as_equi_join(one, sides[0].width())?.1);
+        let compared =
+            |condition: &Expression| column(&as_equi_join(condition, sides[0].width())?.1);
         let find = |at: &usize| {
-            on.iter().position(|one| compared(one) == Some(*at)).ok_or_else(|| {
+            on.iter().position(|condition| compared(condition) == Some(*at)).ok_or_else(|| {
                 let name = &right.columns[*at].name;
                 let message = format!("versions are found by their key, and ON lacks `{name}`");
                 error_at(locations[1], message, "compare each column of the key with `=`")
@@ -182,7 +186,7 @@ impl Planner<'_> {
             Operator::Table(at) => Some(self.tables[*at].key.clone()).filter(|key| !key.is_empty()),
             Operator::Step(Step::Project(all)) => {
                 let projected_index =
-                    |at: &usize| all.iter().position(|one| one.as_column() == Some(*at));
+                    |at: &usize| all.iter().position(|expr| expr.as_column() == Some(*at));
                 self.version_key(&relation.inputs[0])?.iter().map(projected_index).collect()
             }
             Operator::Rank { partition, order, from: 1, to: 1, .. } => match order[..] {
@@ -299,7 +303,7 @@ pub(super) fn assign_windows(
     let mut given: Vec<Option<&Expr>> = vec![None; names.len()];
     for (name, arg) in &call.lengths {
         let index = match name {
-            Some(name) => names.iter().position(|of| name.name.eq_ignore_ascii_case(of)),
+            Some(name) => names.iter().position(|known| name.name.eq_ignore_ascii_case(known)),
             None => given.iter().position(Option::is_none),
         };
         let Some(place) = index else {
@@ -327,7 +331,7 @@ pub(super) fn assign_windows(
     };
     let mut lengths = Vec::new();
     for (name, arg) in names.iter().zip(&given) {
-        let length = arg.map(|of| binder.bind_expr(of)).transpose()?;
+        let length = arg.map(|arg| binder.bind_expr(arg)).transpose()?;
         if length.as_ref().is_some_and(|length| length.ty == SqlType::Months) {
             let message = format!("the {name} of {kind} is in months, whose lengths differ");
             return refuse(message, "write it in days, or group by FLOOR(time TO MONTH)");
@@ -344,7 +348,7 @@ pub(super) fn assign_windows(
         }
     }
     let partition =
-        call.partition.iter().map(|of| binder.bind_expr(of)).collect::<Result<Vec<_>, _>>()?;
+        call.partition.iter().map(|key| binder.bind_expr(key)).collect::<Result<Vec<_>, _>>()?;
     let windows = match lengths[..] {
         [size, offset] => WindowAssigner {
             zone: None,
@@ -393,8 +397,12 @@ pub(super) fn end_clock_windows(group: Relation) -> Relation {
         return group;
     }
     let mut columns = group.columns.clone();
-    columns.iter_mut().filter(|of| of.role != Role::Proctime).for_each(|of| of.role = Role::Plain);
-    let all = columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty)).collect();
+    columns
+        .iter_mut()
+        .filter(|column| column.role != Role::Proctime)
+        .for_each(|column| column.role = Role::Plain);
+    let all =
+        columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty)).collect();
     group.step(Step::Project(all), columns)
 }
 

@@ -44,7 +44,8 @@ impl Planner<'_> {
             return Err(error_at(&by.expr.location, "a pattern follows time", help));
         };
         let is_event_time = role == Role::Rowtime;
-        let names: Vec<&str> = clause.pattern.iter().map(|of| of.name.name.as_str()).collect();
+        let names: Vec<&str> =
+            clause.pattern.iter().map(|variable| variable.name.name.as_str()).collect();
         let variable_index = |name: &Ident| {
             names.iter().position(|other| *other == name.name).ok_or_else(|| {
                 let help = suggest(&name.name, names.clone(), "variables");
@@ -193,7 +194,7 @@ fn bind_match_expr(
                 Err(error_at(&call.name.location, format!("{name} is not supported"), help))
             }
             ("FIRST" | "LAST", [arg, rest @ ..]) => {
-                let (variable, of) = bind_over_rows(arg)?;
+                let (variable, expr) = bind_over_rows(arg)?;
                 let offset = |expr: &Expr| {
                     let bound = plain.bind_expr(expr)?;
                     let rows = bound.as_literal().and_then(Value::as_int);
@@ -203,23 +204,25 @@ fn bind_match_expr(
                         error_at(&expr.location, message, format!("write {name}(A.column, 1)"))
                     })
                 };
-                let (row_offset, ty) = (rest.first().map_or(Ok(0), offset)?, of.ty);
+                let (row_offset, ty) = (rest.first().map_or(Ok(0), offset)?, expr.ty);
                 let selector = if name == "FIRST" {
-                    MatchSelector::First(row_offset, of)
+                    MatchSelector::First(row_offset, expr)
                 } else {
-                    MatchSelector::Last(row_offset, of)
+                    MatchSelector::Last(row_offset, expr)
                 };
                 Ok(Some(add_ref(variable, selector, ty)))
             }
             _ => {
-                let Some(found) = Aggregate::find(&name).filter(|(of, ..)| !of.is_ranking()) else {
+                let Some(found) =
+                    Aggregate::find(&name).filter(|(function, ..)| !function.is_ranking())
+                else {
                     return Ok(None);
                 };
                 let variable = Cell::new(None);
                 let hook = |expr: &Expr| {
                     let read = bind_over_rows(expr);
-                    Some(read.map(|(of, read)| {
-                        variable.set(variable.get().or(of));
+                    Some(read.map(|(read_variable, read)| {
+                        variable.set(variable.get().or(read_variable));
                         read
                     }))
                 };
@@ -231,11 +234,11 @@ fn bind_match_expr(
     };
     let hook = |expr: &Expr| match &expr.kind {
         ExprKind::Call(call) => bind_call(call).transpose(),
-        ExprKind::Name(_) => Some(bind_over_rows(expr).map(|(variable, of)| match defining {
-            Some(_) if variable.is_none() || variable == defining => of,
+        ExprKind::Name(_) => Some(bind_over_rows(expr).map(|(variable, expr)| match defining {
+            Some(_) if variable.is_none() || variable == defining => expr,
             _ => {
-                let ty = of.ty;
-                add_ref(variable, MatchSelector::Last(0, of), ty)
+                let ty = expr.ty;
+                add_ref(variable, MatchSelector::Last(0, expr), ty)
             }
         })),
         _ => None,

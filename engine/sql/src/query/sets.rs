@@ -122,7 +122,7 @@ pub(super) fn with_default_rows(relation: Relation, rows: Vec<Vec<Value>>) -> Re
 fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation {
     let width = left.width();
     let columns = left.columns.clone();
-    let mark = |of: i64| Expression::literal(of, SqlType::BigInt);
+    let mark = |number: i64| Expression::literal(number, SqlType::BigInt);
     let sum = |at: usize| AggregateCall {
         function: Aggregate::Sum,
         args: vec![Expression::column(at, SqlType::BigInt)],

@@ -80,7 +80,10 @@ pub(super) fn plan_unnest(
         let message = format!("this UNNEST has {width} columns, but {names} names");
         return Err(error_at(&source.location, message, "give each column one name"));
     }
-    added.iter_mut().zip(&source.columns).for_each(|(of, name)| of.name.clone_from(&name.name));
+    added
+        .iter_mut()
+        .zip(&source.columns)
+        .for_each(|(column, name)| column.name.clone_from(&name.name));
     let mut scope = binder.scope.clone();
     scope.0.extend(added.iter().map(|column| (alias.clone(), column.clone())));
     let on = on.as_ref().map(|on| Binder { scope: &scope, ..*binder }.bind_condition(on));

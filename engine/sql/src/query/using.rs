@@ -71,7 +71,9 @@ impl UsingColumns {
             merged.0.push((Some(Scope::MERGED.into()), Column::new(name, ty).with_role(role)));
             all.push(value);
         }
-        all.extend(joined.columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty)));
+        all.extend(
+            joined.columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty)),
+        );
         merged.0.extend(scope.0);
         let columns = merged.0.iter().map(|(_, column)| column.clone()).collect();
         (joined.step(Step::Project(all), columns), merged)

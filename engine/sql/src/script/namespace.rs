@@ -64,7 +64,9 @@ fn unknown(part: &Ident) -> SettingsError {
 
 impl Namespace {
     pub(super) fn create_catalog(&mut self, name: &str, options: &[TableOption]) {
-        let option = |key| options.iter().find(|of| of.key == key).map(|of| of.value.clone());
+        let option = |key| {
+            options.iter().find(|option| option.key == key).map(|option| option.value.clone())
+        };
         let catalog = Catalog {
             external_type: option("type").filter(|kind| kind != "generic_in_memory"),
             default_database: option("default-database").unwrap_or_else(|| "default".into()),
@@ -85,18 +87,18 @@ impl Namespace {
     /// Returns the catalog and the name of a database that exists.
     fn database(&self, catalog: &[Ident], name: &Ident) -> Result<[String; 2], SettingsError> {
         let catalog = self.catalog_of(catalog)?;
-        let exists = self.catalogs.get(&catalog).is_some_and(|of| {
-            of.external_type.is_some()
-                || of.default_database == name.name
-                || of.databases.contains(&name.name)
+        let exists = self.catalogs.get(&catalog).is_some_and(|catalog| {
+            catalog.external_type.is_some()
+                || catalog.default_database == name.name
+                || catalog.databases.contains(&name.name)
         });
         if exists { Ok([catalog, name.name.clone()]) } else { Err(unknown(name)) }
     }
 
     pub(super) fn create_database(&mut self, name: &ObjectName) -> Result<(), SettingsError> {
         let catalog = self.catalog_of(&name.qualifiers)?;
-        self.catalogs.entry(catalog).and_modify(|of| {
-            of.databases.insert(name.name.name.clone());
+        self.catalogs.entry(catalog).and_modify(|catalog| {
+            catalog.databases.insert(name.name.name.clone());
         });
         Ok(())
     }
@@ -104,8 +106,8 @@ impl Namespace {
     pub(super) fn drop_database(&mut self, name: &ObjectName) -> Result<(), SettingsError> {
         let database = self.database(&name.qualifiers, &name.name)?;
         self.objects.retain(|(path, is_temporary, _)| *is_temporary || path[..2] != database);
-        self.catalogs.entry(database[0].clone()).and_modify(|of| {
-            of.databases.remove(&database[1]);
+        self.catalogs.entry(database[0].clone()).and_modify(|catalog| {
+            catalog.databases.remove(&database[1]);
         });
         Ok(())
     }
@@ -142,7 +144,7 @@ impl Namespace {
     /// Finds an object, and returns it with whether it is temporary. A temporary one comes first.
     pub(super) fn find(&self, path: &ObjectPath) -> Option<(&SchemaObject, bool)> {
         let found = self.objects.iter().filter(|(other, ..)| other == path);
-        found.map(|(_, is_temporary, object)| (object, *is_temporary)).max_by_key(|of| of.1)
+        found.map(|(_, is_temporary, object)| (object, *is_temporary)).max_by_key(|entry| entry.1)
     }
 
     pub(super) fn contains(&self, path: &ObjectPath, is_temporary: bool) -> bool {

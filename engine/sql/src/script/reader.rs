@@ -138,12 +138,16 @@ impl<'a> ScriptReader<'a> {
             }
             Statement::Describe(name) => {
                 let relation = self.relation(self.find(name)?.1)?;
-                let lines = relation.columns.iter().map(|of| format!("{} {}\n", of.name, of.ty));
+                let lines = relation
+                    .columns
+                    .iter()
+                    .map(|column| format!("{} {}\n", column.name, column.ty));
                 self.texts.push((parsed.number, lines.collect()));
             }
             Statement::Show(kind) => {
-                let is_shown =
-                    |of: &_| *kind == ObjectKind::Table || matches!(of, SchemaObject::View(..));
+                let is_shown = |object: &_| {
+                    *kind == ObjectKind::Table || matches!(object, SchemaObject::View(..))
+                };
                 let shown = self.namespace.visible().filter(|(_, object)| is_shown(object));
                 self.texts.push((parsed.number, shown.map(|(name, _)| name + "\n").collect()));
             }
@@ -180,7 +184,8 @@ impl<'a> ScriptReader<'a> {
     pub(super) fn note_unused_settings(&mut self) {
         let Some(last) = self.inserts.last() else { return };
         for TableOption { key, value, location } in &self.sets {
-            let has_it = |of: &Insert| of.settings.applied.contains(&(key.clone(), value.clone()));
+            let has_it =
+                |insert: &Insert| insert.settings.applied.contains(&(key.clone(), value.clone()));
             let why = if !self.inserts.iter().chain(&self.explained).any(has_it) {
                 "no INSERT or query runs with this value"
             } else if !set::is_per_insert(key) && !has_it(last) {
@@ -250,7 +255,8 @@ impl<'a> ScriptReader<'a> {
                 }
                 table.database = path[..2].join(".");
                 let relation = query.as_ref().map(|query| self.plan(query, parsed)).transpose()?;
-                let names = relation.as_ref().map(|of| inserts::add_columns(&mut table, &of.0));
+                let names =
+                    relation.as_ref().map(|query| inserts::add_columns(&mut table, &query.0));
                 let catalog_type = self.namespace.catalog_type(&path).map(str::to_string);
                 let at = self.declare(table, catalog_type.filter(|_| !modifiers.is_temporary))?;
                 self.namespace.insert(path, modifiers.is_temporary, SchemaObject::Table(at));
@@ -385,7 +391,11 @@ impl<'a> ScriptReader<'a> {
                 || self.inserts.iter().any(|insert| insert.sink == *name)
         };
         let numbered = (2..).map(|number| format!("{name}-{number}"));
-        [name.to_string()].into_iter().chain(numbered).find(|of| !is_taken(of)).unwrap_or_default()
+        [name.to_string()]
+            .into_iter()
+            .chain(numbered)
+            .find(|candidate| !is_taken(candidate))
+            .unwrap_or_default()
     }
 
     /// Adds a table to the job, and returns its index.
@@ -400,7 +410,7 @@ impl<'a> ScriptReader<'a> {
             None => definition.name.name.replace(|letter| !is_fit(letter), "_"),
         });
         // Hudi takes its key from an option, too.
-        let record_key = definition.options.iter().find(|of| of.key == RECORD_KEY);
+        let record_key = definition.options.iter().find(|option| option.key == RECORD_KEY);
         if let Some(TableOption { value, location, .. }) =
             record_key.filter(|_| definition.key.is_empty())
         {
@@ -540,7 +550,8 @@ impl CreateTable {
             ColumnDef::Metadata { .. } => keeps("METADATA"),
             ColumnDef::Computed(_) => keeps("GENERATED"),
         });
-        self.not_null.retain(|name| self.columns.iter().any(|(of, _)| of.name == name.name));
+        self.not_null
+            .retain(|name| self.columns.iter().any(|(column, _)| column.name == name.name));
         self.key.retain(|_| keeps("CONSTRAINTS"));
         self.partitioned_by.retain(|_| keeps("PARTITIONS"));
         self.options.retain(|_| keeps("OPTIONS"));

@@ -37,20 +37,24 @@ pub fn redact_secrets(text: &str) -> String {
         let hidden = bytes[start..start + length].iter_mut().filter(|byte| **byte != b'\n');
         hidden.for_each(|byte| *byte = b'*');
     };
-    for comment in comment.captures_iter(text).filter_map(|of| of.get(1).or(of.get(2))) {
-        let named = in_prose.captures_iter(comment.as_str()).map(|of| of.name("value"));
+    for comment in
+        comment.captures_iter(text).filter_map(|captures| captures.get(1).or(captures.get(2)))
+    {
+        let named = in_prose.captures_iter(comment.as_str()).map(|captures| captures.name("value"));
         let addresses = in_address.captures_iter(comment.as_str());
-        for secret in named.chain(addresses.map(|of| of.iter().skip(1).flatten().next())).flatten()
+        for secret in named
+            .chain(addresses.map(|captures| captures.iter().skip(1).flatten().next()))
+            .flatten()
         {
             hide(comment.start() + secret.start(), secret.len());
         }
     }
     let mut is_in_list = false;
     for found in mark.captures_iter(text) {
-        let part = |name| found.name(name).map_or("", |of| of.as_str());
+        let part = |name| found.name(name).map_or("", |group| group.as_str());
         let has = |name| !part(name).is_empty();
         is_in_list = has("list") || is_in_list && !has("end");
-        let (key, start) = (part("key"), found.get(0).map_or(0, |of| of.end()));
+        let (key, start) = (part("key"), found.get(0).map_or(0, |group| group.end()));
         let rest = &text[start..];
         let is_quoted = rest.starts_with(['\'', '"']);
         let is_option = match part("quote") {
@@ -70,7 +74,7 @@ pub fn redact_secrets(text: &str) -> String {
             true => Some(0..rest.find(';').unwrap_or(rest.len())),
             false => value
                 .captures(rest)
-                .and_then(|of| Some(of.iter().skip(1).flatten().next()?.range())),
+                .and_then(|captures| Some(captures.iter().skip(1).flatten().next()?.range())),
         };
         let Some(range) = range else { continue };
         if secret_key.is_match(key) {

@@ -137,16 +137,16 @@ fn restart_parameter(key: &str, value: &str) -> Option<Result<String, String>> {
         ("fixed-delay", "attempts")
         | ("failure-rate", "max-failures-per-interval")
         | ("exponential-delay", "attempts-before-reset-backoff") => {
-            number(value).map(|of| of.unwrap_or(0).min(u32::MAX.into()).to_string())
+            number(value).map(|number| number.unwrap_or(0).min(u32::MAX.into()).to_string())
         }
         ("fixed-delay", "delay")
         | ("failure-rate", "delay" | "failure-rate-interval")
         | ("exponential-delay", "initial-backoff" | "max-backoff" | "reset-backoff-threshold") => {
-            duration(value).map(|of| format!("'{}'", of.unwrap_or_default()))
+            duration(value).map(|span| format!("'{}'", span.unwrap_or_default()))
         }
         ("exponential-delay", "backoff-multiplier" | "jitter-factor") => {
-            let factor = value.parse::<f64>().ok().filter(|of| of.is_finite());
-            factor.map(|of| format!("{of:.6}")).ok_or("write a number".into())
+            let factor = value.parse::<f64>().ok().filter(|factor| factor.is_finite());
+            factor.map(|factor| format!("{factor:.6}")).ok_or("write a number".into())
         }
         _ => return None,
     })
@@ -161,7 +161,10 @@ fn state_backend(value: &str) -> Result<Option<&'static str>, String> {
         ("filesystem", "file"),
         ("jobmanager", "memory"),
     ];
-    Ok(backends.iter().find(|(name, _)| value.to_lowercase().contains(name)).map(|of| of.1))
+    Ok(backends
+        .iter()
+        .find(|(name, _)| value.to_lowercase().contains(name))
+        .map(|backend| backend.1))
 }
 
 fn time_zone(value: &str) -> Result<Option<String>, String> {

@@ -61,7 +61,7 @@ impl Parser<'_> {
                 let class = self.expect_text()?;
                 self.functions.push(name.name.name.clone());
                 let code = class.rsplit('.').next().and_then(|last| self.given_function(last));
-                self.given.extend(code.map(|of| (name.name.name.clone(), of)));
+                self.given.extend(code.map(|code| (name.name.name.clone(), code)));
                 if self.eat_keyword("LANGUAGE") {
                     self.expect_ident()?;
                 }

@@ -121,8 +121,8 @@ impl Parser<'_> {
             };
             return Ok(Some(negated(kind, not)));
         }
-        let not = ["BETWEEN", "IN", "LIKE", "SIMILAR"].iter().any(|of| {
-            let negated = format!("NOT {of}");
+        let not = ["BETWEEN", "IN", "LIKE", "SIMILAR"].iter().any(|keyword| {
+            let negated = format!("NOT {keyword}");
             self.at_keyword(&negated)
         }) && self.eat_keyword("NOT");
         let kind = if self.eat_keyword("BETWEEN") {

@@ -115,14 +115,15 @@ impl Parser<'_> {
                 ],
             };
             let fails = self.eat_keyword("ERROR");
-            let result = match results.into_iter().find(|of| !fails && self.eat_keyword(of.0)) {
-                Some((_, result)) => result,
-                None if fails => ExprKind::Null,
-                None if name == "JSON_VALUE" && self.eat_keyword("DEFAULT") => {
-                    cast(self.expr()?, SqlType::STRING)
-                }
-                None => return self.expected("`)`"),
-            };
+            let result =
+                match results.into_iter().find(|result| !fails && self.eat_keyword(result.0)) {
+                    Some((_, result)) => result,
+                    None if fails => ExprKind::Null,
+                    None if name == "JSON_VALUE" && self.eat_keyword("DEFAULT") => {
+                        cast(self.expr()?, SqlType::STRING)
+                    }
+                    None => return self.expected("`)`"),
+                };
             let at = if self.eat_keyword("ON EMPTY") {
                 2
             } else {

@@ -133,7 +133,7 @@ impl Parser<'_> {
             while self.eat_symbol(";") {}
             if *self.peek() == Token::End {
                 if let Some(first) =
-                    open_set.map(|at| &mut statements[at]).filter(|of| of.statement.is_ok())
+                    open_set.map(|at| &mut statements[at]).filter(|set| set.statement.is_ok())
                 {
                     let help = "write `END;` after its last INSERT";
                     first.statement =
@@ -146,7 +146,7 @@ impl Parser<'_> {
                 number += 1;
                 is_explained = self.eat_keyword("EXPLAIN");
                 while is_explained
-                    && (EXPLAIN_DETAILS.iter().any(|of| self.eat_keyword(of))
+                    && (EXPLAIN_DETAILS.iter().any(|detail| self.eat_keyword(detail))
                         || self.eat_symbol(","))
                 {}
                 self.eat_keyword("EXECUTE");
@@ -312,9 +312,9 @@ impl Parser<'_> {
     /// Parses a list of columns, unless the parenthesis begins the query.
     fn insert_columns(&mut self) -> Result<Vec<Ident>, SettingsError> {
         let begins_query = match self.peek_second() {
-            Token::Word(word) => {
-                ["SELECT", "WITH", "VALUES"].iter().any(|of| of.eq_ignore_ascii_case(word))
-            }
+            Token::Word(word) => ["SELECT", "WITH", "VALUES"]
+                .iter()
+                .any(|keyword| keyword.eq_ignore_ascii_case(word)),
             other => *other == Token::Symbol("("),
         };
         match self.at_symbol("(") && !begins_query {

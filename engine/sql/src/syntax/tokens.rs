@@ -252,7 +252,8 @@ impl<'a> Parser<'a> {
     /// Parses the hints in a comment behind the last token.
     fn read_hints(&mut self, comment: TextRange) {
         let (before, anchor) = self.tokens.last().cloned().unwrap_or((Token::End, 0..0));
-        let follows_select = matches!(before, Token::Word(of) if of.eq_ignore_ascii_case("SELECT"));
+        let follows_select =
+            matches!(before, Token::Word(word) if word.eq_ignore_ascii_case("SELECT"));
         let mut inner = Parser::starting_at(&self.text[..comment.end - 2], comment.start + 3);
         while let (Token::Word(name), _) = inner.next() {
             let start = inner.position;
@@ -318,7 +319,9 @@ impl<'a> Parser<'a> {
     pub(super) fn has_read(&self, word: &str, start: usize) -> bool {
         let mut read =
             self.tokens[..self.position].iter().rev().take_while(|(_, at)| at.start >= start);
-        read.any(|(of, _)| matches!(of, Token::Word(of) if of.eq_ignore_ascii_case(word)))
+        read.any(
+            |(token, _)| matches!(token, Token::Word(found) if found.eq_ignore_ascii_case(word)),
+        )
     }
     /// Runs `parse`. If that returns `None`, no token is consumed.
     pub(super) fn attempt<T>(&mut self, parse: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
@@ -345,7 +348,9 @@ impl<'a> Parser<'a> {
             _ => "",
         });
         let mut found = found.chain(std::iter::repeat(""));
-        words.split(' ').all(|word| found.next().is_some_and(|of| of.eq_ignore_ascii_case(word)))
+        words
+            .split(' ')
+            .all(|word| found.next().is_some_and(|found| found.eq_ignore_ascii_case(word)))
     }
     /// Consumes `symbol` if it is next, and returns whether it was.
     pub(super) fn eat_symbol(&mut self, sign: &str) -> bool {
@@ -494,7 +499,7 @@ impl Parser<'_> {
         self.given
             .iter()
             .rfind(|(known, _)| known.eq_ignore_ascii_case(name))
-            .map(|(_, of)| Arc::clone(of))
+            .map(|(_, function)| Arc::clone(function))
     }
 
     /// Whether a call is that of a user-defined function. One without a declaration is recorded.

@@ -98,7 +98,8 @@ pub(super) struct BoltLayout {
 /// Returns the value of the first of these keys that a script sets.
 pub(super) fn setting<'a>(settings: &'a ScriptSettings, keys: &[&str]) -> Option<&'a str> {
     keys.iter().find_map(|key| {
-        let applied = settings.applied.iter().find(|of| of.0 == *key).map(|of| &of.1);
+        let applied =
+            settings.applied.iter().find(|setting| setting.0 == *key).map(|setting| &setting.1);
         Some(applied.or(settings.passed_over.get(*key))?.trim())
     })
 }
@@ -114,13 +115,13 @@ pub(super) fn assign_ids(graph: &mut [FlinkOperator]) {
             continue;
         }
         let mut next: Vec<_> =
-            (at..graph.len()).filter(|of| graph[*of].inputs.contains(&at)).collect();
-        let chained = next.iter().filter(|of| graph[**of].is_chained).count();
+            (at..graph.len()).filter(|other| graph[*other].inputs.contains(&at)).collect();
+        let chained = next.iter().filter(|other| graph[**other].is_chained).count();
         let inputs = graph[at].inputs.iter().map(|input| graph[*input].id as i64);
         let parts = [done.len() as i64, chained as i64].into_iter().chain(inputs);
         graph[at].id = fingerprint(&parts.map(Value::Int).collect::<Vec<_>>());
         done.insert(at);
-        next.retain(|of| !queue.contains(of));
+        next.retain(|other| !queue.contains(other));
         queue.extend(next);
     }
 }
@@ -139,7 +140,10 @@ pub(super) fn upstream(graph: &[FlinkOperator], last: usize) -> Vec<&FlinkOperat
 /// Returns the rules before an operator that a row and its retraction must both pass.
 pub(super) fn rules_on_updates(graph: &[FlinkOperator], at: usize) -> BTreeSet<String> {
     let before = graph[at].inputs.iter().flat_map(|input| upstream(graph, *input));
-    before.filter(|of| of.reads_updates).flat_map(|of| of.rules.clone()).collect()
+    before
+        .filter(|operator| operator.reads_updates)
+        .flat_map(|operator| operator.rules.clone())
+        .collect()
 }
 
 pub(super) fn differing<T: PartialEq>(pair: [T; 2]) -> Option<[T; 2]> {

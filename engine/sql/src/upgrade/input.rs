@@ -22,7 +22,7 @@ pub struct UpgradeInput {
 /// Returns the places that a table reads: one per topic.
 pub(super) fn places(table: &TableDescription) -> Vec<String> {
     match table.place.strip_prefix("kafka:") {
-        Some(topics) => topics.split(';').map(|of| format!("kafka:{}", of.trim())).collect(),
+        Some(topics) => topics.split(';').map(|topic| format!("kafka:{}", topic.trim())).collect(),
         None => vec![table.place.clone()],
     }
 }
@@ -39,8 +39,8 @@ fn combine(old: &Script, new: &Script) -> Script {
     let (mut both, mut indices) = (old.clone(), Vec::new());
     for table in &new.job.tables {
         let (tables, own) = (&mut both.job.tables, &table.description);
-        let same = tables.iter().position(|of| {
-            (&of.description.place, &of.description.columns, &of.computed, &of.key)
+        let same = tables.iter().position(|other| {
+            (&other.description.place, &other.description.columns, &other.computed, &other.key)
                 == (&own.place, &own.columns, &table.computed, &table.key)
         });
         let at = same.unwrap_or(tables.len());
@@ -80,7 +80,7 @@ impl UpgradeInput {
         let mut records: Vec<(String, Record)> = Vec::new();
         for table in both.sources() {
             let mut places = places(table);
-            places.retain(|place| records.iter().all(|of| of.0 != *place));
+            places.retain(|place| records.iter().all(|record| record.0 != *place));
             let mut own = Vec::new();
             if let Some(given) = given.get(&table.place) {
                 let is_initial = both.is_looked_up(&table.name);
@@ -100,11 +100,14 @@ impl UpgradeInput {
         }
         records.sort_by_key(|(_, record)| record.arrival);
         let time = Instant::ZERO + Span::nanos(length / 100 * 55);
-        Ok(UpgradeInput { stop: records.partition_point(|of| of.1.arrival < time), records })
+        Ok(UpgradeInput {
+            stop: records.partition_point(|record| record.1.arrival < time),
+            records,
+        })
     }
 
     /// Returns the number of records of a place before the stop.
     pub(super) fn position(&self, place: &str) -> usize {
-        self.records[..self.stop].iter().filter(|of| of.0 == place).count()
+        self.records[..self.stop].iter().filter(|record| record.0 == place).count()
     }
 }

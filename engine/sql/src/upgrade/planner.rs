@@ -60,7 +60,7 @@ impl Flow {
 
     /// Makes these columns the fields that the operators emit.
     fn set_fields(&mut self, columns: &[usize]) {
-        let field = |at| columns.iter().position(|of| *of == at);
+        let field = |at| columns.iter().position(|other| *other == at);
         (self.copies, self.width) = ((0..self.columns.len()).map(field).collect(), columns.len());
     }
 
@@ -78,7 +78,7 @@ impl Flow {
     /// Appends the further columns of a relation, which mean nothing but their names.
     fn append(&mut self, relation: &Relation) {
         let added = relation.columns[self.columns.len()..].iter();
-        self.columns.extend(added.map(|of| StateField::new(&of.name, of.ty)));
+        self.columns.extend(added.map(|column| StateField::new(&column.name, column.ty)));
         self.copies.resize(relation.width(), None);
     }
 }
@@ -145,19 +145,21 @@ impl GraphPlanner<'_> {
             (new.parallelism, new.max_parallelism) = (1, Some(1));
         } else if new.parallelism == 0 {
             // The parallelism of a source is not inherited.
-            let inherited = forward.filter(|of| !of.inputs.is_empty());
-            new.parallelism = inherited.map_or(default, |of| of.parallelism);
+            let inherited = forward.filter(|input| !input.inputs.is_empty());
+            new.parallelism = inherited.map_or(default, |input| input.parallelism);
         }
-        new.is_chained = forward.is_some_and(|of| of.parallelism == new.parallelism)
-            && !chains.is_some_and(|of| of.eq_ignore_ascii_case("false"));
+        new.is_chained = forward.is_some_and(|input| input.parallelism == new.parallelism)
+            && !chains.is_some_and(|value| value.eq_ignore_ascii_case("false"));
         new.reads_updates = flow.has_updates;
         new.inputs = std::mem::take(&mut flow.from);
         let table = new.table.map(|at| &self.job.tables[at].description.location);
         new.location = table.unwrap_or(&self.insert.location).clone();
-        let equal = self.graph.iter().position(|of| {
-            (of.name, of.table, &of.inputs, &of.key) == (new.name, new.table, &new.inputs, &new.key)
-                && (&of.states, &of.shape, &of.rules) == (&new.states, &new.shape, &new.rules)
-                && of.projection == new.projection
+        let equal = self.graph.iter().position(|other| {
+            (other.name, other.table, &other.inputs, &other.key)
+                == (new.name, new.table, &new.inputs, &new.key)
+                && (&other.states, &other.shape, &other.rules)
+                    == (&new.states, &new.shape, &new.rules)
+                && other.projection == new.projection
         });
         flow.from = vec![equal.unwrap_or(self.graph.len())];
         match equal {
@@ -215,14 +217,14 @@ impl GraphPlanner<'_> {
         }
         let parallelism = number(description.option("sink.parallelism")).unwrap_or(0);
         let written = table.written_columns();
-        let key = table.key.iter().filter_map(|at| written.iter().position(|of| of == at));
+        let key = table.key.iter().filter_map(|at| written.iter().position(|other| other == at));
         let key: Vec<usize> = key.collect();
         // Without ON CONFLICT, Flink also materializes inserts, for which our plan needs no bolt.
         let unique = UpsertKeys { tables: &self.job.tables, is_lenient: true }.of(query);
         let can_conflict = description.accepts == ChangelogMode::Upsert
             && on_conflict.is_none()
             && settings.upsert_materialize != UpsertMaterialize::None
-            && !unique.iter().any(|of| of.iter().all(|at| key.contains(at)));
+            && !unique.iter().any(|unique| unique.iter().all(|at| key.contains(at)));
         if let Some(bolt) = materializer.or(can_conflict.then(String::new)) {
             let waits = matches!(on_conflict, Some(OnConflict::Nothing | OnConflict::Error));
             if waits {
@@ -248,7 +250,9 @@ impl GraphPlanner<'_> {
             Jdbc | Print => &[("Sink", "")],
             _ => &[("Writer", "")],
         };
-        if operators[0].0 == "Writer" && query.columns.iter().any(|of| of.role == Role::Rowtime) {
+        if operators[0].0 == "Writer"
+            && query.columns.iter().any(|column| column.role == Role::Rowtime)
+        {
             self.add(&mut flow, of_sink(INSERTER));
         }
         for (at, (name, saved)) in operators.iter().enumerate() {
@@ -285,7 +289,7 @@ impl GraphPlanner<'_> {
         let real: Vec<usize> = key.iter().copied().filter(|at| stored.contains(at)).collect();
         let layout = BoltLayout {
             name: bolt.into(),
-            key: key.iter().map(|at| real.iter().position(|of| of == at)).collect(),
+            key: key.iter().map(|at| real.iter().position(|other| other == at)).collect(),
             rows: vec![(input.columns.clone(), stored.to_vec())],
             ttl: self.insert.settings.state_ttl,
             ..BoltLayout::default()
@@ -295,12 +299,14 @@ impl GraphPlanner<'_> {
     }
 
     fn take_traced(&mut self, relation: &Relation) -> Option<TracedOperator> {
-        let at = self.traced.iter().position(|of| of.relation == *relation)?;
+        let at = self.traced.iter().position(|stage| stage.relation == *relation)?;
         Some(self.traced.remove(at))
     }
 
     fn has_cell(&self, bolt: &str, name: &str) -> bool {
-        self.topology.find(bolt).is_some_and(|of| of.cells.iter().any(|cell| cell.name == name))
+        self.topology
+            .find(bolt)
+            .is_some_and(|component| component.cells.iter().any(|cell| cell.name == name))
     }
 
     /// Plans the `needed` columns of a relation. A window aggregate follows if `is_aggregated`.
@@ -309,12 +315,12 @@ impl GraphPlanner<'_> {
             let (input, read) =
                 (&relation.inputs[0], needed.iter().map(|at| columns_read(&row[*at])));
             let flow = self.plan(input, &read.flatten().collect(), is_aggregated);
-            let copies = row.iter().map(|one| flow.copy(one)).collect();
-            let columns = row.iter().map(|one| StateField::of(one, &flow.columns)).collect();
+            let copies = row.iter().map(|expr| flow.copy(expr)).collect();
+            let columns = row.iter().map(|expr| StateField::of(expr, &flow.columns)).collect();
             return Flow { copies, columns, ..flow };
         }
         let traced = self.take_traced(relation);
-        let bolt = traced.as_ref().map_or("", |of| &of.component);
+        let bolt = traced.as_ref().map_or("", |stage| &stage.component);
         let mut flow = match &relation.operator {
             Operator::Table(at) => self.plan_source(*at, needed, traced.as_ref()),
             Operator::Values(_) => {
@@ -329,7 +335,7 @@ impl GraphPlanner<'_> {
                 let mut flow = self.plan(&relation.inputs[0], &read, is_aggregated);
                 let parts = condition.clone().conjuncts();
                 flow.filters
-                    .extend(parts.iter().map(|of| StateField::of(of, &flow.columns).meaning));
+                    .extend(parts.iter().map(|part| StateField::of(part, &flow.columns).meaning));
                 self.push_into_normalizer(&mut flow, condition);
                 flow
             }
@@ -343,7 +349,7 @@ impl GraphPlanner<'_> {
                         meanings[at].insert(column.meaning.clone());
                         column.meaning = Vec::from_iter(meanings[at].clone()).join(" | ");
                         column.is_not_null &=
-                            merged.columns.get(at).is_none_or(|of| of.is_not_null);
+                            merged.columns.get(at).is_none_or(|field| field.is_not_null);
                     }
                     merged = Flow { from: [merged.from, flow.from].concat(), ..flow };
                 }
@@ -359,7 +365,7 @@ impl GraphPlanner<'_> {
             Operator::Match(_) | Operator::Sort(_) => self.plan_ordered(relation, bolt),
             _ => self.plan_stateless(relation, needed),
         };
-        flow.has_updates = traced.map_or(flow.has_updates, |of| of.changes.has_updates);
+        flow.has_updates = traced.map_or(flow.has_updates, |stage| stage.changes.has_updates);
         flow
     }
 
@@ -394,7 +400,7 @@ impl GraphPlanner<'_> {
             return flow;
         };
         self.project(&mut flow, &own);
-        if let Some(Operator::Table(at)) = relation.inputs.get(1).map(|of| &of.operator) {
+        if let Some(Operator::Table(at)) = relation.inputs.get(1).map(|input| &input.operator) {
             flow.columns.extend(self.columns_of(&self.job.tables[*at]));
         }
         flow.append(relation);
@@ -408,21 +414,23 @@ impl GraphPlanner<'_> {
     /// Describes the columns of a table by the names that the old job has for the same values.
     fn columns_of(&self, table: &Table) -> Vec<StateField> {
         let own = &table.description;
-        let all = self.old.tables.iter().map(|of| &of.description);
-        let same_place = all.filter(|of| of.place == own.place);
-        let old = same_place.min_by_key(|of| of.name != own.name).unwrap_or(own);
+        let all = self.old.tables.iter().map(|table| &table.description);
+        let same_place = all.filter(|other| other.place == own.place);
+        let old = same_place.min_by_key(|other| other.name != own.name).unwrap_or(own);
         let is_by_position = matches!(table.format_name, Some("csv" | "raw"));
         let mut columns = Vec::new();
         for (at, column) in own.columns.iter().enumerate() {
-            let position = own.columns[..at].iter().filter(|of| of.origin == column.origin).count();
-            let before = old.columns.iter().filter(|of| of.origin == column.origin).nth(position);
+            let position =
+                own.columns[..at].iter().filter(|other| other.origin == column.origin).count();
+            let before =
+                old.columns.iter().filter(|other| other.origin == column.origin).nth(position);
             let name = &before.filter(|_| is_by_position).unwrap_or(column).name;
             let field = StateField::new(format!("{}.{name}", old.declared_name), column.ty);
             columns.push(field.not_null(column.is_not_null));
         }
         for (at, computed) in table.computed.iter().enumerate() {
             if let Some(computed) =
-                computed.as_ref().filter(|of| of.as_literal() != Some(&Value::Null))
+                computed.as_ref().filter(|expr| expr.as_literal() != Some(&Value::Null))
             {
                 columns[at] = StateField::of(computed, &columns);
             }
@@ -439,7 +447,7 @@ impl GraphPlanner<'_> {
         use TableConnector::*;
         let table = &self.job.tables[at];
         let (description, connector) = (&table.description, table.description.connector);
-        let normalizer = traced.filter(|of| self.has_cell(&of.component, "row"));
+        let normalizer = traced.filter(|stage| self.has_cell(&stage.component, "row"));
         let mut needed = needed.clone();
         needed.extend(table.key.iter().filter(|_| normalizer.is_some()));
         let with_inputs = |columns: &ColumnSet| -> ColumnSet {
@@ -486,7 +494,7 @@ impl GraphPlanner<'_> {
             self.add(&mut flow, operator("MiniBatchAssigner"));
         }
         // The versions of a temporal join, which are not traced, need no old rows either.
-        let omits_before = normalizer.is_some() || traced.is_none_or(|of| of.omits_before);
+        let omits_before = normalizer.is_some() || traced.is_none_or(|stage| stage.omits_before);
         if table.mode == ChangelogMode::All && omits_before {
             self.add(&mut flow, operator("DropUpdateBefore"));
         }

@@ -34,7 +34,8 @@ type Effects = Vec<(StateEffect, UpgradeCause)>;
 
 /// Returns the pairs of states with the same name.
 fn shared<'a>(old: &'a FlinkOperator, new: &'a FlinkOperator) -> Vec<[&'a NamedState; 2]> {
-    let pair = |was: &'a NamedState| Some([was, new.states.iter().find(|of| of.name == was.name)?]);
+    let pair =
+        |was: &'a NamedState| Some([was, new.states.iter().find(|state| state.name == was.name)?]);
     old.states.iter().filter_map(pair).collect()
 }
 
@@ -48,18 +49,20 @@ fn other_meanings([old, new]: [&[StateField]; 2]) -> Option<[String; 2]> {
 fn describe(shape: &StateShape) -> Option<String> {
     let span = |length: i64| Span::millis(length.unsigned_abs());
     match shape {
-        StateShape::Windows(of) => {
-            let mut text = match (of.is_cumulative, of.size == of.step) {
-                (_, true) => format!("TUMBLE {}", span(of.size)),
-                (true, _) => format!("CUMULATE {} by {}", span(of.size), span(of.step)),
-                _ => format!("HOP {} by {}", span(of.size), span(of.step)),
+        StateShape::Windows(windows) => {
+            let mut text = match (windows.is_cumulative, windows.size == windows.step) {
+                (_, true) => format!("TUMBLE {}", span(windows.size)),
+                (true, _) => format!("CUMULATE {} by {}", span(windows.size), span(windows.step)),
+                _ => format!("HOP {} by {}", span(windows.size), span(windows.step)),
             };
-            text.extend((of.offset != 0).then(|| format!(" OFFSET {} ms", of.offset)));
-            text.extend(of.zone.map(|zone| format!(" UTC{:+} min", zone.to_local(0) / 60_000)));
+            text.extend((windows.offset != 0).then(|| format!(" OFFSET {} ms", windows.offset)));
+            text.extend(
+                windows.zone.map(|zone| format!(" UTC{:+} min", zone.to_local(0) / 60_000)),
+            );
             Some(text)
         }
         StateShape::Pattern(all) => {
-            Some(all.iter().map(|of| format!("{}{}", of.0, of.1)).collect())
+            Some(all.iter().map(|part| format!("{}{}", part.0, part.1)).collect())
         }
         _ => None,
     }
@@ -68,26 +71,31 @@ fn describe(shape: &StateShape) -> Option<String> {
 /// Returns the rules that decide the contents of an operator's state.
 fn rules(version: &JobVersion, at: usize) -> BTreeSet<String> {
     let all = upstream(&version.graph, at).into_iter();
-    all.flat_map(|of| of.rules.iter().cloned().chain(describe(&of.shape))).collect()
+    all.flat_map(|operator| operator.rules.iter().cloned().chain(describe(&operator.shape)))
+        .collect()
 }
 
-fn source<'a>(version: &'a JobVersion, of: &FlinkOperator) -> Option<&'a TableDescription> {
-    of.table.filter(|_| of.inputs.is_empty()).map(|at| &*version.job.tables[at].description)
+fn source<'a>(version: &'a JobVersion, operator: &FlinkOperator) -> Option<&'a TableDescription> {
+    operator
+        .table
+        .filter(|_| operator.inputs.is_empty())
+        .map(|at| &*version.job.tables[at].description)
 }
 
 /// Returns the places from which an operator gets its rows.
 fn places_before(version: &JobVersion, at: usize) -> BTreeSet<String> {
-    let sources = upstream(&version.graph, at).into_iter().filter_map(|of| source(version, of));
+    let sources =
+        upstream(&version.graph, at).into_iter().filter_map(|operator| source(version, operator));
     sources.flat_map(places).collect()
 }
 
-fn finding(version: &JobVersion, of: &FlinkOperator, effects: Effects) -> StateFinding {
+fn finding(version: &JobVersion, operator: &FlinkOperator, effects: Effects) -> StateFinding {
     StateFinding {
-        operator: of.name,
-        table: of.table.map(|at| version.job.tables[at].description.declared_name.clone()),
-        states: of.states.iter().map(|state| state.name).collect(),
+        operator: operator.name,
+        table: operator.table.map(|at| version.job.tables[at].description.declared_name.clone()),
+        states: operator.states.iter().map(|state| state.name).collect(),
         is_new: false,
-        location: of.location.clone(),
+        location: operator.location.clone(),
         effects,
     }
 }
@@ -150,7 +158,9 @@ impl Restore<'_> {
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
             let effect = sinks::effect([old, new], at, sink, resumes);
             if effect.is_some()
-                || upstream(&new.graph, at).iter().any(|of| self.affected.contains(&of.id))
+                || upstream(&new.graph, at)
+                    .iter()
+                    .any(|operator| self.affected.contains(&operator.id))
             {
                 attempt.affected_sinks.insert(sink.name.clone());
             }
@@ -171,7 +181,7 @@ impl Restore<'_> {
 
     /// Applies Flink's checks to a saved operator, in their order.
     fn refusal(&self, was: &FlinkOperator) -> Option<(StateEffect, UpgradeCause)> {
-        let Some(is) = self.new.version.graph.iter().find(|of| of.id == was.id) else {
+        let Some(is) = self.new.version.graph.iter().find(|operator| operator.id == was.id) else {
             let is_refused = !was.states.is_empty() && !self.options.ignores_unclaimed;
             return is_refused.then_some((Refused(Submission), UpgradeCause::Unclaimed));
         };
@@ -187,11 +197,11 @@ impl Restore<'_> {
             return None;
         }
         let keys = [was.key.as_deref()?, is.key.as_deref()?];
-        let backend = |of: &JobVersion| of.job.settings.state_backend.unwrap_or("file");
+        let backend = |version: &JobVersion| version.job.settings.state_backend.unwrap_or("file");
         if self.options.is_native && backend(self.old.version) != backend(self.new.version) {
             return Some((Refused(TaskStart), UpgradeCause::Backend));
         }
-        let ty = |of: &NamedState| format!("{} {}", of.kind, row_type(&of.fields));
+        let ty = |state: &NamedState| format!("{} {}", state.kind, row_type(&state.fields));
         let types = shared(was, is).into_iter().find_map(|pair| differing(pair.map(ty)));
         let keys = differing(keys.map(row_type)).map(UpgradeCause::KeyType);
         if let Some(cause) = keys.or(types.map(UpgradeCause::StateType)) {
@@ -200,7 +210,7 @@ impl Restore<'_> {
         let (StateShape::Pattern(old), StateShape::Pattern(new)) = (&was.shape, &is.shape) else {
             return None;
         };
-        let (gone, _) = old.iter().find(|(name, _)| new.iter().all(|of| of.0 != *name))?;
+        let (gone, _) = old.iter().find(|(name, _)| new.iter().all(|other| other.0 != *name))?;
         Some((Refused(Running), UpgradeCause::Variable(gone.clone())))
     }
 
@@ -208,16 +218,21 @@ impl Restore<'_> {
     fn assign_offsets(&mut self, is: &FlinkOperator) -> Vec<(String, (StateEffect, UpgradeCause))> {
         let (old, mut effects) = (self.old.version, Vec::new());
         let Some((table, at)) = source(self.new.version, is).zip(is.table) else { return effects };
-        let saved = old.graph.iter().find(|of| of.id == is.id).and_then(|of| source(old, of));
-        let is_kafka = |of: &TableDescription| of.place.starts_with("kafka:");
+        let saved = old
+            .graph
+            .iter()
+            .find(|operator| operator.id == is.id)
+            .and_then(|operator| source(old, operator));
+        let is_kafka = |table: &TableDescription| table.place.starts_with("kafka:");
         let (own, saved_places) = (places(table), saved.map(places).unwrap_or_default());
         let default = if table.connector == TableConnector::Kafka { "group-offsets" } else { "" };
         let mode = table.option("scan.startup.mode").unwrap_or(default).to_ascii_lowercase();
         for place in &own {
-            let sources = old.graph.iter().filter_map(|of| source(old, of));
-            let readers: Vec<_> = sources.filter(|of| places(of).contains(place)).collect();
+            let sources = old.graph.iter().filter_map(|operator| source(old, operator));
+            let readers: Vec<_> = sources.filter(|source| places(source).contains(place)).collect();
             let (position, group) = (self.input.position(place), "properties.group.id");
-            let has_commits = readers.iter().any(|of| of.option(group) == table.option(group));
+            let has_commits =
+                readers.iter().any(|reader| reader.option(group) == table.option(group));
             let resets_to_end = table.option("properties.auto.offset.reset") == Some("latest");
             let mut add = |effect, cause| effects.push((place.clone(), (effect, cause)));
             let start = match saved {
@@ -262,7 +277,11 @@ impl Restore<'_> {
     /// Returns the first offset of each place that a new operator gets rows from.
     fn starts(&self, at: usize) -> Vec<(&String, usize)> {
         let before = upstream(&self.new.version.graph, at);
-        let reads = |table| before.iter().any(|of| of.inputs.is_empty() && of.table == Some(table));
+        let reads = |table| {
+            before
+                .iter()
+                .any(|operator| operator.inputs.is_empty() && operator.table == Some(table))
+        };
         let own = self.new.offsets.iter().filter(|((table, _), _)| reads(*table));
         own.map(|((_, place), start)| (place, *start)).collect()
     }
@@ -272,23 +291,26 @@ impl Restore<'_> {
         let mut of_places = Vec::new();
         for is in &new.graph {
             let effects = self.assign_offsets(is);
-            self.affected.extend(effects.iter().any(|(_, of)| of.0 > Dropped).then_some(is.id));
+            self.affected
+                .extend(effects.iter().any(|(_, effect)| effect.0 > Dropped).then_some(is.id));
             of_places.extend(effects);
         }
         let (mut findings, mut restored) = (Vec::new(), BTreeSet::new());
-        for (at, was) in old.graph.iter().enumerate().filter(|(_, of)| !of.states.is_empty()) {
-            let heir = new.graph.iter().position(|of| of.id == was.id);
-            let unread =
-                heir.map_or(UpgradeCause::Unclaimed, |of| UpgradeCause::Unread(new.graph[of].name));
-            let heir = heir.filter(|of| !shared(was, &new.graph[*of]).is_empty());
+        for (at, was) in
+            old.graph.iter().enumerate().filter(|(_, operator)| !operator.states.is_empty())
+        {
+            let heir = new.graph.iter().position(|operator| operator.id == was.id);
+            let unread = heir
+                .map_or(UpgradeCause::Unclaimed, |heir| UpgradeCause::Unread(new.graph[heir].name));
+            let heir = heir.filter(|heir| !shared(was, &new.graph[*heir]).is_empty());
             let places = places_before(old, at);
             let starts_again = |place: &String| {
-                let starts = self.new.offsets.iter().filter(|(of, _)| of.1 == *place);
+                let starts = self.new.offsets.iter().filter(|(reader, _)| reader.1 == *place);
                 starts.map(|(_, start)| *start).max() == Some(0)
             };
             let of_source =
-                of_places.iter().filter(|of| was.inputs.is_empty() && places.contains(&of.0));
-            let of_source: Effects = of_source.map(|of| of.1.clone()).collect();
+                of_places.iter().filter(|entry| was.inputs.is_empty() && places.contains(&entry.0));
+            let of_source: Effects = of_source.map(|entry| entry.1.clone()).collect();
             let effects = match heir {
                 _ if !of_source.is_empty() => of_source,
                 Some(_) if was.key.is_none() => Vec::new(),
@@ -300,13 +322,15 @@ impl Restore<'_> {
                 None if places.iter().all(starts_again) => vec![(Replayed, UpgradeCause::Rebuilt)],
                 None => vec![(Lost, unread)],
             };
-            self.affected.extend(effects.iter().any(|of| of.0 > Dropped).then_some(was.id));
+            self.affected.extend(effects.iter().any(|effect| effect.0 > Dropped).then_some(was.id));
             restored.extend(heir);
             findings.push(finding(old, was, effects));
         }
-        for (at, is) in new.graph.iter().enumerate().filter(|(_, of)| !of.bolts.is_empty()) {
-            let is_lost = |of: &StateFinding| {
-                of.operator == is.name && of.effects.iter().any(|of| of.0 == Lost)
+        for (at, is) in
+            new.graph.iter().enumerate().filter(|(_, operator)| !operator.bolts.is_empty())
+        {
+            let is_lost = |finding: &StateFinding| {
+                finding.operator == is.name && finding.effects.iter().any(|effect| effect.0 == Lost)
             };
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
             let starts_empty = resumes && !restored.contains(&at);
@@ -324,21 +348,26 @@ impl Restore<'_> {
         let (old, new) = (self.old.version, self.new.version);
         let (was, is, mut effects) = (&old.graph[at], &new.graph[heir], Vec::new());
         if let Some(both) =
-            other_meanings([was, is].map(|of| of.key.as_deref().unwrap_or_default()))
+            other_meanings([was, is].map(|operator| operator.key.as_deref().unwrap_or_default()))
         {
-            effects.extend([Mixed, Lost].map(|of| (of, UpgradeCause::KeyMeaning(both.clone()))));
+            effects.extend(
+                [Mixed, Lost].map(|effect| (effect, UpgradeCause::KeyMeaning(both.clone()))),
+            );
         }
         for pair in shared(was, is) {
-            let both = other_meanings(pair.map(|of| &of.fields[..]));
+            let both = other_meanings(pair.map(|state| &state.fields[..]));
             self.has_inexact_rows |= both.is_some() && is.bolts[0].recomputes;
             effects.extend(both.map(|both| (Mixed, UpgradeCause::Meaning(both))));
         }
-        let shapes = [was, is].map(|of| describe(&of.shape).unwrap_or("SESSION".into()));
-        let hop = |of: &FlinkOperator| match of.shape {
-            StateShape::Windows(of)
-                if !of.is_cumulative && !of.in_group_by && of.size > of.step =>
+        let shapes =
+            [was, is].map(|operator| describe(&operator.shape).unwrap_or("SESSION".into()));
+        let hop = |operator: &FlinkOperator| match operator.shape {
+            StateShape::Windows(windows)
+                if !windows.is_cumulative
+                    && !windows.in_group_by
+                    && windows.size > windows.step =>
             {
-                Some((of.step, of.offset, of.zone))
+                Some((windows.step, windows.offset, windows.zone))
             }
             _ => None,
         };

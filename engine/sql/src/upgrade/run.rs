@@ -33,12 +33,16 @@ impl JobVersion {
         // jobs fill the same ones.
         for table in &mut job.tables {
             let (own, mut used) = (&table.description, table.used.clone());
-            let tables = both.iter().flat_map(|of| &of.job.tables);
-            for other in tables.filter(|of| of.description.place == own.place) {
+            let tables = both.iter().flat_map(|version| &version.job.tables);
+            for other in tables.filter(|table| table.description.place == own.place) {
                 let read = other.description.columns.iter().zip(&other.used);
-                for (column, _) in read.filter(|of| *of.1 && of.0.origin != ColumnOrigin::Computed)
+                for (column, _) in
+                    read.filter(|entry| *entry.1 && entry.0.origin != ColumnOrigin::Computed)
                 {
-                    own.columns.iter().zip(&mut used).for_each(|(of, used)| *used |= of == column);
+                    own.columns
+                        .iter()
+                        .zip(&mut used)
+                        .for_each(|(other, used)| *used |= other == column);
                 }
             }
             table.set_used_columns(used);
@@ -64,10 +68,10 @@ pub(super) struct RunningJob<'a> {
 impl<'a> RunningJob<'a> {
     pub(super) fn new(version: &'a JobVersion) -> Self {
         let (job, mut offsets) = (&version.job, BTreeMap::new());
-        for at in job.inserts.iter().flat_map(|of| of.relation.scanned_tables()) {
+        for at in job.inserts.iter().flat_map(|insert| insert.relation.scanned_tables()) {
             if version.topology.find(&job.tables[at].name).is_some() {
                 offsets.extend(
-                    places(&job.tables[at].description).into_iter().map(|of| ((at, of), 0)),
+                    places(&job.tables[at].description).into_iter().map(|place| ((at, place), 0)),
                 );
             }
         }

@@ -13,7 +13,7 @@ use crate::state_fields::meanings;
 /// Returns the sinks of a job, each with the index of its last operator.
 pub(super) fn sinks(version: &JobVersion) -> impl Iterator<Item = (usize, &SinkLayout)> {
     let all = version.graph.iter().enumerate();
-    all.flat_map(|(at, of)| of.sinks.iter().map(move |sink| (at, sink)))
+    all.flat_map(|(at, operator)| operator.sinks.iter().map(move |sink| (at, sink)))
 }
 
 /// Returns the reason why the rows in a sink are not those that the new job assumes to be there.
@@ -25,21 +25,27 @@ pub(super) fn effect(
 ) -> Option<(StateEffect, UpgradeCause)> {
     let place = is.place.as_ref()?;
     let difference = |(before, was): (usize, &SinkLayout)| {
-        let by_name = |of: &SinkLayout| -> BTreeSet<_> {
-            of.names.iter().cloned().zip(of.row.iter().map(|of| of.meaning.clone())).collect()
+        let by_name = |sink: &SinkLayout| -> BTreeSet<_> {
+            sink.names
+                .iter()
+                .cloned()
+                .zip(sink.row.iter().map(|field| field.meaning.clone()))
+                .collect()
         };
-        let key = |of: &SinkLayout| {
-            let fields = Vec::from_iter(of.key.iter().map(|at| of.row[*at].clone()));
-            format!("the key {}({})", of.key_format, meanings(&fields))
+        let key = |sink: &SinkLayout| {
+            let fields = Vec::from_iter(sink.key.iter().map(|at| sink.row[*at].clone()));
+            format!("the key {}({})", sink.key_format, meanings(&fields))
         };
-        let rows = differing([was, is].map(|of| meanings(&of.row)));
+        let rows = differing([was, is].map(|sink| meanings(&sink.row)));
         let rules = [rules_on_updates(&old.graph, before), rules_on_updates(&new.graph, at)];
         let rules = exclusive(rules).map(|both| {
-            both.map(|of| if of.is_empty() { "no condition".into() } else { of.join(", ") })
+            both.map(|conditions| {
+                if conditions.is_empty() { "no condition".into() } else { conditions.join(", ") }
+            })
         });
         differing([was, is].map(key)).or(rules).or(rows.filter(|_| by_name(was) != by_name(is)))
     };
-    let earlier = sinks(old).filter(|of| of.1.place.as_ref() == Some(place));
+    let earlier = sinks(old).filter(|entry| entry.1.place.as_ref() == Some(place));
     match earlier.map(difference).min().filter(|_| is.has_updates) {
         Some(both) => Some((Outdated, UpgradeCause::OldRows(both?))),
         None => (resumes && is.has_updates).then_some((Lost, UpgradeCause::NewSink)),
@@ -51,9 +57,10 @@ pub(super) fn effect(
 pub(super) fn table(sink: &SinkLayout, runs: &[(&JobVersion, &SinkChanges)]) -> Vec<Vec<Value>> {
     let mut rows = BTreeMap::<_, (Vec<Value>, isize)>::new();
     for (version, changes) in runs {
-        let writers = sinks(version).map(|of| of.1).filter(|of| of.place == sink.place);
-        for (name, writer) in BTreeMap::from_iter(writers.map(|of| (&of.name, of))) {
-            let named = sink.names.iter().map(|name| writer.names.iter().position(|of| of == name));
+        let writers = sinks(version).map(|entry| entry.1).filter(|other| other.place == sink.place);
+        for (name, writer) in BTreeMap::from_iter(writers.map(|writer| (&writer.name, writer))) {
+            let named =
+                sink.names.iter().map(|name| writer.names.iter().position(|other| other == name));
             let columns = named.collect::<Option<Vec<_>>>();
             let columns = columns.unwrap_or_else(|| (0..sink.names.len()).collect());
             for change in changes.get(name).into_iter().flatten() {

@@ -43,10 +43,10 @@ impl StateTransfer<'_> {
     /// meaning.
     fn columns(&self, side: usize) -> Vec<Option<usize>> {
         let ((old, old_stored), (new, stored)) = (&self.old.0.rows[side], &self.new.0.rows[side]);
-        let source = |at: usize| match stored.iter().position(|of| *of == at) {
+        let source = |at: usize| match stored.iter().position(|other| *other == at) {
             Some(field) => old_stored.get(field).copied(),
             None if old.get(at) == Some(&new[at]) => Some(at),
-            None => old.iter().position(|of| *of == new[at]),
+            None => old.iter().position(|other| *other == new[at]),
         };
         (0..new.len()).map(source).collect()
     }
@@ -94,7 +94,7 @@ impl StateTransfer<'_> {
     fn cell(&self, cell: &Cell, saved: &[Value]) -> Value {
         let ((old, old_cells), new, now) = (self.old, self.new.0, self.times[1]);
         let side = usize::from(matches!(cell.name, "right" | "right-buffer" | "versions"));
-        let named = |name| old_cells.iter().zip(saved).find(|(of, _)| of.name == name);
+        let named = |name| old_cells.iter().zip(saved).find(|(cell, _)| cell.name == name);
         let index = named("all-rows").map_or(&[][..], |(_, value)| items(value));
         let Some((old_cell, value)) = named(cell.name) else {
             return match cell.name {
@@ -102,18 +102,19 @@ impl StateTransfer<'_> {
                 "sort-values" => {
                     let rows = self.paged_rows(&saved[0], index);
                     let key = |row| list(new.order.iter().map(|by| items(row)[by.column].clone()));
-                    let keys: BTreeMap<_, _> = rows.iter().map(|of| (key(of), now)).collect();
+                    let keys: BTreeMap<_, _> = rows.iter().map(|row| (key(row), now)).collect();
                     list(keys.into_iter().flat_map(|(key, at)| [key, at.into(), true.into()]))
                 }
                 _ => Value::Null,
             };
         };
-        let renewed = |of: &Value| int(of).saturating_add(nanos(new.ttl) - nanos(old.ttl)).into();
+        let renewed =
+            |deadline: &Value| int(deadline).saturating_add(nanos(new.ttl) - nanos(old.ttl)).into();
         match cell.name {
             _ if *value == Value::Null => Value::Null,
             "expires" => renewed(value),
             "values" => {
-                list(items(value).chunks(2).flat_map(|of| [of[0].clone(), renewed(&of[1])]))
+                list(items(value).chunks(2).flat_map(|pair| [pair[0].clone(), renewed(&pair[1])]))
             }
             "group" => self.summary(value, 0),
             // Each slice is a list until `convert` has found its series.
@@ -143,11 +144,11 @@ impl StateTransfer<'_> {
             }
             "all-rows" => Value::Null,
             "left" | "right" if cell.kind == CellKind::Map => {
-                let entry = |of: &[Value]| {
+                let entry = |stored: &[Value]| {
                     let written =
-                        cell.ttl.map(|_| old_cell.ttl.map_or(now, |_| int(&of[1])).into());
-                    let head = [self.rows(side, &of[0], 0)].into_iter().chain(written);
-                    head.chain(of.last().cloned()).collect::<Vec<_>>()
+                        cell.ttl.map(|_| old_cell.ttl.map_or(now, |_| int(&stored[1])).into());
+                    let head = [self.rows(side, &stored[0], 0)].into_iter().chain(written);
+                    head.chain(stored.last().cloned()).collect::<Vec<_>>()
                 };
                 let mut all: Vec<_> = items(value).chunks(old_cell.stride()).map(entry).collect();
                 all.sort();
@@ -165,7 +166,7 @@ impl StateTransfer<'_> {
     pub(super) fn convert(&self, (key, saved): &KeyState) -> Vec<KeyState> {
         let ((old, _), (new, cells)) = (self.old, self.new);
         let value = |(at, field): (usize, &Option<usize>)| {
-            let from = field.and_then(|_| old.key.iter().position(|of| of == field));
+            let from = field.and_then(|_| old.key.iter().position(|other| other == field));
             key.get(from.unwrap_or(at)).cloned().unwrap_or(Value::Null)
         };
         let key: Vec<Value> = match new.key.is_empty() {
@@ -179,14 +180,14 @@ impl StateTransfer<'_> {
         let (next, end) = (int(&cells[1]), |slice: &Value| int(&items(slice)[0]));
         let phase = |end: i64| (end - is.windows.offset).rem_euclid(is.windows.step);
         let mut series = BTreeMap::<i64, Vec<Value>>::new();
-        for slice in items(&cells[0]).iter().filter(|of| was.last_end(end(of)) >= next) {
+        for slice in items(&cells[0]).iter().filter(|slice| was.last_end(end(slice)) >= next) {
             series.entry(phase(end(slice))).or_default().push(slice.clone());
         }
         let state = |(own, slices): (i64, Vec<Value>)| {
             let ends = slices.iter().map(end).chain([next]);
             let first = ends.filter(|end| *end >= next && phase(*end) == own).min();
             let timer = first.map(|end| is.deadline(end) + new.delay);
-            let [first, timer] = [first, timer].map(|of| of.map_or(Value::Null, Value::Int));
+            let [first, timer] = [first, timer].map(|time| time.map_or(Value::Null, Value::Int));
             let key = key.iter().cloned().chain((own != 0).then(|| own.into())).collect();
             (key, vec![list(slices.iter().flat_map(items).cloned()), first, Value::Null, timer])
         };

@@ -23,7 +23,7 @@ fn packets_join_to_the_file() {
         let file = Payload::with_size(bytes.clone(), logical);
         let all: Vec<Payload> =
             (0..packet_count(logical, packet)).map(|n| slice_packet(&file, packet, n)).collect();
-        assert!(all.iter().all(|one| one.size() <= packet));
+        assert!(all.iter().all(|part| part.size() <= packet));
         let joined = Payload::concat(&all);
         assert_eq!(joined, file);
         assert_eq!(all[0].bytes().as_ptr(), file.bytes().as_ptr(), "its bytes are not copied");

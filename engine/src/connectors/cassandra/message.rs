@@ -71,7 +71,8 @@ pub(super) struct TableReply {
 
 impl MessageBody for TableCall {
     fn size(&self) -> u64 {
-        let length = |value: &Option<Arc<[u8]>>| value.as_ref().map_or(0, |of| of.len() as u64);
+        let length =
+            |value: &Option<Arc<[u8]>>| value.as_ref().map_or(0, |value| value.len() as u64);
         8 + match &self.operation {
             TableRequest::Write(rows) | TableRequest::Replicate(rows) => rows.size(),
             TableRequest::WriteIf { from, to, .. } => 16 + length(from) + to.len() as u64,

@@ -318,8 +318,9 @@ impl TableNode {
     /// Expires requests, retries refused ballots, sends hints, and runs bootstrap and repair.
     fn tick(&mut self, table: &TableCluster, cx: &mut Cx) {
         let now = cx.now();
-        let if_expired =
-            |(number, of): (&u32, &ReplicaRequest)| (of.deadline <= now).then_some(*number);
+        let if_expired = |(number, request): (&u32, &ReplicaRequest)| {
+            (request.deadline <= now).then_some(*number)
+        };
         let expired: Vec<u32> = self.requests.iter().filter_map(if_expired).collect();
         for pending in expired.into_iter().filter_map(|number| self.requests.remove(&number)) {
             if pending.read_key.is_some() {

@@ -186,7 +186,7 @@ impl NameNode {
             return self.queued_replies.push((conn, DurableReply::Reader(client, query)));
         }
         // Commits of an older generation count, even if they are still being written.
-        let committed = self.namespace.offsets.iter().filter(|(of, _)| of.0 == query.component);
+        let committed = self.namespace.offsets.iter().filter(|(key, _)| key.0 == query.component);
         let positions = committed.map(|(&(_, folder), &next)| match query.request {
             OffsetsRequest::Before(window) => {
                 (folder, self.log.partitions[usize::from(folder.0)].window_start(next, window))
@@ -339,7 +339,7 @@ impl NameNode {
             for &(folder, from) in &fetch.from {
                 let Some(block) = namespace.block(&folder_path(folder), from) else { continue };
                 // A replay may ask for records in several blocks of one folder.
-                if blocks.iter().any(|(of, file)| *of == folder && *file != block.file) {
+                if blocks.iter().any(|(other, file)| *other == folder && *file != block.file) {
                     continue;
                 }
                 let to = block.to.min(from + u64::from(fetch.limit));
@@ -379,7 +379,7 @@ impl ServiceProcess for NameNode {
             }
             Event::Received { conn, .. } if !self.durable.is_ready() => return cx.close(conn),
             Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
-            Event::Closed { conn, .. } => self.waiting.retain(|(of, ..)| *of != conn),
+            Event::Closed { conn, .. } => self.waiting.retain(|(other, ..)| *other != conn),
             Event::Datagram { message, .. } => match message {
                 Message::BlockDeleted { id, store } => {
                     cx.probe(Probe::BlockFreed);

@@ -133,7 +133,7 @@ impl FileWriter {
         (folder.lease, folder.request_pending, folder.pending_block) = (None, false, None);
         if let Some((_, stores)) = &mut self.links {
             stores.abort_uploads(
-                |id| matches!(id, FileId::Input { partition: of, .. } if of == partition),
+                |id| matches!(id, FileId::Input { partition: other, .. } if other == partition),
             );
         }
     }

@@ -89,7 +89,8 @@ impl Broker {
         let ServiceSetup { cluster, service, input, .. } = *setup;
         let (topology, count) = (&cluster.topology, input.partitions.len() as u16);
         let spouts = || topology.spouts().filter(|spout| spout.service == Some(service));
-        let partitions = (0..count).filter(|at| spouts().any(|of| of.partitions.contains(at)));
+        let partitions =
+            (0..count).filter(|at| spouts().any(|spout| spout.partitions.contains(at)));
         let has_requests = cluster.recovery.acking().is_some() && spouts().next().is_some()
             || topology.sinks().any(|sink| sink.service == Some(service))
             || cluster.changelog_service() == Some(service);
@@ -140,7 +141,7 @@ impl Broker {
 
     /// Whether this broker leads the topics of sinks, and all of them are compacted.
     pub fn lists_rows(&self) -> bool {
-        self.requests.as_ref().is_some_and(|of| of.is_reported && of.state.keeps_all_rows())
+        self.requests.as_ref().is_some_and(|log| log.is_reported && log.state.keeps_all_rows())
     }
 
     /// Returns (partition, epoch, broker) for each in-sync replica of the partitions that this
@@ -182,7 +183,7 @@ impl ServiceProcess for Broker {
             (Event::Received { conn, .. }, _) if !self.logs.is_ready() => return cx.close(*conn),
             (Event::Datagram { .. }, _) if !self.logs.is_ready() => return,
             (Event::Timer { timer, .. }, _)
-                if self.requests.as_ref().is_some_and(|of| of.has_timer(*timer)) =>
+                if self.requests.as_ref().is_some_and(|log| log.has_timer(*timer)) =>
             {
                 self.requests.iter_mut().for_each(|requests| requests.on_expiry_timer());
                 return self.on_logs_changed(cx);
@@ -218,7 +219,7 @@ impl ServiceProcess for Broker {
             }
             Event::Closed { conn, reason, .. } => {
                 self.requests.iter_mut().for_each(|requests| requests.on_closed(conn, reason, cx));
-                return self.waiting.retain(|_, (_, of)| *of != conn);
+                return self.waiting.retain(|_, (_, other)| *other != conn);
             }
             _ => return,
         };
@@ -241,7 +242,7 @@ impl Broker {
     /// Whether this broker leads the request log.
     fn leads_requests(&self) -> bool {
         let leads =
-            |of: &RequestLog| self.replicas.as_ref().is_none_or(|all| all.is_leader(of.log));
+            |log: &RequestLog| self.replicas.as_ref().is_none_or(|all| all.is_leader(log.log));
         self.requests.as_deref().is_some_and(leads)
     }
 
@@ -267,7 +268,8 @@ impl Broker {
         let Some(topic) = self.read_topic() else { return };
         let is_due = |request: &Envelope| {
             let fetch = request.body::<JoinedFetch>();
-            fetch.is_some_and(|of| topic.is_sealed() != was_sealed || topic.has_records(&of.0))
+            fetch
+                .is_some_and(|fetch| topic.is_sealed() != was_sealed || topic.has_records(&fetch.0))
         };
         let due = self.waiting.iter().filter(|(_, (request, _))| is_due(request));
         let due: Vec<u64> = due.map(|(token, _)| *token).collect();
@@ -415,7 +417,8 @@ impl Broker {
 
     /// Returns the offset from which a fetch is served, which is earlier during a rewind fault.
     fn apply_rewind(&mut self, from: u64, start: u64, cx: &mut Cx) -> u64 {
-        let Some(fault) = self.rewind_fault.as_mut().filter(|of| cx.elapsed() < of.until) else {
+        let Some(fault) = self.rewind_fault.as_mut().filter(|fault| cx.elapsed() < fault.until)
+        else {
             return from;
         };
         let back = from.saturating_sub(fault.records).max(start);

@@ -54,7 +54,9 @@ impl ConsumerGroupSettings {
             ("session-timeout", self.session_timeout),
             ("max-poll-interval", self.max_poll_interval),
         ];
-        if let Some((key, timeout)) = timeouts.into_iter().find(|(_, of)| *of <= heartbeat) {
+        if let Some((key, timeout)) =
+            timeouts.into_iter().find(|(_, timeout)| *timeout <= heartbeat)
+        {
             return Err(format!(
                 "group.{key} is {timeout}, so an idle member would leave between two heartbeats: \
                  write more than group.heartbeat-interval ({heartbeat})"

@@ -114,8 +114,8 @@ impl BrokerState {
         });
         let mut sinks = SinkTopics::new(cluster, service, partitions, &mut topics);
         let read =
-            cluster.joins.published.filter(|of| sinks.sinks().any(|sink| sink.id == of.sink));
-        sinks.read = read.map(|of| Box::new(ReadTopic::new(of, &mut topics)));
+            cluster.joins.published.filter(|join| sinks.sinks().any(|sink| sink.id == join.sink));
+        sinks.read = read.map(|topic| Box::new(ReadTopic::new(topic, &mut topics)));
         BrokerState {
             sinks,
             cluster: Arc::clone(cluster),
@@ -139,8 +139,11 @@ impl BrokerState {
         self.read_topic()?.contents(|id| self.cluster.topology.component_of(id.task).id == sink)
     }
 
-    pub(super) fn committed_offset(&self, spout: ComponentId, of: Partition) -> Option<u64> {
-        self.topics.group(&spout_group(spout).group)?.committed_offset(&input_partition(of)).ok()?
+    pub(super) fn committed_offset(&self, spout: ComponentId, partition: Partition) -> Option<u64> {
+        self.topics
+            .group(&spout_group(spout).group)?
+            .committed_offset(&input_partition(partition))
+            .ok()?
     }
 
     fn offsets(&self) -> Vec<(ComponentId, Partition, u64)> {
@@ -148,7 +151,10 @@ impl BrokerState {
         for spout in self.cluster.topology.spouts() {
             let group = self.topics.group(&spout_group(spout.id).group).into_iter();
             let offsets = group.flat_map(|group| group.offsets());
-            all.extend(offsets.map(|(of, at)| (spout.id, Partition(of.partition as u16), at)));
+            all.extend(
+                offsets
+                    .map(|(partition, at)| (spout.id, Partition(partition.partition as u16), at)),
+            );
         }
         all
     }
@@ -306,8 +312,9 @@ impl BrokerState {
                     published.report_staged(cx);
                     published.report_published(cx);
                 }
-                CommittedTransaction::OfTask(of) => {
-                    self.changelogs.report_committed(of, &mut Reporter { cx, is_on: true });
+                CommittedTransaction::OfTask(transaction) => {
+                    self.changelogs
+                        .report_committed(transaction, &mut Reporter { cx, is_on: true });
                 }
             }
         }
@@ -340,9 +347,9 @@ impl BrokerState {
             self.topics.delete_records(&partition, Some(stable)).expect("the offset is readable");
         }
         let mut transactions = self.sinks.transactions();
-        let is_pre_committed = |of: &SinkTransaction| of.checkpoint.is_some();
+        let is_pre_committed = |transaction: &SinkTransaction| transaction.checkpoint.is_some();
         if transactions.iter().any(is_pre_committed) && cx.bug(bugs::PRE_COMMITS_COMPACTED) {
-            transactions.retain(|of| !is_pre_committed(of));
+            transactions.retain(|transaction| !is_pre_committed(transaction));
         }
         StateSnapshot {
             generation: self.generation,

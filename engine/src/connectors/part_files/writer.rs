@@ -57,7 +57,10 @@ impl PartWriter {
         if syncs {
             self.open.iter_mut().for_each(|file| file.synced_for = checkpoint);
             let parts = closed.iter().chain(self.open.as_ref().map(|file| &file.part));
-            cx.send(FileOperation::Sync { names: parts.map(|of| of.name).collect(), checkpoint });
+            cx.send(FileOperation::Sync {
+                names: parts.map(|part| part.name).collect(),
+                checkpoint,
+            });
         }
         (closed, syncs)
     }

@@ -162,8 +162,10 @@ impl Debezium {
             for (index, message) in messages.into_iter().enumerate() {
                 let offset = DebeziumOffset { is_in_snapshot: false, transaction, messages: index };
                 let new = self.translate(message, database, offset, changes);
-                changes +=
-                    new.iter().filter(|it| matches!(it.value, EventValue::Change { .. })).count();
+                changes += new
+                    .iter()
+                    .filter(|event| matches!(event.value, EventValue::Change { .. }))
+                    .count();
                 events.extend(new.into_iter().filter(|_| index >= read));
             }
         }
@@ -293,7 +295,8 @@ impl Relation<'_> {
 
 /// Returns the rows of a table, or of all its partitions.
 fn table_rows(database: &Database, id: TableId) -> Vec<Vec<Value>> {
-    let partitions = database.schema().tables.iter().filter(|(_, of)| of.partition_of == Some(id));
+    let partitions =
+        database.schema().tables.iter().filter(|(_, table)| table.partition_of == Some(id));
     let inherited = partitions.flat_map(|(partition, _)| table_rows(database, *partition));
     database.committed_rows(id).into_iter().chain(inherited).collect()
 }
@@ -302,9 +305,9 @@ fn table_rows(database: &Database, id: TableId) -> Vec<Vec<Value>> {
 fn snapshot(config: &DebeziumConfig, database: &Database) -> Vec<DebeziumEvent> {
     let tables = database.schema().tables.iter();
     let mut tables: Vec<_> =
-        tables.filter_map(|(id, of)| Some((config.topic(of)?, *id, of))).collect();
+        tables.filter_map(|(id, table)| Some((config.topic(table)?, *id, table))).collect();
     tables.sort_by_key(|(topic, ..)| {
-        (config.included.iter().position(|it| it == topic), topic.clone())
+        (config.included.iter().position(|included| included == topic), topic.clone())
     });
     let transaction = database.log().entries.len();
     let offset = DebeziumOffset { is_in_snapshot: true, transaction, messages: 0 };

@@ -49,8 +49,9 @@ impl AsyncLookup for DatabaseLookup {
             number: request_number(cx.id().task, *id),
             table: *table,
             key: *key,
-            timestamp: writer.map(|of| i64::from(of.generation.0) << 32 | i64::from(of.sequence)),
-            print: writer.map_or(0, |of| of.fingerprint),
+            timestamp: writer
+                .map(|writer| i64::from(writer.generation.0) << 32 | i64::from(writer.sequence)),
+            print: writer.map_or(0, |writer| writer.fingerprint),
         };
         cx.host().observe(Observation::Table(found));
         cx.complete(*id, row.as_ref().map(|row| row.values.clone()));

@@ -263,7 +263,8 @@ impl ExternalSystem for SinkDatabase {
     }
 
     fn rows(&self) -> Option<Vec<SinkRecord>> {
-        let tables = self.topology.sinks().map(|of| self.database.committed_rows(table_of(of.id)));
+        let tables =
+            self.topology.sinks().map(|sink| self.database.committed_rows(table_of(sink.id)));
         Some(tables.flatten().map(|row| from_columns(&row)).collect())
     }
 }

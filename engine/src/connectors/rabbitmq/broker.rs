@@ -78,7 +78,7 @@ impl QueueBroker {
         let enabled = bugs::ALL.iter().copied().filter(|bug| cx.bug_is_on(*bug));
         let switches = BugSwitches::new(enabled).with_reports_all(cx.bugs_are_watched());
         let Cluster { topology, recovery, .. } = &*self.cluster;
-        for spout in topology.spouts().filter(|of| of.service == Some(self.service)) {
+        for spout in topology.spouts().filter(|spout| spout.service == Some(self.service)) {
             let shared = QueueDeclaration {
                 component: spout.id,
                 partitions: spout.partitions.clone(),
@@ -125,7 +125,7 @@ impl QueueBroker {
         let queues = self.queues.iter_mut().filter(|queue| queue.is_for(component, client.task));
         if let Some(fetch) = request.body::<Fetch>() {
             queues.for_each(|queue| queue.subscribe(conn, client, cx));
-            self.fetches.retain(|(of, ..)| *of != conn);
+            self.fetches.retain(|(other, ..)| *other != conn);
             self.fetches.push((conn, client, fetch.clone()));
         } else if let Some(settlement) = request.body::<Settlement>() {
             queues.for_each(|queue| queue.settle(conn, settlement, cx));
@@ -163,7 +163,7 @@ impl QueueBroker {
             }
             waits
         });
-        let is_waiting = |conn| self.fetches.iter().any(|(of, ..)| *of == conn);
+        let is_waiting = |conn| self.fetches.iter().any(|(other, ..)| *other == conn);
         let next = self.queues.iter().filter_map(|queue| queue.next_event(log, is_waiting)).min();
         if let Some(next) = next.filter(|next| self.timer.is_none_or(|(at, _)| *next < at)) {
             self.timer.into_iter().for_each(|(_, later)| _ = cx.cancel_timer(later));
@@ -193,7 +193,7 @@ impl ServiceProcess for QueueBroker {
                     cx,
                 );
             }
-            Event::Closed { conn, .. } => self.remove_consumers(|of, _| of == *conn, cx),
+            Event::Closed { conn, .. } => self.remove_consumers(|other, _| other == *conn, cx),
             Event::Timer { .. } => self.timer = None,
             _ => {}
         }

@@ -173,7 +173,7 @@ impl OrderedQueueReader {
                 count => records.ranges.push((partition, from, from + count)),
             }
         }
-        Some(records).filter(|of| !of.ranges.is_empty() || !of.trimmed.is_empty())
+        Some(records).filter(|records| !records.ranges.is_empty() || !records.trimmed.is_empty())
     }
 }
 
@@ -257,7 +257,7 @@ impl OffsetCommitter for OrderedQueueReader {
             self.is_starting = true;
             return cx.send(request);
         }
-        self.commit(request.positions.iter().map(|&(of, next)| Root::new(of, next)));
+        self.commit(request.positions.iter().map(|&(partition, next)| Root::new(partition, next)));
         self.acknowledge(cx);
         cx.deliver_offsets(request);
     }

@@ -87,8 +87,10 @@ impl TableCatalog {
 
     fn metadata(&self, table: ComponentId, writer: TaskId) -> CatalogReply {
         let snapshots = self.snapshots(table);
-        let last_checkpoint =
-            snapshots.iter().rfind(|of| of.writer == writer).map(|of| of.checkpoint);
+        let last_checkpoint = snapshots
+            .iter()
+            .rfind(|snapshot| snapshot.writer == writer)
+            .map(|snapshot| snapshot.checkpoint);
         CatalogReply::Metadata { snapshots: snapshots.len() as u32, last_checkpoint }
     }
 
@@ -121,8 +123,12 @@ impl ExternalSystem for TableCatalog {
                 self.metadata(table, writer)
             }
             CatalogRequest::RemoveOrphans { table, writer, generation } => {
-                let committed: BTreeSet<DataFile> =
-                    self.snapshots(table).iter().flat_map(|of| &of.files).copied().collect();
+                let committed: BTreeSet<DataFile> = self
+                    .snapshots(table)
+                    .iter()
+                    .flat_map(|snapshot| &snapshot.files)
+                    .copied()
+                    .collect();
                 self.files.retain(|name, rows| {
                     let is_orphan =
                         name.0 == writer && name.1 < generation && !committed.contains(name);
@@ -170,7 +176,10 @@ mod tests {
     #[test]
     fn a_commit_is_known_by_its_writer_and_its_checkpoint() {
         let commits = [(1, 3), (2, 4)];
-        assert_eq!([1, 2, 3].map(|of| last_checkpoint(&commits, of)), [Some(3), Some(4), None]);
+        assert_eq!(
+            [1, 2, 3].map(|writer| last_checkpoint(&commits, writer)),
+            [Some(3), Some(4), None]
+        );
     }
 
     /// As in Paimon's `filterAndCommit`.

@@ -126,25 +126,25 @@ fn replicas_are_verified_one_at_a_time_and_again() {
         monitor.on_inventory(store, CheckpointId(3), &files);
     }
     // The third store has lost its copy, but the file has enough others.
-    let one = file(&[0, 1, 2]);
+    let single = file(&[0, 1, 2]);
     let other = FileRef { id: id(1), ..file(&[0, 1]) };
     let due = |all: &mut ReplicationMonitor, after| {
-        all.schedule_repairs(&[one, other], 2, LOST_AFTER, NOW + after)
+        all.schedule_repairs(&[single, other], 2, LOST_AFTER, NOW + after)
     };
     assert!(due(&mut monitor, Span::ZERO).is_empty());
     assert!(due(&mut monitor, Span::secs(9)).is_empty());
     let first = due(&mut monitor, Span::secs(10));
-    assert_eq!(first, [(one, RepairAction::Verify(0)), (other, RepairAction::Verify(1))]);
+    assert_eq!(first, [(single, RepairAction::Verify(0)), (other, RepairAction::Verify(1))]);
     assert!(due(&mut monitor, Span::secs(11)).is_empty(), "both are under way");
-    assert_eq!(monitor.on_copy_done(&one, 0, true), None, "there is no new replica");
+    assert_eq!(monitor.on_copy_done(&single, 0, true), None, "there is no new replica");
     assert_eq!(monitor.on_copy_done(&other, 1, true), None);
     let second = due(&mut monitor, Span::secs(12));
-    assert_eq!(second, [(other, RepairAction::Verify(0)), (one, RepairAction::Verify(1))]);
+    assert_eq!(second, [(other, RepairAction::Verify(0)), (single, RepairAction::Verify(1))]);
     monitor.on_copy_done(&other, 0, true);
     // A replica that is found corrupt is replaced.
-    monitor.mark_bad_replica(one.id, 1);
-    monitor.on_copy_done(&one, 1, false);
+    monitor.mark_bad_replica(single.id, 1);
+    monitor.on_copy_done(&single, 1, false);
     let third = due(&mut monitor, Span::secs(13));
     let [(copied, RepairAction::Copy { from: 0, .. })] = third[..] else { panic!("{third:?}") };
-    assert_eq!(copied, one);
+    assert_eq!(copied, single);
 }

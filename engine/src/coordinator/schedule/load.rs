@@ -78,7 +78,7 @@ impl Layout {
     /// Places the executors that have no worker. Returns true if there were none.
     fn place_unassigned(&mut self) -> bool {
         let mut unassigned = heaviest_first(self.loads.iter().copied());
-        unassigned.retain(|one| self.worker_of[*one].is_none());
+        unassigned.retain(|executor| self.worker_of[*executor].is_none());
         for executor in &unassigned {
             // Break ties by executor count, so that idle executors are spread too.
             let worker_loads = self.worker_loads();
@@ -118,15 +118,16 @@ impl Layout {
         let loads = self.worker_loads();
         let worker = (0..loads.len()).max_by_key(|worker| (loads[*worker], Reverse(*worker)));
         let from = worker.expect("a worker at least");
-        let movable = |one: &usize| self.worker_of[*one] == Some(from);
+        let movable = |executor: &usize| self.worker_of[*executor] == Some(from);
         let executors = (0..self.worker_of.len()).filter(movable);
-        let moves = executors.flat_map(|one| (0..loads.len()).map(move |to| (one, to)));
+        let moves = executors.flat_map(|executor| (0..loads.len()).map(move |to| (executor, to)));
         let peak_after = |executor: usize, to: usize| {
             (loads[from] - self.loads[executor]).max(loads[to] + self.loads[executor])
         };
-        let lowers = |&(one, to): &(usize, usize)| to != from && peak_after(one, to) < loads[from];
+        let lowers =
+            |&(executor, to): &(usize, usize)| to != from && peak_after(executor, to) < loads[from];
         let Some((executor, to)) =
-            moves.filter(lowers).min_by_key(|(one, to)| peak_after(*one, *to))
+            moves.filter(lowers).min_by_key(|(executor, to)| peak_after(*executor, *to))
         else {
             return false;
         };

@@ -47,11 +47,11 @@ fn place_greedily(request: &ScheduleRequest<'_>, even: &[NodeId]) -> Vec<NodeId>
     for (worker, capacity) in by_machine(even) {
         // Traffic of each executor with the executors on this worker, and on this machine.
         let mut affinity: Vec<LocalTraffic> = (0..even.len())
-            .map(|one| (0, machine_affinity(request, one, &placed, worker.machine)))
+            .map(|executor| (0, machine_affinity(request, executor, &placed, worker.machine)))
             .collect();
         for _ in 0..capacity {
-            let waiting = (0..even.len()).filter(|one| placed[*one].is_none());
-            let next = waiting.max_by_key(|one| (affinity[*one], Reverse(*one)));
+            let waiting = (0..even.len()).filter(|executor| placed[*executor].is_none());
+            let next = waiting.max_by_key(|executor| (affinity[*executor], Reverse(*executor)));
             let next = next.expect("as much room as executors");
             placed[next] = Some(worker);
             for (executor, pull) in affinity.iter_mut().enumerate() {

@@ -23,8 +23,8 @@ fn slots(text: &str) -> Vec<NodeId> {
 
 /// Formats slots as space-separated `machine:port`.
 fn text(slots: &[NodeId]) -> String {
-    let one = |slot: &NodeId| alloc::format!("{}:{}", slot.machine.0, slot.port);
-    slots.iter().map(one).collect::<Vec<_>>().join(" ")
+    let describe = |slot: &NodeId| alloc::format!("{}:{}", slot.machine.0, slot.port);
+    slots.iter().map(describe).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns one executor per task.

@@ -66,11 +66,11 @@ proptest! {
     fn any_two_quorums_share_a_voter(voters in 1u16..128, outgoing in 0u16..128, a: u16, b: u16) {
         let some = |mask: u16| -> Vec<u16> { (0..7).filter(|id| mask >> id & 1 == 1).collect() };
         let both = joint(&some(voters), &some(outgoing));
-        let one = joint(&some(voters), &[]);
+        let single = joint(&some(voters), &[]);
         let decides = |who: &Membership, mask: u16| {
             who.quorum_value(|id| mask >> id.0 & 1 == 1, majority) == Some(true)
         };
-        if decides(&both, a) && decides(&one, b) {
+        if decides(&both, a) && decides(&single, b) {
             prop_assert!(a & b & voters != 0);
         }
         if decides(&both, a) && decides(&both, b) && outgoing != 0 {
@@ -82,8 +82,8 @@ proptest! {
     #[test]
     fn agreed_is_what_most_have_reached(values in proptest::collection::vec(0u64..9, 1..8)) {
         let all: Vec<u16> = (0..values.len() as u16).collect();
-        let of = |id: ReplicaId| values[usize::from(id.0)];
-        let agreed = joint(&all, &[]).quorum_value(of, majority).expect("somebody votes");
+        let value_of = |id: ReplicaId| values[usize::from(id.0)];
+        let agreed = joint(&all, &[]).quorum_value(value_of, majority).expect("somebody votes");
         let reached = |bar: u64| 2 * values.iter().filter(|value| **value >= bar).count();
         prop_assert!(reached(agreed) > values.len());
         prop_assert!(reached(agreed + 1) <= values.len());

@@ -229,7 +229,7 @@ impl CheckpointCoordinator {
         let kind = barrier.kind;
         env.cx.observe(Observation::CheckpointTriggered { checkpoint, kind, generation });
         let trigger = Message::Trigger { barrier, generation, to: Addressee::AllTasks };
-        env.send_to_tasks(|of| matches!(of.kind, ComponentKind::Spout(_)), &trigger);
+        env.send_to_tasks(|component| matches!(component.kind, ComponentKind::Spout(_)), &trigger);
         clean_up_early(env);
         let tenths = if env.cx.rare(RareEvent::CheckpointHurried) { 1 } else { 10 };
         let timeout: Span = env.cluster().checkpoint.timeout.scale(tenths, 10);
@@ -440,14 +440,17 @@ fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
     let CompletedCheckpoint { checkpoint, generation, attempt, .. } = *completed;
     let mut durable = env.metadata().retained().iter().chain(env.metadata().savepoints());
     assert!(
-        durable.any(|of| of.checkpoint == checkpoint),
+        durable.any(|durable| durable.checkpoint == checkpoint),
         "sinks commit only what the metadata has as complete"
     );
     let permit = CommitPermit::mint(checkpoint, generation, attempt);
     for _ in 0..if env.cx.rare(RareEvent::NoticeTwice) { 2 } else { 1 } {
         let complete = Message::Complete { permit, to: Addressee::AllTasks };
         env.send_to_tasks(
-            |of| matches!(of.kind, ComponentKind::Sink(_)) || of.source.awaits_checkpoints,
+            |component| {
+                matches!(component.kind, ComponentKind::Sink(_))
+                    || component.source.awaits_checkpoints
+            },
             &complete,
         );
     }
@@ -457,7 +460,7 @@ fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
 fn notify_aborted(aborted: AbortedCheckpoint, env: &mut Env) -> CoordinatorAction {
     let AbortedCheckpoint { checkpoint, generation, reason, .. } = aborted;
     assert!(
-        env.metadata().retained().iter().all(|of| of.checkpoint != checkpoint),
+        env.metadata().retained().iter().all(|retained| retained.checkpoint != checkpoint),
         "a completed checkpoint is never aborted"
     );
     observe_aborted(&aborted, env);

@@ -248,7 +248,7 @@ impl TaskRecovery for TaskCheckpointer {
         if self.pending.take_if(|open| open.barrier.checkpoint == checkpoint).is_some() {
             env.reserve(Site::InFlight, runtime.id, 0);
         }
-        if let Some((_, timer)) = self.alignment_timer.take_if(|(of, _)| *of == checkpoint) {
+        if let Some((_, timer)) = self.alignment_timer.take_if(|(other, _)| *other == checkpoint) {
             env.cx.cancel_timer(timer);
         }
         match &mut runtime.role {
@@ -421,17 +421,20 @@ impl TaskCheckpointer {
         if runtime.outbox.has_queued_barrier(checkpoint) {
             return;
         }
-        let late =
-            match runtime.inputs().filter(|_| collects).map(|of| of.take_collected(checkpoint)) {
-                None => Vec::new(),
-                Some(InFlightCollection::Complete(late)) => late,
-                Some(InFlightCollection::Waiting) => return,
-                Some(InFlightCollection::Aborted) => {
-                    self.pending = None;
-                    env.reserve(Site::InFlight, runtime.id, 0);
-                    return;
-                }
-            };
+        let late = match runtime
+            .inputs()
+            .filter(|_| collects)
+            .map(|inputs| inputs.take_collected(checkpoint))
+        {
+            None => Vec::new(),
+            Some(InFlightCollection::Complete(late)) => late,
+            Some(InFlightCollection::Waiting) => return,
+            Some(InFlightCollection::Aborted) => {
+                self.pending = None;
+                env.reserve(Site::InFlight, runtime.id, 0);
+                return;
+            }
+        };
         let Some(mut pending) = self.pending.take() else { return };
         pending.snapshot.in_flight.extend(late);
         assert!(
@@ -458,7 +461,9 @@ impl TaskCheckpointer {
             let checkpoint = self.pending.as_ref()?.barrier.checkpoint;
             Some((checkpoint, runtime.outbox.alignment_deadline(checkpoint, timeout)?))
         });
-        if self.alignment_timer.map(|(of, _)| of) == due.map(|(of, _)| of) {
+        if self.alignment_timer.map(|(checkpoint, _)| checkpoint)
+            == due.map(|(checkpoint, _)| checkpoint)
+        {
             return;
         }
         if let Some((_, timer)) = self.alignment_timer.take() {

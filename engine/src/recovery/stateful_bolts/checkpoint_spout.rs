@@ -160,7 +160,7 @@ impl CheckpointSpout {
         part: Option<Arc<SnapshotHandle>>,
     ) -> bool {
         let StepState::Emitted { emission, missing, parts } = &mut self.step else { return false };
-        if number.is_some_and(|of| *emission != of) || !missing.remove(&task) {
+        if number.is_some_and(|number| *emission != number) || !missing.remove(&task) {
             return false;
         }
         parts.extend(part);

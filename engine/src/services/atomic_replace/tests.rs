@@ -113,7 +113,9 @@ impl FakeDisk {
     fn submit(&mut self, op: DiskOp) -> DiskTicket {
         let (new, file) = (FileName::from("log.new"), FileName::from("log"));
         let name = match op {
-            DiskOp::Write { file, data: of } if (&file, &of) == (&new, &data()) => "write",
+            DiskOp::Write { file, data: written } if (&file, &written) == (&new, &data()) => {
+                "write"
+            }
             DiskOp::Sync { file } if file == new => "sync",
             DiskOp::Read { file } if file == new => "read",
             DiskOp::Rename { from, to } if (&from, &to) == (&new, &file) => "rename",
@@ -125,7 +127,7 @@ impl FakeDisk {
     }
 
     fn ticket(&self, name: &str) -> DiskTicket {
-        DiskTicket(self.0.iter().position(|of| *of == name).map_or(0, |at| at as u64 + 1))
+        DiskTicket(self.0.iter().position(|step| *step == name).map_or(0, |at| at as u64 + 1))
     }
 }
 

@@ -32,8 +32,8 @@ fn a_file_gives_its_rows_by_key() {
     put(&mut state, 2, 20);
     let whole = Snapshot { groups: state.snapshot(), ..Snapshot::default() };
     let rows = FileRows::parse(&whole.encode()).unwrap();
-    let one = rows.find(&grouped_key(&state, 1)).unwrap().unwrap();
-    assert_eq!(decode_row(one.bytes()), Some(vec![Value::Int(10)]));
+    let row = rows.find(&grouped_key(&state, 1)).unwrap().unwrap();
+    assert_eq!(decode_row(row.bytes()), Some(vec![Value::Int(10)]));
     assert!(rows.find(&grouped_key(&state, 3)).is_none());
 
     state.take_changes();

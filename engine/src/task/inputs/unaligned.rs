@@ -98,7 +98,8 @@ impl Inputs {
         {
             pieces.push(InFlight { from, to, batch: data.batch.clone() });
         }
-        let overtakes = barrier.is_some_and(|of| of.alignment == BarrierAlignment::Unaligned);
+        let overtakes =
+            barrier.is_some_and(|barrier| barrier.alignment == BarrierAlignment::Unaligned);
         if !data.batch.is_empty() || !overtakes {
             self.push(data);
         }
@@ -113,7 +114,7 @@ impl Inputs {
         let newest = self.unaligned.as_ref().map(UnalignedCheckpoint::checkpoint);
         let is_new = newest != Some(checkpoint);
         let is_finished = checkpoint <= self.last_finished || self.aborted.contains(&checkpoint);
-        if is_new && (is_finished || newest.is_some_and(|of| of > checkpoint)) {
+        if is_new && (is_finished || newest.is_some_and(|newest| newest > checkpoint)) {
             self.on_late_barrier(at, newest, env);
             return;
         }
@@ -145,7 +146,7 @@ impl Inputs {
     /// bug.
     fn on_late_barrier(&mut self, at: usize, newest: Option<CheckpointId>, env: &mut Env) {
         let Some(newest) = newest else { return };
-        let awaited = self.channels[at].barrier.is_none_or(|(of, _)| of != newest);
+        let awaited = self.channels[at].barrier.is_none_or(|(seen, _)| seen != newest);
         if awaited && env.cx.bug(bugs::LATE_BARRIER_ENDS_PERSISTING) {
             self.channels[at].barrier = Some((newest, self.next_sequence));
         }
@@ -170,8 +171,8 @@ impl Inputs {
     /// Switches a checkpoint to unaligned after its timeout. Returns `None` if it is not being
     /// aligned here.
     pub(crate) fn time_out_alignment(&mut self, checkpoint: CheckpointId) -> Option<Barrier> {
-        let is_aligning = |of: &&mut UnalignedCheckpoint| {
-            of.checkpoint() == checkpoint && matches!(of.stage, Stage::Aligning(_))
+        let is_aligning = |unaligned: &&mut UnalignedCheckpoint| {
+            unaligned.checkpoint() == checkpoint && matches!(unaligned.stage, Stage::Aligning(_))
         };
         let newest = self.unaligned.as_mut().filter(is_aligning)?;
         newest.stage = Stage::Due;
@@ -196,7 +197,7 @@ impl Inputs {
         assert!(!self.aborted.contains(&checkpoint), "an aborted checkpoint gets no snapshot");
         let precedes_barrier = |(number, data): &&(u64, Arc<Data>)| {
             let barrier = self.channels[self.channel_index(data.from)].barrier;
-            let delivered = barrier.filter(|(of, _)| *of == checkpoint);
+            let delivered = barrier.filter(|(seen, _)| *seen == checkpoint);
             delivered.is_none_or(|(_, sequence)| *number < sequence) && !data.batch.is_empty()
         };
         let mut pieces = Vec::new();

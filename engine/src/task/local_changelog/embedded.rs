@@ -67,7 +67,8 @@ impl EmbeddedCopy {
     ) {
         let Some(last) = self.marker.take() else { return };
         let marker = marker_entry(file, progress, changes);
-        let mut rows = entry_changes(changes.increment.as_ref().map_or(&[], |of| &of.changed));
+        let mut rows =
+            entry_changes(changes.increment.as_ref().map_or(&[], |increment| &increment.changed));
         rows.push(EntryChange { key: marker.0.clone(), value: Some(marker.1.clone()) });
         match self.engine.commit(env.cx.blocking_disk(env.lane(task)), file, &last, &rows, &[]) {
             Ok(_) => self.marker = Some(marker),

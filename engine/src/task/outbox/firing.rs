@@ -31,7 +31,8 @@ impl Outbox {
     /// Whether an unaligned barrier must wait for timers. One batch of their results may be left
     /// without credit, as with Flink's overdraft buffers.
     pub(crate) fn holds_barriers(&self, env: &Env) -> bool {
-        let queued = self.channels.iter().flat_map(|of| &of.queue).map(|data| data.batch.len());
+        let queued =
+            self.channels.iter().flat_map(|channel| &channel.queue).map(|data| data.batch.len());
         self.has_timer_results
             && !env.cluster.checkpoint.interruptible_timers
             && (self.is_firing() || queued.sum::<usize>() > env.cluster.flow.batch as usize)

@@ -73,8 +73,10 @@ impl Outbox {
         });
         let (arity, tree) = (values.len() as u16, self.tree);
         for to in tasks.unwrap_or_else(|| self.choose_tasks(stream, values)) {
-            if let Some(at) =
-                self.routers.iter().position(|of| of.stream == stream && of.has_target(to))
+            if let Some(at) = self
+                .routers
+                .iter()
+                .position(|router| router.stream == stream && router.has_target(to))
             {
                 let hash = self.routers[at].key_hash(values);
                 self.add_for(at, to, Head { root, child, hash, stream, arity, tree }, values);

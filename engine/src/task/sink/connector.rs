@@ -139,8 +139,8 @@ impl ConnectorSink {
         let state = snapshot.operator.as_ref().map(|state| Vec::decode(state.bytes()));
         let mut restored: Vec<Committable> =
             state.map_or(Vec::new(), |state| state.expect("the snapshot has a valid checksum"));
-        let newest = restored.iter().map(|of| of.checkpoint).max();
-        let is_newest = |of: &Committable| Some(of.checkpoint) == newest;
+        let newest = restored.iter().map(|committable| committable.checkpoint).max();
+        let is_newest = |committable: &Committable| Some(committable.checkpoint) == newest;
         if !restored.iter().all(is_newest) && env.cx.bug(bugs::NEWEST_TRANSACTION_RECOVERED) {
             restored.retain(is_newest);
         }
@@ -220,7 +220,9 @@ impl ConnectorSink {
             pending.extend(committer(writer).prepare_commit(checkpoint, cx));
             committer(writer).snapshot(&pending)
         });
-        if pending.len() > earlier || state.iter().any(|of| of.checkpoint == checkpoint) {
+        if pending.len() > earlier
+            || state.iter().any(|committable| committable.checkpoint == checkpoint)
+        {
             self.flush_requested = checkpoint;
         }
         self.pending = pending;
@@ -249,7 +251,7 @@ impl ConnectorSink {
     /// Commits the pending transactions up to a checkpoint. Returns false if there are none.
     fn commit(&mut self, checkpoint: CheckpointId, env: &mut Env) -> bool {
         let mut due = self.pending.clone();
-        due.retain(|of| of.checkpoint <= checkpoint);
+        due.retain(|committable| committable.checkpoint <= checkpoint);
         if !due.is_empty() {
             self.call(None, env, |writer, cx| committer(writer).commit(checkpoint, &due, cx));
         }
@@ -257,9 +259,9 @@ impl ConnectorSink {
     }
 
     pub(super) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
-        let is_aborted = |of: &Committable| of.checkpoint == checkpoint;
+        let is_aborted = |committable: &Committable| committable.checkpoint == checkpoint;
         if self.pending.iter().any(is_aborted) && env.cx.bug(bugs::ABORTED_WITH_CHECKPOINT) {
-            self.pending.retain(|of| !is_aborted(of));
+            self.pending.retain(|committable| !is_aborted(committable));
         }
     }
 
@@ -303,7 +305,9 @@ impl ConnectorSink {
             SinkProgress::Opened => self.opening = None,
             SinkProgress::Accepted(records) => self.awaited = self.awaited.saturating_sub(records),
             SinkProgress::Flushed(checkpoint) => self.flushed = self.flushed.max(checkpoint),
-            SinkProgress::Committed(up_to) => self.pending.retain(|of| of.checkpoint > up_to),
+            SinkProgress::Committed(up_to) => {
+                self.pending.retain(|committable| committable.checkpoint > up_to)
+            }
             SinkProgress::CommitRefused => {
                 env.cx.probe(Probe::CommitRetried);
                 match env.cx.bug(bugs::COMMITTABLE_FORGOTTEN) {
@@ -319,7 +323,9 @@ impl ConnectorSink {
 fn has_changes(topology: &Topology, data: &Data) -> bool {
     let streams = &topology.component_of(data.from).streams;
     let first_field = |stream: StreamId| streams[usize::from(stream.0)].fields.0.first();
-    data.batch.heads().all(|(head, _)| first_field(head.stream).is_some_and(|of| of == "change"))
+    data.batch
+        .heads()
+        .all(|(head, _)| first_field(head.stream).is_some_and(|field| field == "change"))
 }
 
 /// Reports the deletions among the records, whose rows a service need not have after a restart.

@@ -138,7 +138,7 @@ impl Source {
     }
 
     pub(crate) fn on_checkpoint_completed(&mut self, checkpoint: CheckpointId, env: &mut Env) {
-        let covered = self.reader.snapshots.partition_point(|(of, _)| *of <= checkpoint);
+        let covered = self.reader.snapshots.partition_point(|(id, _)| *id <= checkpoint);
         let newest = self.reader.snapshots.drain(..covered).next_back();
         if let Some((_, positions)) = newest {
             self.request(env, |reader, cx| reader.on_checkpoint_completed(&positions, cx));

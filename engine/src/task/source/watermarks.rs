@@ -60,8 +60,8 @@ impl SourceTime {
     /// Returns the event time of the partition of `next`, if it is active and watermarks are
     /// aligned.
     pub(super) fn aligned_partition(&self, next: Root) -> Option<AlignedPartition> {
-        let mut active = self.progress.partitions.iter().filter(|of| !of.is_idle);
-        let time = active.find(|of| of.partition == next.partition())?;
+        let mut active = self.progress.partitions.iter().filter(|progress| !progress.is_idle);
+        let time = active.find(|progress| progress.partition == next.partition())?;
         let watermark = time.watermark(self.strategy.disorder.as_millis());
         Some(AlignedPartition { next, watermark, drift: self.strategy.drift? })
     }
@@ -106,20 +106,21 @@ impl SourceTime {
             let mut progress = self.progress.clone();
             progress.init_partitions(positions, |next| self.is_end(next));
             self.progress = progress;
-            let all_ended = self.progress.partitions.iter().all(|of| of.has_ended);
+            let all_ended = self.progress.partitions.iter().all(|progress| progress.has_ended);
             return positions
                 .first()
                 .copied()
                 .filter(|_| all_ended && !self.progress.has_sent_end());
         }
         for (partition, last_record_at) in &mut self.last_record_at {
-            if records.ranges.iter().any(|(of, ..)| of == partition) {
+            if records.ranges.iter().any(|(other, ..)| other == partition) {
                 *last_record_at = now;
             }
         }
         let idle = self.strategy.idle?;
         let has_become_idle = |next: &&Root| {
-            let entry = self.last_record_at.iter().find(|(of, _)| *of == next.partition());
+            let entry =
+                self.last_record_at.iter().find(|(partition, _)| *partition == next.partition());
             entry.is_some_and(|(_, heard)| now.since(*heard) >= idle)
                 && self.progress.is_active(next.partition())
         };

@@ -157,8 +157,8 @@ impl Backing {
         env: &mut Env,
     ) {
         let Some(Increments { origin, changed, .. }) = &mut self.increments else { return };
-        changed.retain(|(of, _)| *of > base);
-        let origin = origin.as_ref().filter(|(of, _)| *of == base);
+        changed.retain(|(version, _)| *version > base);
+        let origin = origin.as_ref().filter(|(version, _)| *version == base);
         let Some(files) = files.or(origin.map(|(_, files)| &files[..])) else { return };
         if self.has_diverged
             || files.is_empty()

@@ -302,12 +302,12 @@ impl LocalStore {
         let mut merger = GroupMerger::default();
         merger.apply_entries(&stored).ok_or(StorageError::Corrupt)?;
         let stored = merger.finish();
-        let on_heap = snapshot.groups.iter().filter(|of| groups.contains(&of.group));
+        let on_heap = snapshot.groups.iter().filter(|group| groups.contains(&group.group));
         if on_heap.map(content).eq(stored.iter().map(content)) {
             return Ok(false);
         }
         let mut all = snapshot.groups.to_vec();
-        all.retain(|of| !groups.contains(&of.group));
+        all.retain(|group| !groups.contains(&group.group));
         stored.into_iter().for_each(|group| insert_group(&mut all, group));
         snapshot.groups = all.into();
         Ok(true)

@@ -120,7 +120,8 @@ impl RemoteState {
         uploads: &mut SnapshotUploads,
     ) -> Box<Self> {
         uploads.forget_after(version);
-        let written = version.and_then(|of| Some((of, uploads.files_of(of)?.to_vec())));
+        let written =
+            version.and_then(|version| Some((version, uploads.files_of(version)?.to_vec())));
         let origin = written.or_else(|| self.origin.clone());
         RemoteState::with_origin(self.task, state, origin, self.is_partial)
     }
@@ -376,7 +377,8 @@ impl RemoteState {
     ) {
         let origin = self.origin.as_ref();
         let base = barrier.base.and_then(|base| {
-            let origin_files = origin.filter(|(of, _)| *of == base).map(|(_, files)| &files[..]);
+            let origin_files =
+                origin.filter(|(version, _)| *version == base).map(|(_, files)| &files[..]);
             Some((base, uploads.files_of(base).or(origin_files)?.to_vec()))
         });
         // A savepoint must not share files with other checkpoints.
@@ -403,7 +405,7 @@ impl RemoteState {
 
     /// Marks the rows that have not changed since the completed checkpoint `base` as clean.
     fn mark_clean(&mut self, base: CheckpointId) {
-        let later = self.changes.partition_point(|(of, _)| *of <= base);
+        let later = self.changes.partition_point(|(version, _)| *version <= base);
         let covered: Vec<_> = self.changes.drain(..later).collect();
         for key in covered.into_iter().flat_map(|(_, keys)| keys) {
             let changed_again = self.changes.iter().any(|(_, keys)| keys.contains(&key));

@@ -45,7 +45,9 @@ fn id(id: &TransactionalId) -> String {
 /// Formats the transactions in the snapshot of a sink.
 pub(crate) fn committables(state: &Payload) -> Vec<String> {
     let all = Vec::<Committable>::decode(state.bytes()).expect("only sinks have operator state");
-    all.iter().map(|of| format!("{} ends {}", id(&of.value()), of.checkpoint)).collect()
+    all.iter()
+        .map(|committable| format!("{} ends {}", id(&committable.value()), committable.checkpoint))
+        .collect()
 }
 
 pub(crate) fn format(envelope: &Envelope) -> String {
@@ -63,9 +65,13 @@ pub(crate) fn format(envelope: &Envelope) -> String {
         sink_request(client, request)
     } else if let Some(SinkReply { progress, lost }) = envelope.body() {
         let progress = progress.map_or("Expired".into(), |progress| format!("{progress:?}"));
-        let lost = lost.iter().map(|LostTransaction { id: of, checkpoint, records, age }| {
-            format!(", lost {} ends {checkpoint}: {records} records, {age} old", id(of))
-        });
+        let lost =
+            lost.iter().map(|LostTransaction { id: transaction, checkpoint, records, age }| {
+                format!(
+                    ", lost {} ends {checkpoint}: {records} records, {age} old",
+                    id(transaction)
+                )
+            });
         format!("{progress} {task} {generation}{}", lost.collect::<String>())
     } else if let Some(progress) = envelope.body::<SinkProgress>() {
         format!("{progress:?}")
@@ -94,8 +100,8 @@ fn sink_request(ClientId { task, generation, .. }: ClientId, request: &SinkReque
             };
             format!("{head}: {}", records(batches))
         }
-        SinkRequest::PreCommit(of, checkpoint, batches) => {
-            format!("PreCommit {} ends {checkpoint}: {}", id(of), records(batches))
+        SinkRequest::PreCommit(transaction, checkpoint, batches) => {
+            format!("PreCommit {} ends {checkpoint}: {}", id(transaction), records(batches))
         }
         SinkRequest::Flush(checkpoint) => format!("Flush {task} {generation} for {checkpoint}"),
         SinkRequest::Commit(checkpoint, ids) => {

@@ -118,8 +118,8 @@ pub(crate) fn format_message(message: &Message) -> String {
             let generation = assignment.generation;
             format!("Deploy {generation} on {}, restore {restore}", tasks.join(" "))
         }
-        Message::Data(of) => data(of),
-        Message::Credit(of) => format!("Credit {}", credits(of)),
+        Message::Data(frame) => data(frame),
+        Message::Credit(granted) => format!("Credit {}", credits(granted)),
         Message::Service(envelope) => kafka::format(envelope),
         Message::Put(put) => files::put(put),
         Message::Get(get) => {

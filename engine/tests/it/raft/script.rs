@@ -167,9 +167,9 @@ fn change_links(lab: &mut Lab, verb: &str, rest: &[&str]) {
         _ if verb == "heal" => lab.cut.clear(),
         Some(Some((from, to))) => lab.cut.push((replica_number(from), replica_number(to))),
         _ => {
-            let one = replica_number(rest[0]);
-            let others: Vec<u16> = lab.replicas.keys().copied().filter(|id| *id != one).collect();
-            lab.cut.extend(others.iter().flat_map(|other| [(one, *other), (*other, one)]));
+            let first = replica_number(rest[0]);
+            let others: Vec<u16> = lab.replicas.keys().copied().filter(|id| *id != first).collect();
+            lab.cut.extend(others.iter().flat_map(|other| [(first, *other), (*other, first)]));
         }
     }
 }

@@ -27,14 +27,14 @@ impl ProtocolReport<'_> {
             Format::Prometheus => self.metrics().into(),
             Format::Shiviz => {
                 let mut events =
-                    Vec::from_iter(lines.filter(|of| of.0.event > 0).map(|(entry, line)| {
+                    Vec::from_iter(lines.filter(|line| line.0.event > 0).map(|(entry, line)| {
                         let node = NodeId::new(entry.process as u16, 0);
                         (
                             Stamp { time: entry.at, node, incarnation: 0, event: entry.event },
                             line.text.replace('\n', " "),
                         )
                     }));
-                events.sort_by_key(|of| of.0.event);
+                events.sort_by_key(|line| line.0.event);
                 shiviz::log(&journal.causes, &events, |node| {
                     self.process(node.machine.0.into()).to_string()
                 })
@@ -48,9 +48,9 @@ impl ProtocolReport<'_> {
             "at_ns": line.at_ns,
             "process": self.process(entry.process),
             "event": entry.event,
-            "cause": self.outcome.journal.causes.get(entry.event).and_then(|of| of.cause),
+            "cause": self.outcome.journal.causes.get(entry.event).and_then(|link| link.cause),
             "kind": entry.kind.name(),
-            "peer": entry.peer.map(|of| self.process(of)),
+            "peer": entry.peer.map(|peer| self.process(peer)),
             "text": if entry.text.is_empty() { &line.text } else { &entry.text },
         });
         format!("{object}\n")
@@ -60,11 +60,12 @@ impl ProtocolReport<'_> {
     fn perfetto(&self) -> Vec<u8> {
         let (outcome, mut tracks) = (self.outcome, Tracks::default());
         let entries = || (1..).zip(&outcome.journal.entries);
-        let is_arrival = |of: &JournalEntry| of.kind == EntryKind::Receives && of.number > 0;
+        let is_arrival =
+            |entry: &JournalEntry| entry.kind == EntryKind::Receives && entry.number > 0;
         let mut arrivals = BTreeMap::<u64, Vec<u64>>::new();
         entries()
-            .filter(|of| is_arrival(of.1))
-            .for_each(|(id, of)| arrivals.entry(of.number).or_default().push(id));
+            .filter(|entry| is_arrival(entry.1))
+            .for_each(|(id, entry)| arrivals.entry(entry.number).or_default().push(id));
         for ((id, entry), line) in entries().zip(self.lines()) {
             if entry.kind == EntryKind::Fault {
                 let times =

@@ -116,13 +116,14 @@ impl Section {
         let mut columns =
             Vec::from_iter(columns.iter().map(|(name, align)| (TableCell::new(*name, ""), *align)));
         let mut rows = Vec::from_iter(rows);
-        for (at, (head, _)) in columns.iter_mut().enumerate().filter(|(_, of)| of.1 == Align::Right)
+        for (at, (head, _)) in
+            columns.iter_mut().enumerate().filter(|(_, column)| column.1 == Align::Right)
         {
             for cell in rows.iter_mut().filter_map(|row| row.cells.get_mut(at)).chain([head]) {
                 cell.class += if cell.class.is_empty() { "n" } else { " n" };
             }
         }
-        Section { columns: columns.into_iter().map(|of| of.0).collect(), rows, ..self }
+        Section { columns: columns.into_iter().map(|column| column.0).collect(), rows, ..self }
     }
 
     /// Adds a table that the terminal shows, too.
@@ -158,7 +159,9 @@ impl Document {
 
     /// Renders the text of a template that extends `page.html`, and needs `more` values.
     pub fn render(mut self, template: &str, more: Value) -> String {
-        self.sections.retain(|of| !(of.rows.is_empty() && of.text.is_empty() && of.svg.is_empty()));
+        self.sections.retain(|section| {
+            !(section.rows.is_empty() && section.text.is_empty() && section.svg.is_empty())
+        });
         let colours = PALETTE
             .iter()
             .enumerate()

@@ -25,7 +25,8 @@ pub fn render(
     values: Value,
 ) -> String {
     let json = serde_json::to_string(data).expect("it is plain data").replace('<', "\\u003c");
-    let scripts = SCRIPTS.iter().chain(scripts).map(|of| Value::from_safe_string(of.to_string()));
+    let scripts =
+        SCRIPTS.iter().chain(scripts).map(|script| Value::from_safe_string(script.to_string()));
     let own = context! {
         data => Value::from_safe_string(json),
         scripts => Vec::from_iter(scripts),

@@ -63,7 +63,8 @@ impl ProtocolReport<'_> {
         };
         let columns = [("at", Align::Right), ("process", Align::Left), ("event", Align::Left)];
         let mut sections = Vec::from_iter(
-            self.operations().map(|of| Section::new("history", "Operations", "").with_table(&of)),
+            self.operations()
+                .map(|table| Section::new("history", "Operations", "").with_table(&table)),
         );
         sections.extend([
             Section::new("causes", "What led to it", "")
@@ -81,13 +82,13 @@ impl ProtocolReport<'_> {
             command: command.to_string(),
             sections,
         };
-        let effective = outcome.effects.iter().filter(|of| of.took_effect).count();
+        let effective = outcome.effects.iter().filter(|effect| effect.took_effect).count();
         let tiles = [
             (count(outcome.counts.operations), "operations completed"),
             (format!("{effective} of {}", outcome.effects.len()), "faults took effect"),
         ];
-        let violations = Vec::from_iter(outcome.failure.iter().map(|of| {
-            let (name, sentence) = (of.check, self.sentence(of));
+        let violations = Vec::from_iter(outcome.failure.iter().map(|failure| {
+            let (name, sentence) = (failure.check, self.sentence(failure));
             context! { name, sentence, statement => "", events => [""; 0], life => () }
         }));
         let (data, omitted) = self.timeline_data();
@@ -106,7 +107,7 @@ impl ProtocolReport<'_> {
     fn timeline_data(&self) -> (TimelineData, usize) {
         let (outcome, lines) = (self.outcome, self.lines());
         let (entries, failure) = (&outcome.journal.entries, outcome.failure.as_ref());
-        let centre = failure.map_or(Instant::ZERO, |of| of.at);
+        let centre = failure.map_or(Instant::ZERO, |failure| failure.at);
         let story = story::select(outcome, &[]);
         let mut ranked =
             Vec::from_iter((0..entries.len()).filter(|at| sign(entries[*at].kind).is_some()));
@@ -126,8 +127,9 @@ impl ProtocolReport<'_> {
             |node| node.machine.0.into(),
         );
         let witness = Vec::from_iter(&shown).iter().rposition(|at| {
-            failure.is_some_and(|of| {
-                (of.event, of.process) == (entries[**at].event, Some(entries[**at].process))
+            failure.is_some_and(|failure| {
+                (failure.event, failure.process)
+                    == (entries[**at].event, Some(entries[**at].process))
             })
         });
         let (mut columns, mut last) = (ObservationColumns::default(), 0);
@@ -159,7 +161,7 @@ impl ProtocolReport<'_> {
             let nodes = if fault.target == "all" {
                 vec![-1]
             } else {
-                effect.processes.iter().map(|of| *of as i32).collect()
+                effect.processes.iter().map(|process| *process as i32).collect()
             };
             let (from, until) = (micros(at), micros(at + fault.duration).min(end));
             bands.extend(nodes.into_iter().map(|node| FaultBandJson {
@@ -178,9 +180,10 @@ impl ProtocolReport<'_> {
             lives: self.incarnations(),
             faults,
             bands,
-            violations: Vec::from_iter(
-                failure.map(|of| ViolationJson { at: micros(of.at), law: of.check.to_string() }),
-            ),
+            violations: Vec::from_iter(failure.map(|failure| ViolationJson {
+                at: micros(failure.at),
+                law: failure.check.to_string(),
+            })),
             focus: failure.map(|_| [begin.saturating_sub(margin), micros(centre) + margin]),
             witness: witness.map_or(-1, |at| at as i64),
             story: columns,
@@ -210,8 +213,9 @@ impl ProtocolReport<'_> {
                 }
                 _ => continue,
             };
-            let ended =
-                lives.iter_mut().filter(|of| of.until < 0 && dead.contains(&(of.node as usize)));
+            let ended = lives
+                .iter_mut()
+                .filter(|life| life.until < 0 && dead.contains(&(life.node as usize)));
             ended.for_each(|life| life.until = micros(entry.at) as i64);
         }
         lives

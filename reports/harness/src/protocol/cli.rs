@@ -160,8 +160,8 @@ impl Harness {
             Command::Replay { file, outputs } => self.show(&self.rerun(&file)?, &outputs),
             Command::Campaign { seeds, max_fail, out, .. } => {
                 let mut progress = Progress::new(&self.name, seeds.end - seeds.start);
-                let tally = self.campaign(seeds, max_fail, &mut |of| {
-                    progress.record_run(of.case.seed, false, of.reason())
+                let tally = self.campaign(seeds, max_fail, &mut |outcome| {
+                    progress.record_run(outcome.case.seed, false, outcome.reason())
                 })?;
                 progress.finish();
                 let (status, text) = tally.verdict(&self.name, self.terminal);
@@ -197,7 +197,7 @@ impl Harness {
     }
 
     fn failing(&self, file: &Path) -> Result<ProtocolOutcome, HarnessError> {
-        let outcome = Some(self.rerun(file)?).filter(|of| of.failure.is_some());
+        let outcome = Some(self.rerun(file)?).filter(|outcome| outcome.failure.is_some());
         Ok(outcome.ok_or(format!(
             "{} does not fail; `replay --timeline` shows its events",
             file.display()
@@ -210,11 +210,15 @@ impl Harness {
         outputs: &Outputs,
     ) -> Result<ExitStatus, HarnessError> {
         let report = self.report(outcome);
-        let mut paths =
-            outputs.export.iter().map(|of| &of.path).chain(&outputs.html).chain(&outputs.case);
+        let mut paths = outputs
+            .export
+            .iter()
+            .map(|export| &export.path)
+            .chain(&outputs.html)
+            .chain(&outputs.case);
         let text =
             report.summary() + &if outputs.timeline { report.timeline() } else { String::new() };
-        match paths.any(|of| of == STDOUT) {
+        match paths.any(|path| path == STDOUT) {
             true => stderr::write(format_args!("{text}")),
             false => print(&text)?,
         }
@@ -223,7 +227,7 @@ impl Harness {
         }
         if let Some(path) = &outputs.html {
             let command = shell::command(&Vec::from_iter(
-                std::env::args_os().skip(1).map(|of| of.to_string_lossy().into()),
+                std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into()),
             ));
             output::write(path, report.html(&command).as_bytes())?;
         }

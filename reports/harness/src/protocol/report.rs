@@ -46,8 +46,10 @@ pub(crate) fn verdict_word(status: ExitStatus) -> (&'static str, Style) {
 
 /// Returns labelled lines about what was checked, and what was not.
 pub(crate) fn check_lines(counts: &CheckCounts) -> Vec<(&'static str, String)> {
-    let names = |of: &BTreeMap<&'static str, u64>, is_counted| {
-        Vec::from_iter(of.iter().filter(|of| (*of.1 > 0) == is_counted).map(|of| *of.0))
+    let names = |counts: &BTreeMap<&'static str, u64>, is_counted| {
+        Vec::from_iter(
+            counts.iter().filter(|entry| (*entry.1 > 0) == is_counted).map(|entry| *entry.0),
+        )
     };
     let mut unchecked = names(&counts.checks, false);
     unchecked.extend(
@@ -68,7 +70,7 @@ pub(crate) fn check_lines(counts: &CheckCounts) -> Vec<(&'static str, String)> {
 pub(crate) fn facts(lines: &[(&str, String)], terminal: Terminal) -> String {
     lines
         .iter()
-        .filter(|of| !of.1.is_empty())
+        .filter(|line| !line.1.is_empty())
         .map(|(label, text)| labelled(label, text, 2, 13, terminal))
         .collect()
 }
@@ -127,7 +129,7 @@ impl ProtocolReport<'_> {
                 .filter(|_| self.outcome.failure.is_none()),
         );
         all.push(("digest", self.outcome.digest.to_string()));
-        all.retain(|of| !of.1.is_empty());
+        all.retain(|line| !line.1.is_empty());
         all
     }
 
@@ -144,7 +146,7 @@ impl ProtocolReport<'_> {
         }
         let effects = &self.outcome.effects;
         if !effects.is_empty() {
-            let effective = effects.iter().filter(|of| of.took_effect).count();
+            let effective = effects.iter().filter(|effect| effect.took_effect).count();
             out += &self.heading(&format!("Faults: {effective} of {} took effect", effects.len()));
             out += &self.faults().wrapping(2, terminal.width() - 2).render(2, terminal);
         }
@@ -153,7 +155,7 @@ impl ProtocolReport<'_> {
 
     /// Says what is wrong.
     pub fn sentence(&self, failure: &CheckFailure) -> String {
-        let process = failure.process.map_or("the run", |of| self.process(of));
+        let process = failure.process.map_or("the run", |process| self.process(process));
         let text = match &failure.evidence {
             FailureEvidence::False { location } => {
                 format!("the condition at {location} is false in {process}.")
@@ -181,7 +183,7 @@ impl ProtocolReport<'_> {
                 possible,
                 ..
             } => {
-                let reply = reply.as_ref().map_or("", |of| &of.1);
+                let reply = reply.as_ref().map_or("", |reply| &reply.1);
                 let more = if possible.len() > 4 { ", or others" } else { "" };
                 let possible = possible[..possible.len().min(4)].join(" or ");
                 format!("{process} gets {reply} for {call}. The history allows {possible}{more}.")
@@ -203,20 +205,24 @@ impl ProtocolReport<'_> {
             ("process", Align::Left),
             ("operation", Align::Left),
         ]);
-        let mut all = Vec::from_iter(related.iter().map(|of| (of, Style::Plain, "")).chain([(
-            operation,
-            Style::Red,
-            " ← wrong",
-        )]));
-        all.sort_by_key(|of| of.0.invoked);
-        for (of, style, mark) in all {
-            let (answered, reply) =
-                of.reply.as_ref().map_or(("never".to_string(), "?"), |of| (instant(of.0), &of.1));
+        let mut all = Vec::from_iter(
+            related.iter().map(|operation| (operation, Style::Plain, "")).chain([(
+                operation,
+                Style::Red,
+                " ← wrong",
+            )]),
+        );
+        all.sort_by_key(|operation| operation.0.invoked);
+        for (operation, style, mark) in all {
+            let (answered, reply) = operation
+                .reply
+                .as_ref()
+                .map_or(("never".to_string(), "?"), |reply| (instant(reply.0), &reply.1));
             let cells = [
-                instant(of.invoked),
+                instant(operation.invoked),
                 answered,
-                self.process(of.process).to_string(),
-                format!("{}: {reply}{mark}", of.call),
+                self.process(operation.process).to_string(),
+                format!("{}: {reply}{mark}", operation.call),
             ];
             table.styled_row(cells.map(|cell| (cell, style)));
         }
@@ -228,7 +234,7 @@ impl ProtocolReport<'_> {
         match &self.outcome.effects[fault].processes[..] {
             [_, ..] if self.outcome.case.plan()[fault].target == "all" => "all".to_string(),
             few if few.len() <= 2 => {
-                Vec::from_iter(few.iter().map(|of| self.process(*of))).join(", ")
+                Vec::from_iter(few.iter().map(|process| self.process(*process))).join(", ")
             }
             many => format!("{} processes", many.len()),
         }
@@ -272,8 +278,8 @@ impl ProtocolReport<'_> {
                     .iter()
                     .enumerate()
                     .rev()
-                    .filter(|of| of.1.kind == kind && of.1.number > 0)
-                    .map(|(index, of)| (of.number, index)),
+                    .filter(|entry| entry.1.kind == kind && entry.1.number > 0)
+                    .map(|(index, entry)| (entry.number, index)),
             )
         };
         let (sent, received) = (first_of(EntryKind::Sends), first_of(EntryKind::Receives));
@@ -286,7 +292,7 @@ impl ProtocolReport<'_> {
                         .filter(|first| **first < index)
                         .map(|_| "a copy".to_string()),
                 );
-                let age = sent.get(&entry.number).map(|of| entry.at.since(entries[*of].at));
+                let age = sent.get(&entry.number).map(|index| entry.at.since(entries[*index].at));
                 remarks.extend(
                     age.filter(|age| *age >= LATE).map(|age| format!("{} old", words::span(age))),
                 );
@@ -323,7 +329,7 @@ impl ProtocolReport<'_> {
         JournalEntry { kind, text, peer, number, .. }: &JournalEntry,
         remarks: &str,
     ) -> String {
-        let (peer, index) = (peer.map_or("a stream", |of| self.process(of)), *number as usize);
+        let (peer, index) = (peer.map_or("a stream", |peer| self.process(peer)), *number as usize);
         match kind {
             EntryKind::Fault => {
                 let (fault, lost) =
@@ -331,8 +337,8 @@ impl ProtocolReport<'_> {
                 let mut text = fault.to_string().replace(&format!(" at {}", fault.at), "");
                 text.extend(
                     Some(self.struck(index))
-                        .filter(|of| *of != fault.target)
-                        .map(|of| format!("; strikes {of}")),
+                        .filter(|target| *target != fault.target)
+                        .map(|target| format!("; strikes {target}")),
                 );
                 text + if lost { "; data that was not synced is lost" } else { "" }
             }
@@ -368,7 +374,7 @@ impl ProtocolReport<'_> {
 
     /// Renders the journal.
     pub fn timeline(&self) -> String {
-        let note = self.omission().map(|of| self.terminal.paragraph(&of)).unwrap_or_default();
+        let note = self.omission().map(|text| self.terminal.paragraph(&text)).unwrap_or_default();
         self.heading("Timeline") + &note + &lines::render(&self.lines(), self.terminal)
     }
 
@@ -377,19 +383,19 @@ impl ProtocolReport<'_> {
         let all = self.lines();
         let mut lines =
             Vec::from_iter(story::select(self.outcome, also).into_iter().map(|at| all[at].clone()));
-        for line in lines.iter_mut().filter(|of| of.text.len() > MAX_STORY_TEXT) {
+        for line in lines.iter_mut().filter(|line| line.text.len() > MAX_STORY_TEXT) {
             line.text.replace_range(line.text.floor_char_boundary(MAX_STORY_TEXT).., "…");
         }
-        lines.extend(self.outcome.failure.iter().map(|of| {
+        lines.extend(self.outcome.failure.iter().map(|failure| {
             LifeLine {
-                at_ns: of.at.0.max(
+                at_ns: failure.at.0.max(
                     all.iter()
                         .zip(&self.outcome.journal.entries)
-                        .rfind(|line| line.1.event == of.event)
+                        .rfind(|line| line.1.event == failure.event)
                         .map_or(0, |line| line.0.at_ns),
                 ),
-                place: of.process.map_or("", |of| self.process(of)).to_string(),
-                text: format!("✗ {}", of.check),
+                place: failure.process.map_or("", |process| self.process(process)).to_string(),
+                text: format!("✗ {}", failure.check),
                 kind: LineKind::Wrong,
             }
         }));
@@ -401,7 +407,11 @@ impl ProtocolReport<'_> {
     pub fn explanation(&self, runner: &Runner) -> String {
         let (outcome, terminal) = (self.outcome, self.terminal);
         let injected = Vec::from_iter(
-            outcome.effects.iter().zip(1..).filter_map(|(of, number)| Some((of.at?, number))),
+            outcome
+                .effects
+                .iter()
+                .zip(1..)
+                .filter_map(|(effect, number)| Some((effect.at?, number))),
         );
         let (mut needed, mut reactions) = (Vec::new(), Vec::new());
         for (_, number) in &injected {
@@ -413,7 +423,7 @@ impl ProtocolReport<'_> {
                     runner
                         .trace(&without)
                         .ok()
-                        .and_then(|of| story::first_reaction(outcome, &of, number - 1)),
+                        .and_then(|other| story::first_reaction(outcome, &other, number - 1)),
                 );
             }
         }
@@ -424,7 +434,7 @@ impl ProtocolReport<'_> {
         out += &match &needed[..] {
             _ if injected.is_empty() => String::new(),
             [] => "No single fault is required.\n\n".to_string(),
-            [one] => format!("Fault {one} is required.\n\n"),
+            [only] => format!("Fault {only} is required.\n\n"),
             many => format!("Faults {} are required together.\n\n", join_with_and(many)),
         };
         out + &forks::render(
@@ -449,8 +459,9 @@ pub fn difference(
     for (title, outcome) in ["First run", "Second run"].iter().zip(runs) {
         let (report, entries) =
             (ProtocolReport { name, outcome, terminal }, &outcome.journal.entries);
-        let event =
-            entries.get(*index).map_or("its end".to_string(), |of| format!("event {}", of.event));
+        let event = entries
+            .get(*index)
+            .map_or("its end".to_string(), |entry| format!("event {}", entry.event));
         out += &report.heading(&format!("{title}, up to the first difference at {event}"));
         out += &lines::render(
             &report.lines()[index.saturating_sub(1)..entries.len().min(index + 1)],

@@ -33,7 +33,7 @@ pub fn render(
         let struck: Vec<String> = injected.map(|(_, fault)| fault.to_string()).collect();
         let note = match &struck[..] {
             [] => String::new(),
-            [one] => format!("after fault {one}"),
+            [only] => format!("after fault {only}"),
             many => format!("after faults {}", join_with_and(many)),
         };
         let bar = (point.same + point.other) as usize * BAR_WIDTH / forks.max(1) as usize;

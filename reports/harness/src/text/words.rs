@@ -77,7 +77,7 @@ fn clock_time(millis: u64, digits: u32) -> String {
         (minutes, format!("{minutes} min")),
         (rest, decimal(rest, 1_000, digits, "s")),
     ];
-    Vec::from_iter(parts.into_iter().filter(|of| of.0 > 0).map(|of| of.1)).join(" ")
+    Vec::from_iter(parts.into_iter().filter(|part| part.0 > 0).map(|part| part.1)).join(" ")
 }
 
 /// Formats a size: `812 B`, `41.2 kB`. Exact multiples of a unit have no decimals: `4 MB`.
@@ -117,7 +117,7 @@ fn decimal(n: u64, unit: u64, digits: u32, name: &str) -> String {
 pub fn join_with_and(words: &[String]) -> String {
     match words {
         [] => String::new(),
-        [one] => one.clone(),
+        [only] => only.clone(),
         [many @ .., last] => format!("{} and {last}", many.join(", ")),
     }
 }

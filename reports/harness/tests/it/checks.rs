@@ -86,7 +86,7 @@ fn shrinking_keeps_only_the_fault_and_the_setting_that_matter() {
         work(host);
     });
     let case = harness.assert_breaks("starts-once", 0..50).case;
-    assert_eq!(Vec::from_iter(case.plan().iter().map(|of| of.kind)), [FaultKind::Crash]);
+    assert_eq!(Vec::from_iter(case.plan().iter().map(|fault| fault.kind)), [FaultKind::Crash]);
     assert_eq!(Vec::from_iter(case.settings.values()), ["1", "0"]);
 }
 

@@ -40,11 +40,14 @@ fn every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
                     .processes
                     .iter()
                     .filter(|_| fault.kind.kills())
-                    .map(|of| (*of, at..at + fault.duration)),
+                    .map(|process| (*process, at..at + fault.duration)),
             );
         }
         for (own, times) in &down {
-            assert!(down.iter().all(|of| of.0 == *own || !of.1.contains(&times.start)), "{down:?}");
+            assert!(
+                down.iter().all(|outage| outage.0 == *own || !outage.1.contains(&times.start)),
+                "{down:?}"
+            );
         }
     });
     // The nodes have no stream to reset.
@@ -101,8 +104,10 @@ fn ordered_links_keep_their_order_under_all_faults() {
     let is_ordered = |harness: Harness| {
         (0..60).all(|seed| {
             let (entries, mut last) = (harness.run(seed).journal.entries, BTreeMap::new());
-            let mut arrivals = entries.iter().filter(|of| of.kind == EntryKind::Receives);
-            arrivals.all(|of| last.insert((of.peer, of.process), of.number) < Some(of.number))
+            let mut arrivals = entries.iter().filter(|entry| entry.kind == EntryKind::Receives);
+            arrivals.all(|entry| {
+                last.insert((entry.peer, entry.process), entry.number) < Some(entry.number)
+            })
         })
     };
     let twice = |host: &mut Host<u64>| (0..2).for_each(|_| gossip(host));

@@ -48,5 +48,5 @@ fn assert_fails<T>(test: impl FnOnce() -> T, phrases: &[&str]) {
     let panic = catch_unwind(AssertUnwindSafe(test)).err().expect("it fails");
     let text = panic.downcast_ref::<String>().unwrap();
     let words = Vec::from_iter(text.split_whitespace()).join(" ");
-    assert!(phrases.iter().all(|of| words.contains(of)), "{text}");
+    assert!(phrases.iter().all(|phrase| words.contains(phrase)), "{text}");
 }

@@ -13,7 +13,7 @@ impl Handler<()> for Writer {
         let stream = host.connect(self.0);
         Vec::from_iter(0..4 * FRAME)
             .chunks(FRAME.into())
-            .for_each(|of| host.write(stream, of).unwrap());
+            .for_each(|frame| host.write(stream, frame).unwrap());
         host.close(stream);
         host.set_timer(Span::millis(100), 0);
     }

@@ -171,22 +171,22 @@ fn verdict(
     stop_reason: Option<&str>,
     exit: ExitStatus,
 ) -> (Style, &'static str, String) {
-    let sum = |of: &dyn Fn(&Tally) -> u64| tallies.iter().map(|tally| of(tally)).sum::<u64>();
+    let sum = |count: &dyn Fn(&Tally) -> u64| tallies.iter().map(|tally| count(tally)).sum::<u64>();
     let (runs, broken) = (sum(&|tally| tally.runs), sum(&|tally| tally.broken));
     let unjudged = sum(&|tally| tally.could_not_judge);
     let scope = match tallies {
-        [one] => format!("{} of {}", plural(runs, "run"), one.scenario),
+        [only] => format!("{} of {}", plural(runs, "run"), only.scenario),
         many => format!("{} of {} scenarios", plural(runs, "run"), many.len()),
     };
     let faults = percent(sum(&|tally| tally.disturbed), runs);
     let missing = tallies.iter().find(|tally| !tally.missing.is_empty());
     let mut failures = tallies.iter().flat_map(|tally| &tally.failures).peekable();
-    let is_hazard =
-        failures.peek().is_some() && failures.all(|of| of.signature.invariant == "hazard");
+    let is_hazard = failures.peek().is_some()
+        && failures.all(|failure| failure.signature.invariant == "hazard");
     let failure = if is_hazard { "hazard" } else { "broken" };
     let warned = |is_counted: &dyn Fn(&str) -> bool| -> u64 {
         let warnings = tallies.iter().flat_map(|tally| &tally.warnings);
-        warnings.filter(|(name, _)| is_counted(name)).map(|(_, of)| of.seeds).sum()
+        warnings.filter(|(name, _)| is_counted(name)).map(|(_, warning)| warning.seeds).sum()
     };
     let allowed = warned(&|name| name == "hazard-allowed");
     let uncompared = warned(&|name| Skipped::NAMES.contains(&name)) - allowed;

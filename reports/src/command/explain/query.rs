@@ -89,10 +89,11 @@ fn parse_record(setup: &Setup, text: &str) -> Result<Root, Diagnostic> {
     let error = |message: String, help: String| Diagnostic::new("--record", message).help(help);
     let topology = &setup.topology;
     let mut parts = text.rsplitn(3, [':', '/', '@']);
-    let offset = parts.next().and_then(|of| of.parse::<u64>().ok()).filter(|of| *of < 1 << 48);
-    let number = parts.next().and_then(|of| of.trim_start_matches('p').parse::<usize>().ok());
+    let offset =
+        parts.next().and_then(|part| part.parse::<u64>().ok()).filter(|offset| *offset < 1 << 48);
+    let number = parts.next().and_then(|part| part.trim_start_matches('p').parse::<usize>().ok());
     let all = (0..setup.log.partitions.len() as u16).map(Partition);
-    let topics = BTreeSet::from_iter(all.clone().map(|of| topology.topic_name(of)));
+    let topics = BTreeSet::from_iter(all.clone().map(|partition| topology.topic_name(partition)));
     let only = topics.first().copied().filter(|_| topics.len() == 1);
     let (Some(topic), Some(number), Some(offset)) = (parts.next().or(only), number, offset) else {
         let example = format!("{}:0:17", topology.topic_name(Partition(0)));
@@ -102,18 +103,24 @@ fn parse_record(setup: &Setup, text: &str) -> Result<Root, Diagnostic> {
         ));
     };
     let mut tables =
-        setup.scenario.origin.script().into_iter().flat_map(|of| of.script().sources());
-    let table = tables.find(|of| of.option("topic") == Some(topic)).map_or(topic, |of| &of.name);
-    let spout =
-        [topic, table].into_iter().find_map(|name| topology.spouts().find(|of| of.name == name));
-    let own = Vec::from_iter(all.filter(|of| {
-        spout.map_or(topology.topic_of(*of).0 == topic, |spout| spout.partitions.contains(&of.0))
+        setup.scenario.origin.script().into_iter().flat_map(|origin| origin.script().sources());
+    let table = tables
+        .find(|table| table.option("topic") == Some(topic))
+        .map_or(topic, |table| &table.name);
+    let spout = [topic, table]
+        .into_iter()
+        .find_map(|name| topology.spouts().find(|spout| spout.name == name));
+    let own = Vec::from_iter(all.filter(|partition| {
+        spout.map_or(topology.topic_of(*partition).0 == topic, |spout| {
+            spout.partitions.contains(&partition.0)
+        })
     }));
     match own.get(number) {
         Some(partition) => Ok(Root::new(*partition, offset)),
         None if own.is_empty() => {
-            let names =
-                BTreeSet::from_iter(topology.spouts().map(|of| of.name.as_str()).chain(topics));
+            let names = BTreeSet::from_iter(
+                topology.spouts().map(|spout| spout.name.as_str()).chain(topics),
+            );
             Err(error(
                 format!("the job reads no topic `{topic}`"),
                 suggest(topic, names, "topics and sources"),

@@ -94,7 +94,8 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     let load = Load { rate: args.rate, keys: args.keys };
     let mut report = CheckReport::new(parsed, &sinks, &sizes, load, &scenario.allow_hazards);
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
-    let tried: Vec<_> = trials.chain(script.hazards().into_iter().map(|of| of.kind)).collect();
+    let tried: Vec<_> =
+        trials.chain(script.hazards().into_iter().map(|hazard| hazard.kind)).collect();
     let was_tried = |name: &str| name == "all" || tried.iter().any(|kind| kind.name() == name);
     let idle = args.asked.iter().filter(|name| !was_tried(name));
     report.notes.extend(

@@ -68,7 +68,7 @@ pub struct UpgradeArgs {
 }
 
 fn effect(text: &str) -> Result<StateEffect, String> {
-    let found = StateEffect::SILENT.into_iter().find(|of| of.name() == text);
+    let found = StateEffect::SILENT.into_iter().find(|effect| effect.name() == text);
     found.ok_or_else(|| suggest(text, StateEffect::SILENT.map(StateEffect::name), "effects"))
 }
 
@@ -86,10 +86,11 @@ fn read_inputs(
     registry: &Registry,
 ) -> Result<BTreeMap<String, Vec<Record>>, Diagnostic> {
     let mut given = BTreeMap::new();
-    let tables = scripts.map(|of| of.script().sources());
+    let tables = scripts.map(|origin| origin.script().sources());
     for input @ (name, _) in &args.inputs {
-        let Some(at) = tables.iter().position(|all| all.iter().any(|of| of.name == *name)) else {
-            let names = tables.iter().flatten().map(|of| of.name.as_str());
+        let Some(at) = tables.iter().position(|all| all.iter().any(|table| table.name == *name))
+        else {
+            let names = tables.iter().flatten().map(|table| table.name.as_str());
             let help = suggest(
                 name,
                 std::collections::BTreeSet::from_iter(names).iter().copied(),
@@ -106,9 +107,9 @@ fn read_inputs(
         let topics = setup.scenario.script_topics();
         for (table, topic) in topics.into_iter().filter(|(table, _)| table.name == *name) {
             let places =
-                setup.scenario.topic_places().filter(|of| std::ptr::eq(of.settings, topic));
+                setup.scenario.topic_places().filter(|place| std::ptr::eq(place.settings, topic));
             let logs = places
-                .flat_map(|of| of.partitions)
+                .flat_map(|place| place.partitions)
                 .map(|at| &setup.log.partitions[usize::from(at)]);
             let records = logs.flat_map(|log| log.records()).collect();
             if given.insert(table.place.clone(), records).is_some() {
@@ -130,7 +131,8 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
         return Err(Diagnostic::new("--pause", "this is too long").help("write at most 10 years"));
     }
     let scenarios = [load(&args.old)?, load(&args.new)?];
-    let loaded = scenarios.each_ref().map(|of| of.origin.script().expect("a script implies it"));
+    let loaded =
+        scenarios.each_ref().map(|scenario| scenario.origin.script().expect("a script implies it"));
     let (scripts, given) =
         (loaded.map(ScenarioScript::script), read_inputs(args, loaded, registry)?);
     let input = UpgradeInput::generate(scripts, &given, args.seed, args.records as usize);

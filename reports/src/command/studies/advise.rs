@@ -131,7 +131,8 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
-    let is_crash = given.faults.first().is_some_and(|of| of.action.kind() == ActionKind::Crash);
+    let is_crash =
+        given.faults.first().is_some_and(|fault| fault.action.kind() == ActionKind::Crash);
     let loss =
         args.failure.unwrap_or(if is_crash { WorkerLoss::Process } else { WorkerLoss::Machine });
     let (status, is_measured) = (StatusLine::start(), given.topology.vertices.is_empty());
@@ -142,10 +143,10 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     {
         scenario = scenario.set_all(&[Override::new("sink.transaction-timeout", timeout)])?;
     }
-    let on_candidate = &|of: &Scenario| {
+    let on_candidate = &|scenario: &Scenario| {
         status.show(&format!(
             "advise: trying {} workers with a checkpoint every {}",
-            of.cluster.workers, of.checkpoint.interval
+            scenario.cluster.workers, scenario.checkpoint.interval
         ))
     };
     let adviser = Adviser {
@@ -162,8 +163,12 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     );
     let Some(folder) = &args.out else { return Ok(result) };
     let scenario_file = |candidate: &TriedSettings, what: &str| {
-        let typical = candidate.outages.map(|of| {
-            adviser.study.scenario_of(&candidate.scenario, of.typical.at, of.typical.input)
+        let typical = candidate.outages.map(|outages| {
+            adviser.study.scenario_of(
+                &candidate.scenario,
+                outages.typical.at,
+                outages.typical.input,
+            )
         });
         let scenario = typical.transpose()?.unwrap_or(candidate.scenario.clone());
         let fault = if candidate.outages.is_some() {
@@ -191,22 +196,22 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
 }
 
 fn to_json(page: &AdvicePage<'_>) -> String {
-    let candidate = |of: &TriedSettings| {
+    let candidate = |settings: &TriedSettings| {
         json!({
-            "interval": of.interval(),
-            "heartbeat_timeout": of.scenario.cluster.heartbeat_timeout.as_secs_f64(),
-            "workers": of.scenario.cluster.workers,
-            "spares": of.scenario.cluster.spares,
-            "load": bottleneck(&of.scenario).1,
-            "steady": of.steady.as_ref().ok(),
-            "recovery": of.outages.map_or(json!({ "worst": of.worst.ok() }), |all| json!(all)),
-            "no_recovery": of.worst.err(),
-            "lost_per_day": of.lost_per_day(page.goals.mtbf),
-            "meets_goals": page.goals.are_met(of),
+            "interval": settings.interval(),
+            "heartbeat_timeout": settings.scenario.cluster.heartbeat_timeout.as_secs_f64(),
+            "workers": settings.scenario.cluster.workers,
+            "spares": settings.scenario.cluster.spares,
+            "load": bottleneck(&settings.scenario).1,
+            "steady": settings.steady.as_ref().ok(),
+            "recovery": settings.outages.map_or(json!({ "worst": settings.worst.ok() }), |all| json!(all)),
+            "no_recovery": settings.worst.err(),
+            "lost_per_day": settings.lost_per_day(page.goals.mtbf),
+            "meets_goals": page.goals.are_met(settings),
         })
     };
     let tried = page.advice.tried.iter().map(
-        |of| json!({ "change": of.lever, "kept": of.is_kept, "result": candidate(&of.result) }),
+        |trial| json!({ "change": trial.lever, "kept": trial.is_kept, "result": candidate(&trial.result) }),
     );
     crate::command::to_json(&json!({
         "title": page.title(),

@@ -197,13 +197,16 @@ fn table(costs: &CalibratedCosts, fitted: bool, terminal: Terminal) -> String {
             let all = failures.iter().map(|failure| field(failure).as_secs_f64());
             all.sum::<f64>() / failures.len() as f64
         };
-        let real = mean(|of| of.measured.recovery);
+        let real = mean(|sample| sample.measured.recovery);
         let simulated = |mean: f64| [time(mean), format!("{:.2}", mean / real.max(1e-3))];
-        let mut row =
-            vec!["mean".to_string(), time(mean(|of| of.measured.checkpoint_age)), time(real)];
-        row.extend(simulated(mean(|of| of.before)));
+        let mut row = vec![
+            "mean".to_string(),
+            time(mean(|sample| sample.measured.checkpoint_age)),
+            time(real),
+        ];
+        row.extend(simulated(mean(|sample| sample.before)));
         if fitted {
-            row.extend(simulated(mean(|of| of.after)));
+            row.extend(simulated(mean(|sample| sample.after)));
         }
         table.styled_row(row.into_iter().map(|cell| (cell, Style::Bold)));
         if !settings.is_empty() {

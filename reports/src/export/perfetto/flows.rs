@@ -107,7 +107,7 @@ fn find_start(
                 };
                 let mut barriers = starts.range(sent(0, 0)..=sent(u16::MAX, u32::MAX));
                 barriers.find(|place| {
-                    matches!(place, FlowEndpoint::BarrierSent(_, _, of) if *of == checkpoint)
+                    matches!(place, FlowEndpoint::BarrierSent(_, _, sent) if *sent == checkpoint)
                 })
             }
             _ => None,

@@ -279,8 +279,9 @@ fn titles_of_shipped_figures_follow_their_data() {
                 });
                 each.collect()
             };
-            let all = measures.iter().enumerate().map(|(at, of)| panel_data(*of, lines(at)));
-            let all = all.map(|one| PanelData { facet: "log".to_string(), ..one });
+            let all =
+                measures.iter().enumerate().map(|(at, measure)| panel_data(*measure, lines(at)));
+            let all = all.map(|panel| PanelData { facet: "log".to_string(), ..panel });
             let all: Vec<PanelData> = all.collect();
             out += &format!("  {name}: {}\n", title(*says, &grid.axes[0], &all));
         }

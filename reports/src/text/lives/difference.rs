@@ -39,7 +39,7 @@ impl Difference {
         let pairs = self
             .pairs
             .iter()
-            .map(|of| line("expected", &of.expected) + &line("actual", &of.actual));
+            .map(|pair| line("expected", &pair.expected) + &line("actual", &pair.actual));
         terminal.paragraph(&self.sentence) + &Vec::from_iter(pairs).join("\n")
     }
 }
@@ -65,20 +65,19 @@ impl LifeWriter<'_> {
     pub(crate) fn differences(&self) -> Vec<Difference> {
         let tables = wrong_tables(self.trace, self.outcome);
         let (sinks, bolts): (Vec<_>, Vec<_>) =
-            tables.iter().partition(|of| self.names.is_sink(of.component));
+            tables.iter().partition(|table| self.names.is_sink(table.component));
         let mut all = Vec::from_iter(sinks.iter().map(|table| self.table(table)));
         if let Some(divergence) = &self.trace.divergence {
             all.extend(self.divergence(divergence));
         } else if let Some(sink) = sinks.first() {
             let mut first = bolts.first().map_or_else(
                 || Difference { pairs: Vec::new(), ..self.table(sink) },
-                |of| self.table(of),
+                |bolt| self.table(bolt),
             );
             first.sentence = self.first_wrong(bolts.first().unwrap_or(sink));
-            if bolts
-                .first()
-                .is_some_and(|of| (&of.missing, &of.surplus) == (&sink.missing, &sink.surplus))
-            {
+            if bolts.first().is_some_and(|bolt| {
+                (&bolt.missing, &bolt.surplus) == (&sink.missing, &sink.surplus)
+            }) {
                 first.pairs.clear();
             }
             all.push(first);
@@ -93,13 +92,16 @@ impl LifeWriter<'_> {
         // Of the inputs of a sink, only those count that have sent a wrong row.
         let writes = table.surplus.iter().flat_map(|row| lineage.writes_of(wrong, row));
         let senders = writes.filter_map(|at| self.trace.step(lineage.path_to(at).nth(1)?));
-        let senders =
-            BTreeSet::from_iter(senders.map(|of| self.trace.topology.component_of(of.task).id));
+        let senders = BTreeSet::from_iter(
+            senders.map(|sender| self.trace.topology.component_of(sender.task).id),
+        );
         let topology = &self.trace.topology;
         let (mut open, mut unknown) = (vec![wrong], Vec::new());
         while let Some(id) = open.pop() {
-            for from in topology.component(id).inputs.iter().map(|of| topology.component(of.from)) {
-                let is_compared = self.trace.tables.iter().any(|of| of.component == from.id);
+            for from in
+                topology.component(id).inputs.iter().map(|input| topology.component(input.from))
+            {
+                let is_compared = self.trace.tables.iter().any(|table| table.component == from.id);
                 let is_sender = id != wrong || senders.is_empty() || senders.contains(&from.id);
                 if is_sender
                     && !is_compared
@@ -137,13 +139,14 @@ impl LifeWriter<'_> {
     fn columns(&self, component: ComponentId, row: &[Value]) -> Vec<String> {
         let name = self.names.component(component);
         // The inputs of a sink can have different fields.
-        let rows = self.outcome.rows.iter().filter(|of| of.sink == name);
+        let rows = self.outcome.rows.iter().filter(|rows| rows.sink == name);
         let own = rows
             .clone()
-            .flat_map(|of| &of.changes)
-            .find(|of| *of.row.values == *row)
-            .map(|of| &*of.row.fields);
-        let sink = own.or_else(|| rows.map(|of| &*of.fields).find(|of| of.len() == row.len()));
+            .flat_map(|sink| &sink.changes)
+            .find(|change| *change.row.values == *row)
+            .map(|change| &*change.row.fields);
+        let sink =
+            own.or_else(|| rows.map(|row| &*row.fields).find(|fields| fields.len() == row.len()));
         let label = |at: usize| match sink {
             Some(fields) => Some(fields[at].name.as_str()),
             None => Some(self.trace.topology.whole_input()?.label(name, at + 1, &Value::Null)?.0),
@@ -157,7 +160,7 @@ impl LifeWriter<'_> {
                 .columns(table.component, row)
                 .into_iter()
                 .zip(row)
-                .filter(|of| of.0 != HIDDEN_FIELD);
+                .filter(|column| column.0 != HIDDEN_FIELD);
             let cell = |(name, value): (String, _)| {
                 format!("{name}{}{}", if name.is_empty() { "" } else { "=" }, self.value(value))
             };
@@ -176,7 +179,7 @@ impl LifeWriter<'_> {
         let pairs = pairs.into_iter().take(MAX_ROWS).map(|both| {
             let has_copies = both.iter().flatten().any(|row| table.miscounted.contains(*row));
             let absent = if has_copies { "one copy less of this row" } else { "no such row" };
-            let [expected, actual] = both.map(|of| of.map_or(absent.to_string(), row));
+            let [expected, actual] = both.map(|values| values.map_or(absent.to_string(), row));
             Pair { expected, actual }
         });
         Difference { component, sentence, pairs: pairs.collect() }
@@ -185,7 +188,7 @@ impl LifeWriter<'_> {
     fn states(&self, step: &TaskStep, states: [&[Value]; 2]) -> [String; 2] {
         let cells = states.map(|state| self.cells(step, state));
         let differing = Vec::from_iter((0..cells[0].len()).filter(|at| {
-            let [one, other] = states.map(|of| of.get(*at).unwrap_or(&Value::Null));
+            let [one, other] = states.map(|state| state.get(*at).unwrap_or(&Value::Null));
             one != other
         }));
         cells.map(|cells| {
@@ -204,15 +207,16 @@ impl LifeWriter<'_> {
                 format!("the state of key {}", self.key(step, key))
             })
         };
-        let same_step = expected
-            .filter(|of| found.is_some() && self.occasion(of, None) == self.occasion(step, None));
+        let same_step = expected.filter(|expected| {
+            found.is_some() && self.occasion(expected, None) == self.occasion(step, None)
+        });
         let (text, [expected, actual]) = match (same_step, divergence.differing_key(self.trace)) {
             (_, Some((key, states))) => {
                 (format!("{when}, {} differs:", state_of(Some(key))), self.states(step, states))
             }
             (Some(right), _) if right.watermark != step.watermark => (
                 format!("{when}, its watermark differs:"),
-                [right, step].map(|of| event_time(of.watermark)),
+                [right, step].map(|step| event_time(step.watermark)),
             ),
             (Some(right), _) if right.before != step.before => (
                 format!("{when}, {} already differs:", state_of(step.key.as_deref())),
@@ -220,7 +224,7 @@ impl LifeWriter<'_> {
             ),
             (Some(right), _) if right.emitted != step.emitted => (
                 format!("{when}, it emits other tuples from the same state:"),
-                [right, step].map(|of| self.emitted(of)),
+                [right, step].map(|step| self.emitted(step)),
             ),
             (Some(right), _) if right.after != step.after => (
                 format!("{when}, it leaves {} different:", state_of(step.key.as_deref())),
@@ -228,11 +232,11 @@ impl LifeWriter<'_> {
             ),
             (Some(_), _) => (
                 "It takes a step at another point of its input:".to_string(),
-                [expected?, step].map(|of| {
+                [expected?, step].map(|step| {
                     format!(
                         "{}, after {}",
-                        self.step(of, None),
-                        self.trace.topology.record_name(of.input.0)
+                        self.step(step, None),
+                        self.trace.topology.record_name(step.input.0)
                     )
                 }),
             ),
@@ -242,13 +246,14 @@ impl LifeWriter<'_> {
                     .filter(|_| found.is_none())
                     .and_then(|at| Some(self.occasion(self.trace.step(at)?, Some(at))));
                 let text = previous
-                    .map_or("It takes another step than it should:".to_string(), |of| {
-                        format!("It omits a step after it {of}:")
+                    .map_or("It takes another step than it should:".to_string(), |previous| {
+                        format!("It omits a step after it {previous}:")
                     });
                 (
                     text,
-                    [expected, found]
-                        .map(|of| of.map_or("nothing".to_string(), |of| self.step(of, None))),
+                    [expected, found].map(|step| {
+                        step.map_or("nothing".to_string(), |step| self.step(step, None))
+                    }),
                 )
             }
         };

@@ -63,10 +63,13 @@ impl Handler<Message> for Primary {
         let writes = &self.store.writes;
         match message {
             Message::Request(id, RegisterAccess::Read) => {
-                host.send(from, Message::Reply(id, Some(writes.last().map_or(0, |of| of[1]))));
+                host.send(
+                    from,
+                    Message::Reply(id, Some(writes.last().map_or(0, |write| write[1]))),
+                );
             }
             Message::Request(id, RegisterAccess::Write(value)) => {
-                let known = writes.iter().position(|of| of[0] == id);
+                let known = writes.iter().position(|write| write[0] == id);
                 host.sometimes("repeated-write", known.is_some());
                 self.waiting.insert(known.unwrap_or(writes.len()), from);
                 if known.is_none() {

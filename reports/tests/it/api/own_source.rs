@@ -79,7 +79,9 @@ impl SourceReader for MailboxReader {
 
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
         if self.0 == Mistake::EarlyDeletion {
-            cx.send(Delete(fetch.from.iter().map(|&(of, next)| Root::new(of, next)).collect()));
+            cx.send(Delete(
+                fetch.from.iter().map(|&(partition, next)| Root::new(partition, next)).collect(),
+            ));
         }
         cx.send(fetch);
     }
@@ -108,7 +110,8 @@ fn a_correct_source_of_ones_own_holds() {
 fn the_checkers_find_the_mistakes_of_a_source() {
     for (mistake, invariant) in [("EarlyDeletion", "no-loss"), ("RepeatsStored", "legal-order")] {
         let run = simulation(mistake).run(0);
-        let mut broken = run.outcome.violations().iter().map(|of| of.invariant().name());
+        let mut broken =
+            run.outcome.violations().iter().map(|violation| violation.invariant().name());
         assert!(broken.any(|name| name == invariant), "{}", run.page);
     }
 }

@@ -89,7 +89,11 @@ fn the_prelude_has_all_that_the_guide_uses() {
     let code = GUIDE.split('`').skip(1).step_by(2).chain(indented).flat_map(words);
     let is_item = |word: &String| word.starts_with(char::is_uppercase) && public.contains(word);
     let used: Vec<String> = code.filter(is_item).collect();
-    assert!(["Join", "SUM", "TopologyHarness"].iter().all(|name| used.iter().any(|of| of == name)));
+    assert!(
+        ["Join", "SUM", "TopologyHarness"]
+            .iter()
+            .all(|name| used.iter().any(|other| other == name))
+    );
     let (_, exports) = include_str!("../../../src/prelude.rs").split_once("\npub use").unwrap();
     let exported = words(exports);
     let missing: Vec<&String> = used.iter().filter(|name| !exported.contains(name)).collect();

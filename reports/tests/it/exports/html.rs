@@ -104,7 +104,8 @@ fn the_page_draws_what_was_run() {
     let phases = stages.flat_map(|stage| stage["phases"].as_array().unwrap());
     let drawn: u64 = phases.map(|micros| micros.as_u64().unwrap()).sum();
     let recoveries = outcome["recoveries"].as_array().unwrap().iter();
-    let measured: u64 = recoveries.map(|of| of["recovery_time_ns"].as_u64().unwrap()).sum();
+    let measured: u64 =
+        recoveries.map(|recovery| recovery["recovery_time_ns"].as_u64().unwrap()).sum();
     assert!(drawn > 0 && drawn.abs_diff(measured / 1_000) < 100, "{drawn} us, {measured} ns");
     assert_eq!(Value::from(length(&data["checkpoints"])), outcome["checkpoints"]["triggered"]);
     assert_eq!(Value::from(sum("read") + sum("again")), outcome["flow"]["read"]);

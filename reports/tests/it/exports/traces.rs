@@ -85,7 +85,7 @@ impl Message {
                     let (value, rest) = bytes.split_at(length);
                     bytes = rest;
                     match kind {
-                        Type::Nested(of) => Field::Nested(Message::read(of, value)),
+                        Type::Nested(schema) => Field::Nested(Message::read(schema, value)),
                         _ => Field::Text(String::from_utf8(value.to_vec()).unwrap()),
                     }
                 }
@@ -157,7 +157,7 @@ fn a_trace_is_what_perfetto_reads() {
         let Field::Nested(packet) = packet else { panic!("a packet is a message") };
         assert_eq!(packet.number("trusted_packet_sequence_id"), Some(1));
         if let Some(track) = packet.nested("track_descriptor") {
-            let process = track.nested("process").and_then(|of| of.text("process_name"));
+            let process = track.nested("process").and_then(|process| process.text("process_name"));
             let name = process.or(track.text("name")).unwrap().to_string();
             if process.is_some() {
                 parents.insert(track.number("uuid").unwrap());
@@ -258,7 +258,10 @@ fn a_log_is_what_shiviz_reads() {
     assert!(clocks.len() > 100 && own.len() >= 5, "{own:?}");
     // Clocks are transitive, and refer only to events in the log.
     let at = |host: &str, n: u64| {
-        clocks.iter().find(|(of, clock)| of == host && clock[host] == n).map(|(_, clock)| clock)
+        clocks
+            .iter()
+            .find(|(owner, clock)| owner == host && clock[host] == n)
+            .map(|(_, clock)| clock)
     };
     let mut crossed = 0;
     for (host, clock) in clocks.iter().step_by(7) {

@@ -50,7 +50,10 @@ pub(super) fn text(value: &Value) -> &str {
 
 /// Reads a number that may be written as text. Flink's "NaN" and -1 are `None`.
 pub(super) fn number(value: &Value) -> Option<f64> {
-    value.as_f64().or_else(|| text(value).parse().ok()).filter(|of| (0.0..1e16).contains(of))
+    value
+        .as_f64()
+        .or_else(|| text(value).parse().ok())
+        .filter(|number| (0.0..1e16).contains(number))
 }
 
 impl Answers {
@@ -70,7 +73,7 @@ impl Answers {
 
     /// Returns the time at which the job manager fetched the metrics, in milliseconds since 1970.
     pub(super) fn fetched_at(&self, job: &str) -> Option<f64> {
-        let running = self.metrics(job).find(|of| of["id"] == "runningTime")?;
+        let running = self.metrics(job).find(|metric| metric["id"] == "runningTime")?;
         Some(number(&self.get(job)["timestamps"]["RUNNING"])? + number(&running["value"])?)
     }
 
@@ -87,7 +90,7 @@ impl Answers {
         };
         let pairs = items(self.get(CONFIG_PATH))
             .iter()
-            .map(|of| (text(&of["key"]).into(), text(&of["value"]).into()));
+            .map(|entry| (text(&entry["key"]).into(), text(&entry["value"]).into()));
         FlinkConfig::from_pairs(pairs, CONFIG_PATH, version)
     }
 
@@ -123,13 +126,13 @@ impl Answers {
 fn harmless(field: &str, value: Value) -> Option<Value> {
     Some(match value {
         _ if DROPPED_FIELDS.contains(&field) => return None,
-        Value::Array(all) => all.into_iter().filter_map(|of| harmless(field, of)).collect(),
+        Value::Array(all) => all.into_iter().filter_map(|item| harmless(field, item)).collect(),
         Value::Object(all) => all
             .into_iter()
-            .filter_map(|(key, of)| Some((key.clone(), harmless(&key, of)?)))
+            .filter_map(|(key, item)| Some((key.clone(), harmless(&key, item)?)))
             .collect(),
         Value::String(trace) if field == "stacktrace" => {
-            LOSS_MESSAGES.into_iter().find(|of| trace.contains(of))?.into()
+            LOSS_MESSAGES.into_iter().find(|message| trace.contains(message))?.into()
         }
         Value::String(_) if field == "value" => number(&value)?.into(),
         Value::String(name) if field == "name" => {
@@ -143,7 +146,7 @@ fn harmless(field: &str, value: Value) -> Option<Value> {
         }
         Value::String(text) => TEXT_FIELDS
             .split(' ')
-            .any(|of| of == field)
+            .any(|known| known == field)
             .then(|| text.replace(char::is_control, " "))?
             .into(),
         other => other,
@@ -155,10 +158,10 @@ fn short_name(name: &str) -> String {
     let is_unsafe = |word: &str| {
         word.contains('@')
             || word.starts_with("--")
-            || ["select", "values"].iter().any(|of| word.eq_ignore_ascii_case(of))
+            || ["select", "values"].iter().any(|keyword| word.eq_ignore_ascii_case(keyword))
     };
     let name = name.split(' ').take_while(|word| !is_unsafe(word)).collect::<Vec<_>>().join(" ");
-    let end = name.find(|of: char| of.is_control() || "('\"/={".contains(of));
+    let end = name.find(|letter: char| letter.is_control() || "('\"/={".contains(letter));
     name[..end.unwrap_or(name.len())].trim().chars().take(120).collect()
 }
 
@@ -186,8 +189,11 @@ impl Recording {
     }
 
     pub fn without_secrets(self) -> Recording {
-        let earlier =
-            self.earlier.into_iter().map(|(name, of)| (name, of.without_secrets())).collect();
+        let earlier = self
+            .earlier
+            .into_iter()
+            .map(|(name, answers)| (name, answers.without_secrets()))
+            .collect();
         Recording { job_id: self.job_id, latest: self.latest.without_secrets(), earlier }
     }
 }

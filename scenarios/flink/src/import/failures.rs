@@ -54,11 +54,12 @@ pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
     }
     let mut until = f64::MAX;
     for failure in all.iter_mut().rev() {
-        let restarted = job.subtasks().filter(|of| {
-            number(&of["start-time"]).is_some_and(|at| (failure.noticed[1]..until).contains(&at))
+        let restarted = job.subtasks().filter(|subtask| {
+            number(&subtask["start-time"])
+                .is_some_and(|at| (failure.noticed[1]..until).contains(&at))
         });
-        let times = restarted.filter_map(|of| {
-            Some([running_since(of)? - failure.noticed[0], deployment_millis(of)?])
+        let times = restarted.filter_map(|subtask| {
+            Some([running_since(subtask)? - failure.noticed[0], deployment_millis(subtask)?])
         });
         failure.restart = times.reduce(|a, b| [a[0].max(b[0]), a[1].max(b[1])]);
         until = failure.noticed[0];

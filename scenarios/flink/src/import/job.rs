@@ -76,7 +76,9 @@ pub(super) fn completed_checkpoints<'a>(
     job: &str,
 ) -> impl Iterator<Item = &'a Value> + use<'a> {
     let history = items(&answers.get(&format!("{job}/checkpoints"))["history"]).iter();
-    history.filter(|of| of["status"] == "COMPLETED" && of["is_savepoint"] != true)
+    history.filter(|checkpoint| {
+        checkpoint["status"] == "COMPLETED" && checkpoint["is_savepoint"] != true
+    })
 }
 
 /// Returns a name for the scenario: the first operator's, in lower case and with hyphens.
@@ -86,7 +88,8 @@ pub(super) fn slug(name: &str) -> String {
         .trim_start_matches("Source: ")
         .trim_start_matches("Sink: ")
         .trim_end_matches(": Writer");
-    let words = first.split(|of: char| !of.is_ascii_alphanumeric()).filter(|of| !of.is_empty());
+    let words =
+        first.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let slug = words.take(5).collect::<Vec<_>>().join("-").to_lowercase();
     if slug.is_empty() { "unnamed".into() } else { slug }
 }
@@ -98,8 +101,8 @@ fn unexpected(what: &str) -> Diagnostic {
 
 /// Returns an aggregate of a metric over the subtasks of a vertex.
 fn metric(answers: &Answers, vertex: &str, id: &str, aggregate: &str) -> Option<f64> {
-    let found = answers.metrics(&format!("{vertex}/subtasks")).filter(|of| of["id"] == id);
-    found.map(|of| number(&of[aggregate])).reduce(|a, b| Some(a? + b?))?
+    let found = answers.metrics(&format!("{vertex}/subtasks")).filter(|metric| metric["id"] == id);
+    found.map(|metric| number(&metric[aggregate])).reduce(|a, b| Some(a? + b?))?
 }
 
 impl<'a> FlinkJob<'a> {
@@ -117,9 +120,12 @@ impl<'a> FlinkJob<'a> {
         if details["job-type"] == "BATCH" {
             return Err(Diagnostic::new("", "this is a batch job").help("import a streaming job"));
         }
-        let is_steady = |of: &&Value| matches!(text(of), "RUNNING" | "FINISHED");
-        let stopped = entries.iter().map(|of| &of["status"]).find(|of| !is_steady(of));
-        if let Some(state) = Some(&details["state"]).filter(|of| **of != "RUNNING").or(stopped) {
+        let is_steady = |status: &&Value| matches!(text(status), "RUNNING" | "FINISHED");
+        let stopped =
+            entries.iter().map(|entry| &entry["status"]).find(|status| !is_steady(status));
+        if let Some(state) =
+            Some(&details["state"]).filter(|state| **state != "RUNNING").or(stopped)
+        {
             return Err(Diagnostic::new("", format!("the job or one of its vertices is {state}"))
                 .help("try again when all tasks have run for a minute"));
         }
@@ -143,7 +149,7 @@ impl<'a> FlinkJob<'a> {
             job.vertices.push(vertex);
         }
         job.warnings.dedup();
-        if job.sources().all(|of| of.rate_in == 0.0) {
+        if job.sources().all(|source| source.rate_in == 0.0) {
             return Err(Diagnostic::new("", "the job has read no record in the last minute")
                 .help("import it under its usual load"));
         }
@@ -159,7 +165,7 @@ impl<'a> FlinkJob<'a> {
         let is_free = |name: &String| {
             name != "input"
                 && !name.ends_with("-sink")
-                && self.vertices.iter().all(|of| of.name != *name)
+                && self.vertices.iter().all(|vertex| vertex.name != *name)
         };
         let name = [stem.clone()]
             .into_iter()
@@ -169,11 +175,11 @@ impl<'a> FlinkJob<'a> {
         let lacks = |what: &str| unexpected(&format!("{what} of the vertex `{name}`"));
         let node = items(&self.get("")["plan"]["nodes"])
             .iter()
-            .find(|of| of["id"] == id)
+            .find(|node| node["id"] == id)
             .ok_or_else(|| lacks("the plan"))?;
         let inputs = items(&node["inputs"]).iter().map(|input| {
             Some((
-                self.vertices.iter().position(|of| of.entry["id"] == input["id"])?,
+                self.vertices.iter().position(|vertex| vertex.entry["id"] == input["id"])?,
                 text(&input["ship_strategy"]),
             ))
         });
@@ -181,7 +187,7 @@ impl<'a> FlinkJob<'a> {
         let subtasks = answers.subtasks(&self.path, entry);
         let tasks = u16::try_from(subtasks.len())
             .ok()
-            .filter(|of| *of > 0 && entry["parallelism"] == *of)
+            .filter(|tasks| *tasks > 0 && entry["parallelism"] == *tasks)
             .ok_or_else(|| lacks("the subtasks"))?;
         let path = format!("{}/vertices/{id}", self.path);
         let get = |id: &str, aggregate| metric(answers, &path, id, aggregate);
@@ -196,10 +202,10 @@ impl<'a> FlinkJob<'a> {
             lacks("the metrics").help("try again; `metrics.fetcher.update-interval` must not be 0")
         })?;
         // The share of the last minute for which the tasks have run.
-        let ages = subtasks.iter().map(|of| {
+        let ages = subtasks.iter().map(|subtask| {
             answers
                 .fetched_at(&self.path)
-                .zip(running_since(of))
+                .zip(running_since(subtask))
                 .map_or(1.0, |(at, since)| (at - since) / RATE_WINDOW_MILLIS)
         });
         let coverage = ages.map(|age| age.clamp(0.05, 1.0)).sum::<f64>() / f64::from(tasks);
@@ -217,12 +223,13 @@ impl<'a> FlinkJob<'a> {
         if inputs.is_empty() && is_saturated && arrival_rate.is_none() {
             self.warnings.push(ImportWarning::SaturatedSource(name.clone()));
         }
-        let mut parts = completed_checkpoints(answers, &self.path)
-            .map(|of| self.get(&format!("/checkpoints/details/{}/subtasks/{id}", of["id"])));
+        let mut parts = completed_checkpoints(answers, &self.path).map(|checkpoint| {
+            self.get(&format!("/checkpoints/details/{}/subtasks/{id}", checkpoint["id"]))
+        });
         Ok(FlinkVertex {
             entry,
             subtasks,
-            checkpoint: parts.find(|of| of["state_size"].is_number()).unwrap_or(&Value::Null),
+            checkpoint: parts.find(|part| part["state_size"].is_number()).unwrap_or(&Value::Null),
             tasks,
             inputs,
             rate_in,
@@ -244,7 +251,7 @@ impl<'a> FlinkJob<'a> {
     fn arrival_rate(&self, earlier: &Answers, vertex: &str, reading: f64) -> Option<f64> {
         let both = |name: &str| {
             let [then, now] = [earlier, self.answers]
-                .map(|of| metric(of, vertex, &format!("Source__.{name}"), "sum"));
+                .map(|answers| metric(answers, vertex, &format!("Source__.{name}"), "sum"));
             then.zip(now)
         };
         let seconds =
@@ -264,20 +271,20 @@ impl<'a> FlinkJob<'a> {
     }
 
     pub(super) fn sources(&self) -> impl Iterator<Item = &FlinkVertex<'a>> {
-        self.vertices.iter().filter(|of| of.inputs.is_empty())
+        self.vertices.iter().filter(|vertex| vertex.inputs.is_empty())
     }
 
     pub(super) fn subtasks(&self) -> impl Iterator<Item = &'a Value> {
-        self.vertices.iter().flat_map(|of| of.subtasks)
+        self.vertices.iter().flat_map(|vertex| vertex.subtasks)
     }
 
     /// Returns the vertex with the busiest task.
     pub(super) fn bottleneck(&self) -> Option<&FlinkVertex<'a>> {
         self.vertices
             .iter()
-            .filter_map(|of| Some((of, of.busy?[1])))
+            .filter_map(|vertex| Some((vertex, vertex.busy?[1])))
             .max_by(|a, b| a.1.total_cmp(&b.1))
-            .map(|of| of.0)
+            .map(|pair| pair.0)
     }
 
     pub(super) fn checkpoints(&self) -> impl Iterator<Item = &'a Value> {
@@ -286,7 +293,8 @@ impl<'a> FlinkJob<'a> {
 
     /// Returns the median of a field over the completed checkpoints.
     pub(super) fn median(&self, field: &str) -> Option<f64> {
-        let mut all: Vec<f64> = self.checkpoints().filter_map(|of| number(&of[field])).collect();
+        let mut all: Vec<f64> =
+            self.checkpoints().filter_map(|checkpoint| number(&checkpoint[field])).collect();
         all.sort_by(f64::total_cmp);
         all.get(all.len() / 2).copied()
     }
@@ -297,7 +305,7 @@ impl FlinkVertex<'_> {
     pub(super) fn snapshot_millis(&self, part: &str) -> f64 {
         items(&self.checkpoint["subtasks"])
             .iter()
-            .filter_map(|of| number(&of["checkpoint"][part]))
+            .filter_map(|subtask| number(&subtask["checkpoint"][part]))
             .fold(0.0, f64::max)
     }
 
@@ -305,6 +313,6 @@ impl FlinkVertex<'_> {
     pub(super) fn record_bytes(&self) -> Option<f64> {
         let metrics = &self.entry["metrics"];
         Some(number(&metrics["read-bytes"])? / number(&metrics["read-records"])?)
-            .filter(|of| of.is_normal())
+            .filter(|bytes| bytes.is_normal())
     }
 }

@@ -56,13 +56,15 @@ fn choose(manager: &dyn JobManager, wanted: Option<&str>) -> Result<String, Diag
         return Err(problem("this is not the REST API of Flink: it has no list of jobs".into())
             .help("name the address of the job manager's web interface"));
     };
-    let matching = jobs
-        .iter()
-        .filter(|of| of["state"] == "RUNNING" && wanted.is_none_or(|wanted| is_named(of, wanted)));
+    let matching = jobs.iter().filter(|job| {
+        job["state"] == "RUNNING" && wanted.is_none_or(|wanted| is_named(job, wanted))
+    });
     let all = jobs
         .iter()
         .take(20)
-        .map(|of| format!("\n{} {} {}", text(&of["jid"]), text(&of["state"]), text(&of["name"])))
+        .map(|job| {
+            format!("\n{} {} {}", text(&job["jid"]), text(&job["state"]), text(&job["name"]))
+        })
         .collect::<String>();
     let named = wanted.map_or(String::new(), |wanted| format!(" named `{wanted}`"));
     match matching.collect::<Vec<_>>()[..] {
@@ -98,7 +100,7 @@ fn reading(manager: &dyn JobManager, job: &str, wait: Span) -> Result<Answers, D
             id.starts_with("Source__")
                 && id.split_once('.').is_some_and(|(_, name)| SOURCE_METRICS.contains(&name))
         };
-        let of_source = items(&known).iter().map(|of| text(&of["id"])).filter(is_wanted);
+        let of_source = items(&known).iter().map(|metric| text(&metric["id"])).filter(is_wanted);
         add(manager, &mut answers, &path, &of_source.chain(VERTEX_METRICS).collect::<Vec<_>>())?;
     }
     Ok(answers)
@@ -122,7 +124,9 @@ pub fn record(
     let subtasks =
         items(&graph.get(&job)["vertices"]).iter().flat_map(|vertex| graph.subtasks(&job, vertex));
     let age = subtasks
-        .map(|of| now - running_since(of).or(number(&of["start-time"])).unwrap_or(now))
+        .map(|subtask| {
+            now - running_since(subtask).or(number(&subtask["start-time"])).unwrap_or(now)
+        })
         .fold(f64::MAX, f64::min);
     manager.on_step(RecordingStep::Waiting);
     manager.wait(Span::millis((RATE_WINDOW_MILLIS - age.max(0.0)) as u64));
@@ -139,7 +143,9 @@ pub fn record(
         add(manager, &mut latest, path, &[])?;
     }
     // For an id that is not in the history, Flink may answer with another job's checkpoint.
-    let id = completed_checkpoints(&latest, &job).next().and_then(|of| of["id"].as_u64());
+    let id = completed_checkpoints(&latest, &job)
+        .next()
+        .and_then(|checkpoint| checkpoint["id"].as_u64());
     for vertex in items(&graph.get(&job)["vertices"]) {
         let Some(id) = id else { break };
         add(

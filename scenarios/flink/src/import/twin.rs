@@ -61,7 +61,7 @@ fn restart_strategy(sentence: &str) -> Option<RestartStrategy> {
     for (at, word) in words.iter().enumerate() {
         let with_unit = words.get(at + 1).map(|unit| format!("{word} {unit}"));
         let duration = if word.starts_with("PT") { Some(word.to_string()) } else { with_unit };
-        match duration.and_then(|of| flink_duration(&of, FlinkVersion::Any)) {
+        match duration.and_then(|text| flink_duration(&text, FlinkVersion::Any)) {
             Some(span) => spans.push(span),
             None => numbers.extend(word.parse::<f64>()),
         }
@@ -100,14 +100,16 @@ impl Twin {
         let mut twin = Twin { title: format!("`{name}` on Flink {release}"), settings: Vec::new() };
         twin.set("name", slug(name), "the job's name");
         twin.set("topology.name", slug(name), "the job's name");
-        let groups = job.vertices.iter().filter_map(|of| of.entry["maxParallelism"].as_u64()).max();
+        let groups =
+            job.vertices.iter().filter_map(|vertex| vertex.entry["maxParallelism"].as_u64()).max();
         twin.set("topology.max-parallelism", groups.unwrap_or(128), "maxParallelism");
         let checkpoints = checkpoints(job)?;
         let interval = checkpoints.interval.unwrap_or(DEFAULT_INTERVAL);
         job.vertices
             .iter()
             .for_each(|vertex| twin.add_vertex(job, vertex, interval.max(checkpoints.min_pause)));
-        let duration = outage.map_or((interval * 8).max(Span::mins(5)), |of| span(of.input));
+        let duration =
+            outage.map_or((interval * 8).max(Span::mins(5)), |outage| span(outage.input));
         twin.add_topics(job, duration);
         let workers = twin.add_workers(job);
         twin.add_options(job, checkpoints)?;
@@ -116,7 +118,7 @@ impl Twin {
         twin.set("phases.storm", "0%..100%".to_string(), "faults may strike at any time");
         twin.set(
             "[fault].at",
-            outage.map_or(duration.scale(2, 5), |of| span(of.at)),
+            outage.map_or(duration.scale(2, 5), |outage| span(outage.at)),
             "chosen: a typical moment between two checkpoints",
         );
         twin.set(
@@ -149,9 +151,9 @@ impl Twin {
         let (operators, tasks, rate) =
             (text(&vertex.entry["name"]), f64::from(vertex.tasks), vertex.rate_in);
         self.set(&key("tasks"), vertex.tasks, &format!("parallelism of `{operators}`"));
-        let limit = |of: &FlinkVertex<'_>| of.entry["maxParallelism"].as_u64();
+        let limit = |vertex: &FlinkVertex<'_>| vertex.entry["maxParallelism"].as_u64();
         if let Some(own) = limit(vertex)
-            && job.vertices.iter().any(|of| limit(of) > Some(own))
+            && job.vertices.iter().any(|vertex| limit(vertex) > Some(own))
         {
             self.set(&key("max-tasks"), own, "maxParallelism");
         }
@@ -186,7 +188,7 @@ impl Twin {
         let is_read = job
             .vertices
             .iter()
-            .flat_map(|of| &of.inputs)
+            .flat_map(|vertex| &vertex.inputs)
             .any(|(from, _)| job.vertices[*from].name == vertex.name);
         if is_read && rate > 0.0 {
             self.set(
@@ -258,8 +260,10 @@ impl Twin {
 
     /// Adds a topic for each source. The fastest is `input`.
     fn add_topics(&mut self, job: &FlinkJob<'_>, duration: Span) {
-        let mut sources: Vec<_> =
-            job.sources().map(|of| (of, of.arrival_rate.unwrap_or(of.rate_in))).collect();
+        let mut sources: Vec<_> = job
+            .sources()
+            .map(|source| (source, source.arrival_rate.unwrap_or(source.rate_in)))
+            .collect();
         sources.sort_by(|a, b| b.1.total_cmp(&a.1));
         for (number, (source, rate)) in sources.into_iter().enumerate() {
             let key = |key: &str| {
@@ -299,7 +303,7 @@ impl Twin {
         // Tasks of one vertex need a slot each; those of a slot sharing group share them.
         let mut slots = BTreeMap::<&str, BTreeMap<&str, usize>>::new();
         for vertex in &job.vertices {
-            for host in vertex.subtasks.iter().map(|of| &of["taskmanager-id"]) {
+            for host in vertex.subtasks.iter().map(|subtask| &subtask["taskmanager-id"]) {
                 let count = slots
                     .entry(text(host))
                     .or_default()
@@ -308,7 +312,7 @@ impl Twin {
                 *count = vertex
                     .subtasks
                     .iter()
-                    .filter(|of| of["taskmanager-id"] == *host)
+                    .filter(|subtask| subtask["taskmanager-id"] == *host)
                     .count()
                     .max(*count);
             }
@@ -317,8 +321,8 @@ impl Twin {
         let free_elsewhere = |host: &str| {
             managers
                 .iter()
-                .filter(|of| of["id"] != host)
-                .filter_map(|of| number(&of["freeSlots"]))
+                .filter(|manager| manager["id"] != host)
+                .filter_map(|manager| number(&manager["freeSlots"]))
                 .sum::<f64>()
         };
         let movable = slots
@@ -326,7 +330,7 @@ impl Twin {
             .filter(|(host, used)| free_elsewhere(host) >= used.values().sum::<usize>() as f64)
             .count();
         let (workers, has_room) = (slots.len(), 2 * movable >= slots.len());
-        let widest = job.vertices.iter().map(|of| usize::from(of.tasks)).max().unwrap_or(1);
+        let widest = job.vertices.iter().map(|vertex| usize::from(vertex.tasks)).max().unwrap_or(1);
         self.set("cluster.profile", Profile::Flink, "slot sharing, and Flink's failure detection");
         self.set(
             "cluster.workers",
@@ -359,26 +363,28 @@ impl Twin {
             "of each task; `calibrate` corrects the time",
         );
         // A first start from a savepoint includes a restore, which is simulated on top.
-        let states = job
-            .vertices
-            .iter()
-            .filter_map(|of| Some(number(&of.checkpoint["state_size"])? / f64::from(of.tasks)));
+        let states = job.vertices.iter().filter_map(|vertex| {
+            Some(number(&vertex.checkpoint["state_size"])? / f64::from(vertex.tasks))
+        });
         let was_restored = job.get("/checkpoints")["latest"]["restored"].is_object();
         let restore =
             millis(states.filter(|_| was_restored).fold(0.0, f64::max) / speed.0 as f64 * 1e3);
         let first_start = job
             .subtasks()
-            .filter(|of| of["attempt"] == 0)
+            .filter(|subtask| subtask["attempt"] == 0)
             .filter_map(deployment_millis)
             .reduce(f64::max)
             .map(millis);
         match first_start {
-            _ if has_room && managers.iter().all(|of| slots.contains_key(text(&of["id"]))) => self
-                .set(
+            _ if has_room
+                && managers.iter().all(|manager| slots.contains_key(text(&manager["id"]))) =>
+            {
+                self.set(
                     "cluster.load-time",
                     Span::ZERO,
                     "the task managers with free slots have loaded the job",
-                ),
+                )
+            }
             Some(time) => self.set(
                 "cluster.init-time",
                 time - time.min(profile.deploy_time + profile.load_time + restore),
@@ -406,18 +412,22 @@ impl Twin {
         checkpoints
             .translate()
             .into_iter()
-            .for_each(|of| self.set(of.key, of.value, "/checkpoints/config"));
+            .for_each(|setting| self.set(setting.key, setting.value, "/checkpoints/config"));
         let (class, configured) =
             (text(&job.get("/checkpoints/config")["state_backend"]), job.config.state_backend());
         let backend =
             FlinkBackend::of_class(class).or(configured.ok()).unwrap_or(FlinkBackend::HashMap);
-        for of in job.config.translate(backend)? {
-            match (job.config.written_key(&of.option), of.key) {
+        for setting in job.config.translate(backend)? {
+            match (job.config.written_key(&setting.option), setting.key) {
                 (_, "state.backend") if FlinkBackend::of_class(class).is_some() => {
-                    self.set(of.key, of.value, &format!("{class} in /checkpoints/config"))
+                    self.set(setting.key, setting.value, &format!("{class} in /checkpoints/config"))
                 }
-                (Some(key), _) => self.set(of.key, of.value, &format!("{key} of the cluster")),
-                (None, _) => self.set(of.key, of.value, &format!("default of {}", of.option)),
+                (Some(key), _) => {
+                    self.set(setting.key, setting.value, &format!("{key} of the cluster"))
+                }
+                (None, _) => {
+                    self.set(setting.key, setting.value, &format!("default of {}", setting.option))
+                }
             }
         }
         // Only to mark the cluster's keys as read: the job's own values are above.
@@ -455,13 +465,14 @@ impl Twin {
     /// Fits the store to the duration of checkpoints: small ones show its latency, and large ones
     /// its bandwidth.
     fn add_store(&mut self, job: &FlinkJob<'_>, workers: usize) {
-        let longest =
-            |part| job.vertices.iter().map(|of| of.snapshot_millis(part)).fold(0.0, f64::max);
+        let longest = |part| {
+            job.vertices.iter().map(|vertex| vertex.snapshot_millis(part)).fold(0.0, f64::max)
+        };
         // The rest of the duration is the time that barriers wait behind records.
         let last = job
             .vertices
             .iter()
-            .filter_map(|of| number(&of.checkpoint["end_to_end_duration"]))
+            .filter_map(|vertex| number(&vertex.checkpoint["end_to_end_duration"]))
             .fold(1.0, f64::max);
         let upload = longest("async")
             * job.median("end_to_end_duration").map_or(1.0, |median| median / last);
@@ -479,10 +490,9 @@ impl Twin {
                 Bandwidth(125_000_000),
                 "the checkpoints are too small to measure it",
             );
-            let is_queued = job
-                .vertices
-                .iter()
-                .any(|of| of.is_back_pressured || of.busy.is_some_and(|[_, max]| max > 0.9));
+            let is_queued = job.vertices.iter().any(|vertex| {
+                vertex.is_back_pressured || vertex.busy.is_some_and(|[_, max]| max > 0.9)
+            });
             match job.median("end_to_end_duration").filter(|_| !is_queued) {
                 Some(whole) => self.set(
                     "store.objects.latency",
@@ -510,7 +520,8 @@ impl Twin {
     /// channel has 2, and a share of 8 floating ones.
     fn add_buffers(&mut self, job: &FlinkJob<'_>) -> Result<(), Diagnostic> {
         let segment = job.config.segment_bytes()? as f64;
-        let Some((vertex, bytes)) = job.bottleneck().and_then(|of| Some((of, of.record_bytes()?)))
+        let Some((vertex, bytes)) =
+            job.bottleneck().and_then(|vertex| Some((vertex, vertex.record_bytes()?)))
         else {
             return Ok(());
         };
@@ -530,8 +541,9 @@ impl Twin {
 
 /// Returns the share of the state that a checkpoint uploads, if checkpoints are incremental.
 fn changed_share(job: &FlinkJob<'_>) -> Option<f64> {
-    let is_incremental =
-        job.checkpoints().any(|of| number(&of["checkpointed_size"]) < number(&of["state_size"]));
+    let is_incremental = job.checkpoints().any(|checkpoint| {
+        number(&checkpoint["checkpointed_size"]) < number(&checkpoint["state_size"])
+    });
     Some(job.median("checkpointed_size")? / job.median("state_size")?).filter(|_| is_incremental)
 }
 
@@ -553,12 +565,12 @@ fn checkpoints(job: &FlinkJob<'_>) -> Result<FlinkCheckpoints, Diagnostic> {
         interval,
         timeout: time("timeout").unwrap_or(Span::mins(10)),
         min_pause: time("min_pause").unwrap_or_default(),
-        max_concurrent: number(&config["max_concurrent"]).map_or(1, |of| of as u32),
+        max_concurrent: number(&config["max_concurrent"]).map_or(1, |count| count as u32),
         is_exactly_once: config["mode"] != "at_least_once" || interval.is_none(),
         is_unaligned: config["unaligned_checkpoints"] == true,
         aligned_timeout: time("aligned_checkpoint_timeout").unwrap_or_default(),
         tolerable_failures: number(&config["tolerable_failed_checkpoints"])
-            .map_or(0, |of| of as u32),
+            .map_or(0, |count| count as u32),
     })
 }
 

@@ -13,7 +13,8 @@ pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
     let MicroBatchSettings { spout, state } = scenario.micro_batches;
     let is_aggregating =
         |kind: &ComponentKind| matches!(kind, ComponentKind::Sink(Delivery::Aggregating));
-    let Some(sink) = topology.components().iter().find(|of| is_aggregating(&of.kind)) else {
+    let Some(sink) = topology.components().iter().find(|component| is_aggregating(&component.kind))
+    else {
         if state == TableKind::Opaque {
             return Ok(());
         }

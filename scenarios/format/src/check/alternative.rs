@@ -69,7 +69,7 @@ impl Scenario {
                 Err(_) => drop(chosen.pop()),
             }
         }
-        let labels = chosen.iter().map(|one| one.label.clone());
+        let labels = chosen.iter().map(|alternative| alternative.label.clone());
         let drew = names.into_iter().cloned().zip(labels).collect();
         Scenario { drew, unusual_settings: Share(0), ..drawn }
     }
@@ -137,7 +137,8 @@ impl Scenario {
                 number /= draw.one_of.len();
             }
             self.combine(&chosen).map_err(|problem| {
-                let labels: Vec<&str> = chosen.iter().map(|one| one.label.as_str()).collect();
+                let labels: Vec<&str> =
+                    chosen.iter().map(|alternative| alternative.label.as_str()).collect();
                 let message = format!("drawing {}: {}", labels.join(", "), problem.message);
                 match problem.location {
                     Some(_) => Diagnostic { message, ..problem },

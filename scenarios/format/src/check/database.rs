@@ -74,7 +74,7 @@ fn check_statements(place: &TopicPlace<'_>) -> Result<(), InvalidValue> {
 pub(super) fn check_view(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     for service in topology.services() {
         let settings = service.settings::<DebeziumSettings>();
-        let Some(name) = settings.and_then(|of| of.view.as_ref()) else { continue };
+        let Some(name) = settings.and_then(|settings| settings.view.as_ref()) else { continue };
         let path = match scenario.cluster.services.contains_key(service.name.as_str()) {
             true => format!("services.{}.view", service.name),
             false => "database.view".to_string(),
@@ -100,7 +100,7 @@ pub(super) fn check_sinks(scenario: &Scenario, topology: &Topology) -> Result<()
     let aggregating = topology
         .components()
         .iter()
-        .find(|of| matches!(of.kind, ComponentKind::Sink(Delivery::Aggregating)));
+        .find(|component| matches!(component.kind, ComponentKind::Sink(Delivery::Aggregating)));
     let path = "sink.database";
     if !scenario.sink.database {
         Ok(())

@@ -72,9 +72,11 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
     });
     action::check(&scenario.cluster, action, target, role)?;
     let is_database = match target {
-        Target::Service(name, _) => {
-            scenario.cluster.services.get(name).is_some_and(|of| of.kind == DebeziumSettings::KIND)
-        }
+        Target::Service(name, _) => scenario
+            .cluster
+            .services
+            .get(name)
+            .is_some_and(|service| service.kind == DebeziumSettings::KIND),
         _ => role == Role::Broker && scenario.broker_medium() == Medium::Database,
     };
     if action.kind().harm() == Harm::LostChanges && !is_database {
@@ -86,8 +88,8 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
         (action.kind(), target)
     {
         let service = scenario.cluster.services.get(name);
-        let is_sole_broker =
-            service.is_some_and(|of| of.kind == KafkaSettings::KIND && of.nodes == 1);
+        let is_sole_broker = service
+            .is_some_and(|service| service.kind == KafkaSettings::KIND && service.nodes == 1);
         if !is_sole_broker || scenario.topic_places().all(|place| place.service != Some(name)) {
             let help = "aim at a service of the kind `kafka` with one node, in which a topic lies";
             return invalid(

@@ -58,7 +58,8 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
             return invalid("medium", message, "write \"queue\", or remove it");
         }
         InputSource::Topic { compacted_until: Some(_), .. }
-            if input.medium.is_some_and(|of| of != Medium::Topic) || input.service.is_some() =>
+            if input.medium.is_some_and(|medium| medium != Medium::Topic)
+                || input.service.is_some() =>
         {
             let help = "remove it, or `medium`";
             return invalid("topic.compacted-until", "only a topic can be compacted", help);

@@ -74,7 +74,7 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
             let changes_job =
                 name.is_some() || sql.is_some() || query.is_some() || !settings.is_absent();
             let has_sql = sql.is_some() || scenario.topology.sql.is_some() && name.is_none();
-            if scenario.operations.iter().filter(|of| of.operation.is_upgrade()).count() > 1 {
+            if scenario.operations.iter().filter(|spec| spec.operation.is_upgrade()).count() > 1 {
                 invalid("", "a run has at most one upgrade", "remove the others")
             } else if !scenario.rescaled_from.is_empty() {
                 let help = "write `upgrade.parallelism` instead of `rescaled-from`";

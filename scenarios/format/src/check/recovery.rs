@@ -191,7 +191,7 @@ fn check_barriers(scenario: &Scenario) -> Result<(), InvalidValue> {
     let BarrierSettings { mode, alignment, aligned_timeout } = scenario.barriers;
     // Flink accepts a script that sets it without unaligned checkpoints.
     let is_implied =
-        scenario.origin.script().is_some_and(|of| of.script().settings().interrupts_timers);
+        scenario.origin.script().is_some_and(|origin| origin.script().settings().interrupts_timers);
     if scenario.checkpoint.interruptible_timers && alignment == Alignment::Aligned && !is_implied {
         let help = "set checkpoint.alignment = \"unaligned\", or remove it";
         return invalid(

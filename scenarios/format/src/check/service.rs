@@ -56,7 +56,7 @@ fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
         services.push((Role::Receiver, "rabbitmq", broker));
     }
     for role in [Role::Broker, Role::Receiver] {
-        if services.iter().all(|(of, ..)| *of != role) {
+        if services.iter().all(|(other, ..)| *other != role) {
             services.push((role, KafkaSettings::KIND, Arc::new(KafkaSettings::default())));
         }
     }
@@ -187,7 +187,7 @@ fn check_components(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
     }
     let is_unused = |name: &&String| {
         let service = topology.find_service(name);
-        topology.components().iter().all(|of| of.service != service)
+        topology.components().iter().all(|component| component.service != service)
     };
     match scenario.cluster.services.keys().find(is_unused) {
         None => Ok(()),

@@ -57,8 +57,8 @@ pub(super) fn bind(scenario: &Scenario, topology: &mut Topology) -> Result<(), I
     for component in topology.spouts() {
         let (place, name) = (place_of(scenario, component), &component.name);
         let service = component.service.map(|id| topology.service(id));
-        let named = service.map(|of| of.name.as_str());
-        if let Some(named) = named.filter(|of| scenario.cluster.services.contains_key(*of))
+        let named = service.map(|service| service.name.as_str());
+        if let Some(named) = named.filter(|name| scenario.cluster.services.contains_key(*name))
             && place.service != Some(named)
         {
             let message = format!("`{name}` reads a topic that does not lie in `{named}`");
@@ -66,8 +66,9 @@ pub(super) fn bind(scenario: &Scenario, topology: &mut Topology) -> Result<(), I
             return invalid(format!("topology.services.{name}"), message, help);
         }
         let setup = SourceSetup { topology, component, recovery };
-        let reader =
-            service.map(|of| of.connector().source(&setup).and_then(|of| check(of, &setup)));
+        let reader = service.map(|service| {
+            service.connector().source(&setup).and_then(|source| check(source, &setup))
+        });
         let reader = match reader.transpose() {
             Ok(reader) => reader,
             Err(reason) => {

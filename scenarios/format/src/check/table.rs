@@ -56,7 +56,9 @@ pub(super) fn check_bolt_access(
     scenario: &Scenario,
     topology: &Topology,
 ) -> Result<(), InvalidValue> {
-    for bolt in topology.components().iter().filter(|of| of.table != TableAccess::None) {
+    for bolt in
+        topology.components().iter().filter(|component| component.table != TableAccess::None)
+    {
         let name = &bolt.name;
         if bolt.service.is_none() {
             let (uses, other) = match bolt.table {
@@ -82,13 +84,13 @@ pub(super) fn check_bolt_access(
 /// Checks the timestamps of named tables, and that some component uses the default one, if there is
 /// one.
 pub(super) fn check_writers(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    for service in topology.services().iter().filter(|of| of.name != Role::Table.name()) {
+    for service in topology.services().iter().filter(|service| service.name != Role::Table.name()) {
         if let Some(table) = service.settings() {
             check_timestamps(scenario, table, &format!("services.{}", service.name))?;
         }
     }
     let (table, path) = (topology.find_service(Role::Table.name()), "cluster.table-nodes");
-    if table.is_none() || topology.components().iter().any(|of| of.service == table) {
+    if table.is_none() || topology.components().iter().any(|component| component.service == table) {
         Ok(())
     } else if sinks_publish_to_topics(scenario) {
         let message = format!("with \"{}\", sinks publish to topics", scenario.recovery.name());

@@ -42,7 +42,7 @@ pub(super) fn check_target(
                     invalid("", message, "name a process, such as \"leader\"")
                 }
                 TriggerSpec::On(_) => match target {
-                    Target::SupervisorOf(of) => check_target(scenario, when, of),
+                    Target::SupervisorOf(inner) => check_target(scenario, when, inner),
                     Target::Other(role) if cluster.members(*role) < 2 => {
                         let help = format!("raise `cluster.{role}s`");
                         invalid("", format!("there is no other {role}"), help)
@@ -81,7 +81,7 @@ pub(super) fn check_target(
             }
             return Ok(());
         }
-        Target::SupervisorOf(of) => return check_target(scenario, when, of),
+        Target::SupervisorOf(inner) => return check_target(scenario, when, inner),
         Target::Follower(_) if cluster.coordinators.max < 2 => {
             let message = "there is no follower: the cluster has one coordinator";
             return invalid("", message, "raise `cluster.coordinators`");

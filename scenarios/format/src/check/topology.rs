@@ -37,7 +37,7 @@ impl Scenario {
         loaded: Option<&Script>,
     ) -> Result<Arc<Topology>, Diagnostic> {
         let initial = self.initial_topology(registry, loaded)?;
-        let Some(last) = self.operations.iter().position(|of| of.operation.is_upgrade()) else {
+        let Some(last) = self.operations.iter().position(|spec| spec.operation.is_upgrade()) else {
             return Ok(initial);
         };
         let upgraded = self.after(&self.operations[last].operation, registry);
@@ -236,7 +236,8 @@ impl Scenario {
         parsed: &ScenarioScript,
         script: &Script,
     ) -> Result<TopologyBuilder, Diagnostic> {
-        let mut builder = script.topology(&self.topology.name).map_err(|of| parsed.locate(of))?;
+        let mut builder =
+            script.topology(&self.topology.name).map_err(|error| parsed.locate(error))?;
         for table in script.sources() {
             let topic = parsed.topic_of(&table.name).map(|first| first.name.as_str());
             let topic = topic.filter(|name| self.topics.contains_key(*name));
@@ -319,7 +320,7 @@ fn check_executors(scenario: &Scenario, topology: &Topology) -> Result<(), Diagn
 /// Checks that a spout reads each topic, and that the per-partition state of spouts can be
 /// restored.
 fn check_spouts(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let spouts = || topology.components().iter().filter(|of| of.inputs.is_empty());
+    let spouts = || topology.components().iter().filter(|component| component.inputs.is_empty());
     let mut first_partition = scenario.input.partitions;
     for (name, topic) in &scenario.topics {
         if !spouts().any(|spout| spout.partitions.start == first_partition) {
@@ -409,10 +410,9 @@ fn check_replica_timers(scenario: &Scenario, topology: &Topology) -> Result<(), 
 
 /// Rejects manual acks without acking, where a tuple counts as processed once it is executed.
 fn check_manual_acks(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let manual = topology
-        .components()
-        .iter()
-        .find(|of| of.manual_ack || of.is_external || of.tick.is_some());
+    let manual = topology.components().iter().find(|component| {
+        component.manual_ack || component.is_external || component.tick.is_some()
+    });
     match manual.filter(|_| !scenario.recovery.uses_acking()) {
         None => Ok(()),
         Some(bolt) => {
@@ -455,7 +455,7 @@ fn check_subscriptions(scenario: &Scenario, topology: &Topology) -> Result<(), I
 fn check_watermark_alignment(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let in_batches = scenario.recovery == RecoveryMechanism::MicroBatches;
     let mut spouts = topology.components().iter().filter(|_| in_batches);
-    match spouts.find(|of| of.timing.source.is_some_and(|(.., time)| time.drift.is_some())) {
+    match spouts.find(|spout| spout.timing.source.is_some_and(|(.., time)| time.drift.is_some())) {
         None => Ok(()),
         Some(spout) => {
             let name = &spout.name;

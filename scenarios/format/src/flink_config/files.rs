@@ -75,11 +75,15 @@ fn as_text(node: &YamlNode, is_nested: bool) -> String {
             }
         }
         YamlValue::List(items) => {
-            format!("[{}]", join(items.iter().map(|of| as_text(of, true)).collect()))
+            format!("[{}]", join(items.iter().map(|item| as_text(item, true)).collect()))
         }
         YamlValue::Map(keys) => format!(
             "{{{}}}",
-            join(keys.iter().map(|(key, of)| format!("{key}: {}", as_text(of, true))).collect())
+            join(
+                keys.iter()
+                    .map(|(key, value)| format!("{key}: {}", as_text(value, true)))
+                    .collect()
+            )
         ),
     }
 }
@@ -89,11 +93,13 @@ fn number_or_flag(text: &str) -> Option<String> {
     let integer = [("0x", 16), ("0o", 8), ("", 10)]
         .iter()
         .find_map(|(prefix, radix)| i128::from_str_radix(text.strip_prefix(prefix)?, *radix).ok());
-    let real = || text.parse::<f64>().ok().filter(|of| of.is_finite());
+    let real = || text.parse::<f64>().ok().filter(|number| number.is_finite());
     match text {
         "true" | "True" | "TRUE" | "false" | "False" | "FALSE" => Some(text.to_lowercase()),
-        _ => integer.map(|of| of.to_string()).or_else(|| {
-            real().map(|of| if of % 1.0 == 0.0 { format!("{of:.1}") } else { of.to_string() })
+        _ => integer.map(|number| number.to_string()).or_else(|| {
+            real().map(|number| {
+                if number % 1.0 == 0.0 { format!("{number:.1}") } else { number.to_string() }
+            })
         }),
     }
 }

@@ -26,7 +26,7 @@ impl FlinkCheckpoints {
     pub fn translate(&self) -> Vec<TranslatedOption> {
         let mode = if self.is_exactly_once { "exactly-once" } else { "at-least-once" };
         let mut all = Vec::from_iter(
-            self.interval.map(|of| translated("interval", "checkpoint.interval", of)),
+            self.interval.map(|interval| translated("interval", "checkpoint.interval", interval)),
         );
         all.extend([
             translated("timeout", "checkpoint.timeout", self.timeout),
@@ -58,7 +58,7 @@ impl FlinkCheckpoints {
         all.extend(
             (!self.is_exactly_once).then(|| translated("mode", "guarantee", mode.to_string())),
         );
-        all.iter_mut().for_each(|of| of.option.insert_str(0, "execution.checkpointing."));
+        all.iter_mut().for_each(|setting| setting.option.insert_str(0, "execution.checkpointing."));
         all
     }
 }
@@ -89,7 +89,9 @@ impl FlinkConfig {
         // With -1, only the timeout counts.
         let failed_calls = self
             .read(calls, "a whole number", |text| text.parse::<i32>().ok())?
-            .map_or(2, |of| u16::try_from(of).ok().filter(|of| *of > 0).unwrap_or(u16::MAX));
+            .map_or(2, |count| {
+                u16::try_from(count).ok().filter(|count| *count > 0).unwrap_or(u16::MAX)
+            });
         let state = match backend {
             FlinkBackend::HashMap => StateBackend::File,
             FlinkBackend::RocksDb => StateBackend::Embedded,
@@ -133,7 +135,7 @@ impl FlinkConfig {
             "taskmanager.memory.segment-size",
             "a whole number and a unit, such as 32kb",
             |text| {
-                let unit = text.trim_start_matches(|of: char| of.is_ascii_digit());
+                let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
                 let units =
                     [["", "b", "bytes"], ["k", "kb", "kibibytes"], ["m", "mb", "mebibytes"]];
                 let power =
@@ -179,7 +181,7 @@ pub fn flink_options(scenario: &Scenario) -> Vec<(String, String)> {
         ("heartbeat.timeout", span(cluster.heartbeat_timeout)),
     ];
     let mut options = Vec::from(options.map(|(option, value)| (option.to_string(), value)));
-    let strategy = scenario.restart_strategy.map(|of| of.write());
+    let strategy = scenario.restart_strategy.map(|strategy| strategy.write());
     for named in strategy.iter().flat_map(TreeNode::entries) {
         options.push(("restart-strategy.type".into(), named.key.clone()));
         options.extend(named.value.entries().iter().map(|parameter| {

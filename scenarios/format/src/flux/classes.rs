@@ -54,7 +54,7 @@ fn references(entry: &Entry) -> Vec<Entry> {
         .unwrap_or_default()
         .into_iter()
         .chain(entry.fields().unwrap_or_default().into_values());
-    own.chain(inner.flat_map(|of| references(&of))).collect()
+    own.chain(inner.flat_map(|item| references(&item))).collect()
 }
 
 impl FluxComponent {
@@ -91,7 +91,7 @@ impl FluxComponent {
             let Ok(entry) = entry.require(key) else { return Ok(None) };
             let number = entry.json().as_u64().or_else(|| entry.text().ok()?.parse().ok());
             number
-                .filter(|of| *of > 0 || key.ends_with("Load"))
+                .filter(|number| *number > 0 || key.ends_with("Load"))
                 .map(Some)
                 .ok_or_else(|| entry.error(format!("`{key}` must be a positive whole number")))
         };
@@ -173,7 +173,7 @@ impl FluxComponent {
                 self.env = all
                     .fields()?
                     .into_iter()
-                    .map(|(name, of)| Ok((name, of.string()?)))
+                    .map(|(name, value)| Ok((name, value.string()?)))
                     .collect::<Result<_, Diagnostic>>()?
             }
             _ => {
@@ -204,7 +204,7 @@ impl FluxComponent {
             let class = bean.require("className")?.text()?;
             let is_known = ["org.apache.storm.kafka.", "org.apache.kafka.", "java.util."]
                 .iter()
-                .any(|of| class.starts_with(of));
+                .any(|package| class.starts_with(package));
             if !is_known
                 || class.ends_with("RecordTranslator")
                     && !class.ends_with(".DefaultRecordTranslator")
@@ -226,8 +226,8 @@ impl FluxComponent {
                 let options = ["properties", "configMethods"]
                     .into_iter()
                     .find_map(|key| bean.require(key).ok());
-                notes.extend(options.map(|of| {
-                    of.note(
+                notes.extend(options.map(|options| {
+                    options.note(
                         "these options are not simulated: the spout reads at least once, from its \
                          committed offsets",
                     )

@@ -119,7 +119,7 @@ fn scalar(text: &str) -> Option<Value> {
     }
     let sign = if text.starts_with('-') { -1 } else { 1 };
     let digits = Some(text.strip_prefix(['-', '+']).unwrap_or(text))
-        .filter(|of| of.starts_with(|c: char| c.is_ascii_digit() || c == '.'))?
+        .filter(|digits| digits.starts_with(|c: char| c.is_ascii_digit() || c == '.'))?
         .replace('_', "");
     let whole = |digits: &str, radix| {
         i64::from_str_radix(digits, radix).ok().filter(|_| !digits.starts_with(['-', '+']))
@@ -136,7 +136,7 @@ fn scalar(text: &str) -> Option<Value> {
             let first = whole(parts.next()?, 10)?;
             parts.try_fold(first, |sum, part| {
                 sum.checked_mul(60)?
-                    .checked_add(whole(part, 10).filter(|of| *of < 60 && part.len() <= 2)?)
+                    .checked_add(whole(part, 10).filter(|number| *number < 60 && part.len() <= 2)?)
             })
         }
     };
@@ -168,8 +168,10 @@ impl Entry {
             _ => return Err(self.error("this must be a map").help("write `key: value`")),
         };
         let mut all: BTreeMap<_, _> =
-            entries.iter().map(|(key, of)| (key.clone(), self.child(of))).collect();
-        for merged in all.remove("<<").map_or(Vec::new(), |of| of.items().unwrap_or(vec![of])) {
+            entries.iter().map(|(key, value)| (key.clone(), self.child(value))).collect();
+        for merged in
+            all.remove("<<").map_or(Vec::new(), |merged| merged.items().unwrap_or(vec![merged]))
+        {
             all = merged.fields()?.into_iter().chain(all).collect();
         }
         Ok(all)
@@ -191,7 +193,7 @@ impl Entry {
     pub(super) fn require(&self, key: &str) -> Result<Entry, Diagnostic> {
         self.fields()?
             .remove(key)
-            .filter(|of| !of.node.is_null())
+            .filter(|field| !field.node.is_null())
             .ok_or_else(|| self.error(format!("`{key}` is missing")))
     }
 
@@ -202,7 +204,7 @@ impl Entry {
 
     pub(super) fn items(&self) -> Result<Vec<Entry>, Diagnostic> {
         match &self.node.value {
-            YamlValue::List(items) => Ok(items.iter().map(|of| self.child(of)).collect()),
+            YamlValue::List(items) => Ok(items.iter().map(|item| self.child(item)).collect()),
             _ if self.node.is_null() => Ok(Vec::new()),
             _ => Err(self.error("this must be a list").help("write [a, b]")),
         }
@@ -232,12 +234,12 @@ impl Entry {
             _ if self.node.is_null() => Value::Null,
             YamlValue::Plain(text) => scalar(text).unwrap_or_else(|| text.as_str().into()),
             YamlValue::Quoted(text) => text.as_str().into(),
-            YamlValue::List(items) => items.iter().map(|of| self.child(of).json()).collect(),
+            YamlValue::List(items) => items.iter().map(|item| self.child(item).json()).collect(),
             YamlValue::Map(_) => self
                 .fields()
                 .unwrap_or_default()
                 .into_iter()
-                .map(|(key, of)| (key, of.json()))
+                .map(|(key, value)| (key, value.json()))
                 .collect(),
         }
     }

@@ -13,45 +13,49 @@ type ClusterDimension = (&'static str, &'static [ClusterOption], fn(&Draft<'_>) 
 /// group is first tried as a whole, because checking a job takes longer than drawing it.
 const DIMENSIONS: &[&[ClusterDimension]] = &[
     &[("recovery", RECOVERY, |_| true)],
-    &[("group", connectors::GROUP, |of| of.mentions("acking.") && is_untimed(of))],
+    &[("group", connectors::GROUP, |draft| draft.mentions("acking.") && is_untimed(draft))],
     &[
-        ("medium", connectors::MEDIUM, |of| {
-            !of.mentions("input.service")
-                && !of.mentions("input.medium")
-                && !of.mentions("page-totals")
+        ("medium", connectors::MEDIUM, |draft| {
+            !draft.mentions("input.service")
+                && !draft.mentions("input.medium")
+                && !draft.mentions("page-totals")
         }),
-        ("medium of the second topic", connectors::SECOND_MEDIUM, |of| {
-            of.mentions("topics.second")
+        ("medium of the second topic", connectors::SECOND_MEDIUM, |draft| {
+            draft.mentions("topics.second")
         }),
         ("arrivals", connectors::ARRIVALS, |_| true),
     ],
     &[("sink", connectors::SINK, |_| true)],
     &[
-        ("queue", connectors::QUEUE, |of| of.has(("medium", "queue"))),
-        ("table", connectors::TABLE, |of| of.mentions("table-nodes")),
-        ("copy of a database", connectors::COPY, |of| of.has(("changes", "database"))),
+        ("queue", connectors::QUEUE, |draft| draft.has(("medium", "queue"))),
+        ("table", connectors::TABLE, |draft| draft.mentions("table-nodes")),
+        ("copy of a database", connectors::COPY, |draft| draft.has(("changes", "database"))),
     ],
     &[("backend", BACKEND, |_| true), ("storage", STORAGE, |_| true)],
     &[
-        ("flow", FLOW, |of| !of.mentions("unaligned")),
-        ("flow of unaligned barriers", CONGESTION, |of| of.mentions("unaligned")),
+        ("flow", FLOW, |draft| !draft.mentions("unaligned")),
+        ("flow of unaligned barriers", CONGESTION, |draft| draft.mentions("unaligned")),
         ("wire", WIRE, |_| true),
-        ("scheduling", SCHEDULING, |of| !is_calm(of)),
+        ("scheduling", SCHEDULING, |draft| !is_calm(draft)),
         ("queries", QUERIES, |_| true),
     ],
-    &[("thresholds", THRESHOLDS, |of| is_calm(of) && !changes_job(of.overrides))],
-    &[("operation", OPERATION, may_restart), ("other jobs", OTHER_JOBS, |of| !is_calm(of))],
+    &[("thresholds", THRESHOLDS, |draft| is_calm(draft) && !changes_job(draft.overrides))],
+    &[("operation", OPERATION, may_restart), ("other jobs", OTHER_JOBS, |draft| !is_calm(draft))],
     &[
-        ("restart", RESTART, |of| !is_calm(of)),
+        ("restart", RESTART, |draft| !is_calm(draft)),
         ("limits", LIMITS, may_restart),
-        ("consensus", faults::CONSENSUS, |of| !is_calm(of) && !of.has(("coordinators", "one"))),
+        ("consensus", faults::CONSENSUS, |draft| {
+            !is_calm(draft) && !draft.has(("coordinators", "one"))
+        }),
     ],
     &[
         ("fault", faults::WORKERS, may_restart),
-        ("fault of a service", faults::SERVICES, |of| !is_calm(of)),
-        ("power", faults::POWER, |of| !is_calm(of)),
-        ("damage", faults::DAMAGE, |of| may_restart(of) && of.has(("storage", "replicated"))),
-        ("tampering", faults::TAMPERING, |of| may_restart(of) && of.mentions("wire.")),
+        ("fault of a service", faults::SERVICES, |draft| !is_calm(draft)),
+        ("power", faults::POWER, |draft| !is_calm(draft)),
+        ("damage", faults::DAMAGE, |draft| {
+            may_restart(draft) && draft.has(("storage", "replicated"))
+        }),
+        ("tampering", faults::TAMPERING, |draft| may_restart(draft) && draft.mentions("wire.")),
         ("chaos", faults::CHAOS, may_restart),
         ("rare events", faults::RARE_EVENTS, may_restart),
     ],
@@ -67,7 +71,7 @@ fn may_restart(draft: &Draft<'_>) -> bool {
 }
 
 fn is_untimed(draft: &Draft<'_>) -> bool {
-    components(draft, |of| of.timing.source.is_some()).is_empty()
+    components(draft, |component| component.timing.source.is_some()).is_empty()
 }
 
 pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
@@ -173,7 +177,7 @@ const CONGESTION: &[ClusterOption] = options! {
 };
 
 fn slow_down(draft: &mut Draft<'_>) {
-    let bolts = components(draft, |of| !of.inputs.is_empty());
+    let bolts = components(draft, |component| !component.inputs.is_empty());
     for _ in 0..3 {
         let slow = draft.pick(&bolts);
         draft.set(&format!("topology.cpu.{slow}"), "'3ms'");
@@ -283,9 +287,10 @@ fn use_one_executor(draft: &mut Draft<'_>) {
 
 fn rescale(draft: &mut Draft<'_>) {
     // The boundaries of a range are for one number of tasks.
-    let is_scalable = |of: &Component| {
-        let has_range = of.inputs.iter().any(|of| matches!(of.grouping, Grouping::Range { .. }));
-        (of.has_state() || of.inputs.is_empty()) && !has_range
+    let is_scalable = |component: &Component| {
+        let has_range =
+            component.inputs.iter().any(|input| matches!(input.grouping, Grouping::Range { .. }));
+        (component.has_state() || component.inputs.is_empty()) && !has_range
     };
     for component in components(draft, is_scalable) {
         let tasks = draft.between(1, 4);
@@ -296,7 +301,7 @@ fn rescale(draft: &mut Draft<'_>) {
 /// Upgrades the job with another parallelism. A generated topology also gets one component renamed,
 /// which loses its state or offsets.
 fn upgrade(draft: &mut Draft<'_>) {
-    let all = components(draft, |of| of.is_keyed() || of.inputs.is_empty());
+    let all = components(draft, |component| component.is_keyed() || component.inputs.is_empty());
     let (mut name, mut keys) = (draft.pick(&all).clone(), String::new());
     let graph = draft.job.settings.get("topology.settings.components");
     if let Some(graph) = graph {

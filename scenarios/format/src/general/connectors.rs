@@ -84,19 +84,19 @@ const REWRITES: &str = "sink.rewrite-after = '<<2KiB|4MiB>>'";
 pub(super) const SINK: &[ClusterOption] = options! {
     "as it is", 3, "log-rewritten": [REWRITES],
     "slow receiver", 1: ["sink.service = '200us'"],
-    "aggregating", 5: [REWRITES] => |of| sinks(of, "aggregating", &[]),
-    "plain", 1, "flush-not-awaited": [REWRITES] => |of| sinks(of, "plain", &[]),
-    "idempotent", 1, "flush-not-awaited": [REWRITES] => |of| sinks(of, "idempotent", &[]),
-    "kafka", 2, "commit-recovered": [REWRITES] => |of| sinks(of, "", &[TOPICS]),
+    "aggregating", 5: [REWRITES] => |draft| sinks(draft, "aggregating", &[]),
+    "plain", 1, "flush-not-awaited": [REWRITES] => |draft| sinks(draft, "plain", &[]),
+    "idempotent", 1, "flush-not-awaited": [REWRITES] => |draft| sinks(draft, "idempotent", &[]),
+    "kafka", 2, "commit-recovered": [REWRITES] => |draft| sinks(draft, "", &[TOPICS]),
     "database", 1, "prepared-forgotten": ["sink.database = true", REWRITES],
     "distributed table", 1, "hint-stamped-anew":
-        ["cluster.table-nodes = <<3|5>>"] => |of| sinks(of, "idempotent", &[]),
+        ["cluster.table-nodes = <<3|5>>"] => |draft| sinks(draft, "idempotent", &[]),
     "queue", 1, "published-again":
-        ["sink.queue.remove-duplicates = <<true|false>>", REWRITES] => |of| sinks(of, "plain", &[]),
+        ["sink.queue.remove-duplicates = <<true|false>>", REWRITES] => |draft| sinks(draft, "plain", &[]),
     "transactions in services", 6, "part-not-truncated":
-        [REWRITES] => |of| sinks(of, "transactional", TRANSACTIONS),
-    "upserts in services", 3, "hint-counts": [REWRITES] => |of| sinks(of, "idempotent", UPSERTS),
-    "appends in services", 2, "published-again": [REWRITES] => |of| sinks(of, "plain", APPENDS),
+        [REWRITES] => |draft| sinks(draft, "transactional", TRANSACTIONS),
+    "upserts in services", 3, "hint-counts": [REWRITES] => |draft| sinks(draft, "idempotent", UPSERTS),
+    "appends in services", 2, "published-again": [REWRITES] => |draft| sinks(draft, "plain", APPENDS),
 };
 
 const TOPICS: &str = "{ kind = 'kafka'<<|, partitions = 1|, nodes = 3>> }";
@@ -112,7 +112,7 @@ const APPENDS: &[&str] =
 /// Gives each sink one of `services`, if there are any, and this kind, unless it is empty. Lowers
 /// the guarantee if that kind is not exactly-once.
 fn sinks(draft: &mut Draft<'_>, kind: &str, services: &[&str]) {
-    for sink in components(draft, |of| matches!(of.kind, ComponentKind::Sink(_))) {
+    for sink in components(draft, |component| matches!(component.kind, ComponentKind::Sink(_))) {
         if !kind.is_empty() {
             draft.set(&format!("topology.sinks.{sink}"), format!("'{kind}'"));
         }

@@ -194,9 +194,11 @@ impl Draft<'_> {
         all: &[ClusterOption],
         is_checked: bool,
     ) -> Result<(), Diagnostic> {
-        let fitting = all.iter().filter(|of| self.fits_overrides(of, all));
-        let mut remaining =
-            self.offer(dimension, &Vec::from_iter(fitting.map(|of| (of.name, of.weight, of))));
+        let fitting = all.iter().filter(|option| self.fits_overrides(option, all));
+        let mut remaining = self.offer(
+            dimension,
+            &Vec::from_iter(fitting.map(|option| (option.name, option.weight, option))),
+        );
         let mut result = Ok(());
         while let Some((name, _, option)) = self.take(dimension, &mut remaining) {
             let before = is_checked.then(|| self.job.clone());
@@ -206,8 +208,8 @@ impl Draft<'_> {
                 .extend((!option.probe.is_empty()).then_some(((dimension, name), option.probe)));
             self.set_all(option.settings);
             (option.apply)(self);
-            let Some(before) =
-                before.filter(|of| dimension == "recovery" || of.settings != self.job.settings)
+            let Some(before) = before
+                .filter(|option| dimension == "recovery" || option.settings != self.job.settings)
             else {
                 return Ok(());
             };
@@ -222,13 +224,15 @@ impl Draft<'_> {
 
     /// Whether an alternative agrees with the overrides. It must set a value that another one sets.
     fn fits_overrides(&self, option: &ClusterOption, all: &[ClusterOption]) -> bool {
-        self.overrides.iter().filter_map(|of| of.split_once('=')).all(|(key, value)| {
-            let agrees = |of: &ClusterOption| {
-                let own =
-                    of.settings.iter().find_map(|of| of.strip_prefix(key)?.strip_prefix(" = "));
+        self.overrides.iter().filter_map(|setting| setting.split_once('=')).all(|(key, value)| {
+            let agrees = |option: &ClusterOption| {
+                let own = option
+                    .settings
+                    .iter()
+                    .find_map(|setting| setting.strip_prefix(key)?.strip_prefix(" = "));
                 own.map(|own| own.trim_matches('\'') == value.trim_matches('"'))
             };
-            agrees(option).unwrap_or_else(|| !all.iter().any(|of| agrees(of) == Some(true)))
+            agrees(option).unwrap_or_else(|| !all.iter().any(|option| agrees(option) == Some(true)))
         })
     }
 
@@ -300,10 +304,12 @@ pub(super) const AT_LEAST_ONCE: &str = "guarantee = 'at-least-once'";
 /// Returns the names of the components for which `test` holds.
 pub(super) fn components(draft: &Draft<'_>, test: fn(&Component) -> bool) -> Vec<String> {
     let all = draft.topology.iter().flat_map(|topology| topology.components());
-    all.filter(|of| test(of)).map(|of| of.name.to_string()).collect()
+    all.filter(|component| test(component)).map(|component| component.name.to_string()).collect()
 }
 
 /// Whether overrides do more than name a job.
 pub(super) fn changes_job(overrides: &[String]) -> bool {
-    overrides.iter().any(|of| !of.starts_with("name=") && !of.starts_with("summary="))
+    overrides
+        .iter()
+        .any(|setting| !setting.starts_with("name=") && !setting.starts_with("summary="))
 }

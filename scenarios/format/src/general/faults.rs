@@ -104,22 +104,22 @@ fn systems(draft: &Draft<'_>) -> Vec<String> {
         ("sink.database", "receiver"),
         ("sink.queue", "receiver"),
     ];
-    rare.extend(roles.iter().filter(|of| draft.mentions(of.0)).map(|of| of.1.to_string()));
+    rare.extend(roles.iter().filter(|role| draft.mentions(role.0)).map(|role| role.1.to_string()));
     [&["coordinator", "store", "broker", "receiver"].map(String::from), &rare[..], &rare, &rare]
         .concat()
 }
 
 pub(super) const SERVICES: &[ClusterOption] = options! {
     "none", 2: [],
-    "crash", 2, "crash": [] => |of| strike(of, "crash = { who, down = '200ms..3s' }"),
-    "pause", 1, "pause": [] => |of| strike(of, "pause = { who, for = '500ms..6s' }"),
+    "crash", 2, "crash": [] => |draft| strike(draft, "crash = { who, down = '200ms..3s' }"),
+    "pause", 1, "pause": [] => |draft| strike(draft, "pause = { who, for = '500ms..6s' }"),
     "isolation", 2, "replica-out-of-sync":
-        [] => |of| strike(of, "isolate = { who, for = '500ms..6s' }"),
+        [] => |draft| strike(draft, "isolate = { who, for = '500ms..6s' }"),
     "old records", 1, "old-records-skipped":
         ["fault += { at = '20%..70%', rewind = { who = 'broker', records = '1..9', for = '2s' } }"],
-    "failed writes", 1, "fail-writes": [] => |of| strike(of, "fail-<<writes|syncs>> = { who }"),
+    "failed writes", 1, "fail-writes": [] => |draft| strike(draft, "fail-<<writes|syncs>> = { who }"),
     "stalled disk", 1, "stall-disk":
-        [] => |of| strike(of, "stall-disk = { who, for = '500ms..4s' }"),
+        [] => |draft| strike(draft, "stall-disk = { who, for = '500ms..4s' }"),
 };
 
 /// Adds a fault for two systems, and for the writers of growing files.
@@ -134,10 +134,10 @@ fn strike(draft: &mut Draft<'_>, action: &str) {
 
 pub(super) const POWER: &[ClusterOption] = options! {
     "none", 2: [],
-    "during a write", 2, "log-torn": [] => |of| lose_power(of, "file-written"),
-    "during a rename", 1, "file-renamed": [] => |of| lose_power(of, "file-renamed"),
-    "after a sync", 1, "file-synced": [] => |of| lose_power(of, "file-synced"),
-    "after an answer", 2, "message-sent": [] => |of| lose_power(of, "message-sent"),
+    "during a write", 2, "log-torn": [] => |draft| lose_power(draft, "file-written"),
+    "during a rename", 1, "file-renamed": [] => |draft| lose_power(draft, "file-renamed"),
+    "after a sync", 1, "file-synced": [] => |draft| lose_power(draft, "file-synced"),
+    "after an answer", 2, "message-sent": [] => |draft| lose_power(draft, "message-sent"),
 };
 
 /// Cuts the power of two systems at a step of their work, and again at one of their recovery.

@@ -382,8 +382,9 @@ impl Script {
         x: &str,
     ) -> String {
         // A pattern cannot follow an operator that holds back the watermark.
-        let is_delayed = self.statements.last().is_some_and(|of| of.contains("y.ts BETWEEN"));
-        let fitting = all.iter().filter(|of| !(is_delayed && of.0.ends_with("pattern")));
+        let is_delayed =
+            self.statements.last().is_some_and(|statement| statement.contains("y.ts BETWEEN"));
+        let fitting = all.iter().filter(|entry| !(is_delayed && entry.0.ends_with("pattern")));
         let operators = Vec::from_iter(
             fitting.map(|(name, query)| (*name, 1 + u64::from(name.ends_with("pattern")), *query)),
         );

@@ -326,7 +326,7 @@ const EXPRESSIONS: usize = 30;
 
 fn part(draft: &mut Draft<'_>, dimension: &'static str, all: &[Part]) -> (String, &'static str) {
     let (_, text, more) =
-        draft.weighted(dimension, &Vec::from_iter(all.iter().map(|of| (of.0, 1, *of))));
+        draft.weighted(dimension, &Vec::from_iter(all.iter().map(|entry| (entry.0, 1, *entry))));
     (draft.expand(text), more)
 }
 
@@ -376,14 +376,14 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         script.statements.push(format!("CREATE TABLE s{number} ({columns}{rest});"));
         inserts += &format!("INSERT INTO s{number} {};\n", [query, clause].join(" ").trim_end());
     }
-    for (name, declaration, generator) in TABLES.iter().filter(|of| inserts.contains(of.0)) {
+    for (name, declaration, generator) in TABLES.iter().filter(|table| inserts.contains(table.0)) {
         script.statements.push(declaration.to_string());
         if !generator.is_empty() {
             draft.set(&format!("topics.{name}"), topic(generator, 60));
         }
     }
     let text = format!("{}\n{inserts}{}", script.statements.join("\n"), recorded_values(draft));
-    hazards.retain(|of| !of.is_empty());
+    hazards.retain(|hazard| !hazard.is_empty());
     hazards.sort_unstable();
     hazards.dedup();
     draft.set("topology.script", format!("'{GENERATED_SCRIPT}'"));
@@ -447,7 +447,7 @@ fn recorded_values(draft: &mut Draft<'_>) -> String {
     let is_usable =
         |line: &&str| !line.starts_with('#') && !line.contains("U&'") && !line.contains("error: ");
     let all = Vec::from_iter(
-        FLINK_EXPRESSIONS.lines().filter(is_usable).filter_map(|of| of.split_once(" => ")),
+        FLINK_EXPRESSIONS.lines().filter(is_usable).filter_map(|line| line.split_once(" => ")),
     );
     let first = (draft.job.seed % all.len() as u64) as usize * 4;
     let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));

@@ -61,7 +61,7 @@ impl GraphDraft {
     /// Chooses a stream of events, most often one of a spout. Results that come through few
     /// operators can be compared more often.
     fn input(&mut self, draft: &mut Draft<'_>, is_direct: bool) -> String {
-        let spouts = self.streams.iter().take_while(|of| of.name.starts_with('s')).count();
+        let spouts = self.streams.iter().take_while(|stream| stream.name.starts_with('s')).count();
         let among = if is_direct || draft.between(0, 1) == 0 { spouts } else { self.streams.len() };
         let at = draft.between(1, among as u64) as usize - 1;
         let Stream { name, wide, .. } = &self.streams[at];
@@ -158,18 +158,21 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     }
     let mut common = u8::MAX;
     for number in 1..=draft.between(3, 10) {
-        let weight = |of: &BoltKind| match of.name {
-            _ if of.is & wanted != wanted || of.is & excluded != 0 => 0,
+        let weight = |kind: &BoltKind| match kind.name {
+            _ if kind.is & wanted != wanted || kind.is & excluded != 0 => 0,
             "route" if draft.has(("operator", "route")) => 0,
             "quarters" | "any-key" | "to-retract" => 0,
             "pattern" => 8,
             "session" | "collections" => 4,
-            _ if of.inputs == BoltInputs::Pair => 3,
-            _ if of.is & WIDE != 0 => 2,
+            _ if kind.inputs == BoltInputs::Pair => 3,
+            _ if kind.is & WIDE != 0 => 2,
             _ => 1,
         };
         let available = Vec::from_iter(
-            OPERATORS.iter().map(|of| (of.name, weight(of), of)).filter(|of| of.1 > 0),
+            OPERATORS
+                .iter()
+                .map(|kind| (kind.name, weight(kind), kind))
+                .filter(|entry| entry.1 > 0),
         );
         let operator = draft.weighted("operator", &available);
         graph.add_operator(draft, number, operator);

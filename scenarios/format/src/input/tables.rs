@@ -38,7 +38,9 @@ impl<'a> TopicTable<'a> {
             let slot = at.checked_sub(initial).map(|at| at * count / (rows.len() - initial));
             let arrival = Instant(slot.map_or(1, |slot| arrivals[slot]));
             let record = Record::from_value(arrival, row.value.as_deref());
-            row.key.iter().fold(record.with_timestamp(row.timestamp), |of, key| of.with_key(key))
+            row.key
+                .iter()
+                .fold(record.with_timestamp(row.timestamp), |record, key| record.with_key(key))
         });
         Ok(records.collect())
     }
@@ -67,7 +69,8 @@ impl<'a> TopicTable<'a> {
     fn json_columns(self, file: &str) -> Option<Vec<String>> {
         let header = file.lines().next().unwrap_or_default();
         let TableDescription { columns, format, key_format, .. } = self.table;
-        let is_json = key_format.is_some() || format.as_ref().is_some_and(|of| of.name == "json");
+        let is_json =
+            key_format.is_some() || format.as_ref().is_some_and(|format| format.name == "json");
         let given = columns.iter().filter(|column| match column.origin {
             ColumnOrigin::Metadata { .. } => {
                 CsvFields::new(header).flatten().any(|name| *name == *column.name)

@@ -26,7 +26,7 @@ fn log_fingerprint(log: &InputLog) -> String {
     };
     let hashes = log.partitions.iter().map(|partition| {
         let records = partition.records();
-        let all = records.fold(0, |print, one| mix(print, one.arrival.nanos(), &one.text));
+        let all = records.fold(0, |print, record| mix(print, record.arrival.nanos(), &record.text));
         mix(0, all, "").to_le_bytes()
     });
     format!("{:016x}", fingerprint(&hashes.collect::<Vec<_>>().concat()))

@@ -55,9 +55,10 @@ impl SettingsValue for DrawSpec {
         Ok(())
     }
     fn write(&self) -> TreeNode {
-        let alternative = |one: &Alternative| {
-            let label = TreeNode::table(Vec::from([TreeEntry::new("label", one.label.as_str())]));
-            label.concat(one.overrides.clone())
+        let alternative = |alternative: &Alternative| {
+            let label =
+                TreeNode::table(Vec::from([TreeEntry::new("label", alternative.label.as_str())]));
+            label.concat(alternative.overrides.clone())
         };
         let one_of = self.one_of.iter().map(alternative).collect();
         Written { name: self.name.clone(), one_of }.write()

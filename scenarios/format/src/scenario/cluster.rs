@@ -323,7 +323,7 @@ impl ClusterSettings {
             Role::Table => self.table_nodes.into(),
             Role::Receiver => 1,
             Role::Writer => self.writers.into(),
-            Role::Service => self.services.values().map(|of| u32::from(of.nodes)).sum(),
+            Role::Service => self.services.values().map(|service| u32::from(service.nodes)).sum(),
             Role::Operator | Role::QueryClient => 0,
         }
     }
@@ -365,8 +365,10 @@ impl ClusterSettings {
             Target::Any(role) => Some((1..=self.members(*role)).map(|n| (*role, n)).collect()),
             Target::Member(role, number) => Some(vec![(*role, *number)]),
             Target::Service(name, number) => {
-                let members = (1..).zip(self.service_members()).filter(|(_, (of, _))| of == name);
-                let named = (1..).zip(members).filter(|(at, _)| number.is_none_or(|of| of == *at));
+                let members =
+                    (1..).zip(self.service_members()).filter(|(_, (service, _))| service == name);
+                let named =
+                    (1..).zip(members).filter(|(at, _)| number.is_none_or(|number| number == *at));
                 Some(named.map(|(_, (member, _))| (Role::Service, member)).collect())
             }
             Target::WorkerOf(_) => self.possible_members(&Target::Any(Role::Worker)),

@@ -92,11 +92,14 @@ impl Document {
             let written = std::mem::replace(&mut tree, parse_shipped(include_str!("swarm.toml")));
             merge(&mut tree, &written, "").map_err(locate)?;
         }
-        let script =
-            match earlier.0.as_ref().filter(|of| script_keys(&of.tree) == script_keys(&tree)) {
-                Some(earlier) => earlier.script.clone(),
-                None => file.script(&tree, &PythonFiles::new())?.map(Arc::new),
-            };
+        let script = match earlier
+            .0
+            .as_ref()
+            .filter(|earlier| script_keys(&earlier.tree) == script_keys(&tree))
+        {
+            Some(earlier) => earlier.script.clone(),
+            None => file.script(&tree, &PythonFiles::new())?.map(Arc::new),
+        };
         if let Some(script) = &script {
             tree = with_implied_keys(tree, script).map_err(locate)?;
         }
@@ -121,11 +124,12 @@ fn named_script(tree: &TreeNode) -> Option<(&TreeNode, &str, Option<&str>)> {
 /// Returns all that a parsed script depends on.
 fn script_keys(tree: &TreeNode) -> ([Option<&str>; 3], Vec<(String, String)>) {
     let options = tree.find("topology.flink-options").into_iter().flat_map(TreeNode::entries);
-    let options = options.filter_map(|of| Some((of.key.clone(), of.value.as_text()?.into())));
-    let release = tree.get("topology").and_then(|of| of.value.get("flink-version"));
+    let options =
+        options.filter_map(|option| Some((option.key.clone(), option.value.as_text()?.into())));
+    let release = tree.get("topology").and_then(|topology| topology.value.get("flink-version"));
     let (name, text) = named_script(tree).map(|(_, name, text)| (name, text)).unzip();
     (
-        [name, text.flatten(), release.map(|of| of.value.as_text().unwrap_or_default())],
+        [name, text.flatten(), release.map(|entry| entry.value.as_text().unwrap_or_default())],
         options.collect(),
     )
 }
@@ -144,7 +148,7 @@ fn with_implied_keys(
 ) -> Result<TreeNode, SettingsError> {
     let recovery = written.get("recovery").and_then(|entry| entry.value.as_text());
     let mut tree = script.implied_keys(recovery.is_none_or(|name| name == "checkpoints"));
-    let mut topics = take_entry(&mut tree, "topics").map_or(TreeNode::blank(), |of| of.value);
+    let mut topics = take_entry(&mut tree, "topics").map_or(TreeNode::blank(), |entry| entry.value);
     let given = take_entry(&mut written, "topics");
     let mut named = BTreeMap::new();
     for entry in given.iter().flat_map(|topics| topics.value.entries()) {
@@ -251,8 +255,11 @@ impl SourceText {
             Some(SettingsTree::List(all)) => &all[..],
             _ => &[],
         };
-        let jobs = operations.iter().filter_map(|of| of.get("upgrade")).chain(tree.get("topology"));
-        for TreeEntry { value, .. } in scripts.chain(jobs.filter_map(|of| of.value.get("sql"))) {
+        let jobs = operations
+            .iter()
+            .filter_map(|operation| operation.get("upgrade"))
+            .chain(tree.get("topology"));
+        for TreeEntry { value, .. } in scripts.chain(jobs.filter_map(|job| job.value.get("sql"))) {
             let Some((sql, written)) = value.as_text().zip(text.get(value.span.clone())) else {
                 continue;
             };
@@ -316,12 +323,12 @@ impl SourceText {
     }
 
     pub(crate) fn programs(&self) -> (Programs, u64) {
-        self.0.as_ref().map(|of| of.programs.source.clone()).unwrap_or_default()
+        self.0.as_ref().map(|source| source.programs.source.clone()).unwrap_or_default()
     }
 
     /// Returns the files whose functions the script of a run calls.
     pub fn python_files(&self) -> impl Iterator<Item = &PythonFile> {
-        self.0.iter().flat_map(|of| of.programs.files.values()).map(|file| &**file)
+        self.0.iter().flat_map(|source| source.programs.files.values()).map(|file| &**file)
     }
 
     /// Returns a copy with a seed's alternatives applied. The user's overrides take precedence.
@@ -344,18 +351,22 @@ impl SourceText {
                 nested => nested
                     .iter()
                     .flat_map(lines)
-                    .map(|of| format!("{}.{of}", TreeKey(key)))
+                    .map(|line| format!("{}.{line}", TreeKey(key)))
                     .collect(),
             }
         }
         let tree = self.0.as_ref().and_then(|written| written.file.merged_tree(&[]).ok());
-        tree.iter().flat_map(TreeNode::entries).filter(|of| of.key != key).flat_map(lines).collect()
+        tree.iter()
+            .flat_map(TreeNode::entries)
+            .filter(|entry| entry.key != key)
+            .flat_map(lines)
+            .collect()
     }
 
     /// Returns the text and its overrides without any key that they imply, to locate an error.
     pub(crate) fn as_written(&self) -> SourceText {
-        SourceText(self.0.as_ref().and_then(|of| {
-            let (file, tree) = (Arc::clone(&of.file), of.file.merged_tree(&[]).ok()?);
+        SourceText(self.0.as_ref().and_then(|source| {
+            let (file, tree) = (Arc::clone(&source.file), source.file.merged_tree(&[]).ok()?);
             Some(Arc::new(Document {
                 file,
                 settings: Vec::new(),
@@ -517,7 +528,7 @@ impl ParsedFile {
             let help = "load the scenario from its file, or write the text under `[scripts]`";
             return Err(self.diagnostic(node.error(format!("`{name}` is not loaded"), help)));
         };
-        let release = tree.get("topology").and_then(|of| of.value.get("flink-version"));
+        let release = tree.get("topology").and_then(|topology| topology.value.get("flink-version"));
         let version = release.map(|TreeEntry { value, .. }| {
             let name = value.as_text().ok_or("write the release in quotes: \"2.3\"".to_string());
             name.and_then(flink_version).map_err(|why| self.diagnostic(value.error(why, "")))
@@ -525,8 +536,8 @@ impl ParsedFile {
         let function = |TreeEntry { key, value, .. }: &TreeEntry| {
             let mut spec = FunctionSpec::blank();
             spec.read(value)?;
-            let result =
-                parse_type(&spec.returns).map_err(|of| value.error(of.message, of.help))?;
+            let result = parse_type(&spec.returns)
+                .map_err(|error| value.error(error.message, error.help))?;
             let code =
                 files.get(&spec.file).map(|file| Arc::new(PythonCode(Arc::clone(file))) as _);
             Ok(UserFunction { name: key.clone(), result, code })
@@ -536,7 +547,7 @@ impl ParsedFile {
             functions: functions
                 .map(function)
                 .collect::<Result<_, _>>()
-                .map_err(|of| self.diagnostic(of))?,
+                .map_err(|error| self.diagnostic(error))?,
             flink_version: version.transpose()?.unwrap_or_default(),
             defaults: script_keys(tree).1,
         };

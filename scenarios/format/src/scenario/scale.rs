@@ -25,7 +25,8 @@ impl Scenario {
         if self.scale.is_some() || choice.vertices.is_empty() && count <= MAX_RECORDS {
             return self.scale.unwrap_or(1).max(1);
         }
-        let tasks = choice.vertices.values().map(|of| &of.tasks).chain(choice.parallelism.values());
+        let tasks =
+            choice.vertices.values().map(|vertex| &vertex.tasks).chain(choice.parallelism.values());
         let records = RECORDS.0.max(RECORDS.1 * tasks.max().map_or(0, |most| u64::from(*most)));
         let mut round = (0..18).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
         round.find(|scale| count / scale <= 2 * records).unwrap_or(1)
@@ -107,7 +108,7 @@ impl Scenario {
         }
         let links = network.bandwidth.into_iter().chain(network.worker_bandwidth);
         let slowest = links.fold(self.disk.bandwidth.0, |slowest, link| slowest.min(link.0));
-        let state: u64 = self.topology.vertices.values().map(|of| of.state.0).sum();
+        let state: u64 = self.topology.vertices.values().map(|vertex| vertex.state.0).sum();
         // A packet occupies a link for 20 to 100 ms, and the queue at the store must not end
         // connections.
         let patient = (slowest as f64 * network.patience.as_secs_f64() / 8.0) as u64

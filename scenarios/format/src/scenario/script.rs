@@ -49,7 +49,7 @@ impl ScenarioScript {
         options: &ScriptOptions,
     ) -> Result<ScenarioScript, Diagnostic> {
         let script = Script::parse(text, options).map_err(|errors| {
-            let mut all = errors.into_iter().map(|of| locate(file, text, of.error));
+            let mut all = errors.into_iter().map(|error| locate(file, text, error.error));
             let first = all.next().unwrap_or_else(|| Diagnostic::new(file, "this is no script"));
             Diagnostic { others: all.collect(), ..first }
         })?;
@@ -161,7 +161,8 @@ impl ScenarioScript {
         let mut outputs = self.script.outputs();
         outputs.sort_by_key(|output| output.sink);
         outputs.dedup_by_key(|output| output.sink);
-        let timeout = outputs.iter().filter_map(|of| of.target?.transaction_timeout()).min();
+        let timeout =
+            outputs.iter().filter_map(|output| output.target?.transaction_timeout()).min();
         let mut is_exact = !settings.is_at_least_once;
         for output in outputs {
             let Some(table) = output.target else { continue };

@@ -134,7 +134,7 @@ impl Target {
     pub fn needs_reporter(&self) -> bool {
         match self {
             Target::Reporter | Target::Other(_) => true,
-            Target::SupervisorOf(of) => of.needs_reporter(),
+            Target::SupervisorOf(inner) => inner.needs_reporter(),
             _ => false,
         }
     }
@@ -143,7 +143,7 @@ impl Target {
     pub fn component(&self) -> Option<&str> {
         match self {
             Target::WorkerOf(component) => Some(component),
-            Target::SupervisorOf(of) => of.component(),
+            Target::SupervisorOf(inner) => inner.component(),
             _ => None,
         }
     }
@@ -154,7 +154,7 @@ impl Target {
             Target::Member(role, _) => role.to_string(),
             Target::Follower(_) => "follower".to_string(),
             Target::Service(name, _) => name.clone(),
-            Target::SupervisorOf(of) => format!("supervisor-of:{}", of.kind()),
+            Target::SupervisorOf(inner) => format!("supervisor-of:{}", inner.kind()),
             other => other.to_string(),
         }
     }
@@ -171,7 +171,7 @@ impl fmt::Display for Target {
             Target::Follower(None) => f.write_str("follower"),
             Target::Follower(Some(number)) => write!(f, "follower-{number}"),
             Target::Actor(actor) => f.write_str(actor.name()),
-            Target::SupervisorOf(of) => write!(f, "supervisor-of:{of}"),
+            Target::SupervisorOf(inner) => write!(f, "supervisor-of:{inner}"),
             Target::Reporter => f.write_str("it"),
             Target::Other(role) => write!(f, "other-{role}"),
             Target::Service(name, None) => f.write_str(name),
@@ -195,11 +195,11 @@ impl Text for Target {
                 component => Ok(Target::WorkerOf(component.to_string())),
             };
         }
-        if let Some(of) = text.strip_prefix("supervisor-of:") {
-            let worker = Target::parse(of)?;
+        if let Some(inner) = text.strip_prefix("supervisor-of:") {
+            let worker = Target::parse(inner)?;
             return match worker.role() {
                 Some(Role::Worker) | None => Ok(Target::SupervisorOf(Box::new(worker))),
-                Some(Role::Service) => Err(unknown_name(of, &worker.kind(), [])),
+                Some(Role::Service) => Err(unknown_name(inner, &worker.kind(), [])),
                 Some(_) => Err(UnitError::new(
                     format!("`{worker}` has no supervisor"),
                     "name a worker, such as \"supervisor-of:worker-2\"",

@@ -93,7 +93,7 @@ fn is_same(one: &TreeNode, other: &TreeNode) -> bool {
         return one.to_string() == other.to_string();
     };
     let has_match = |entry: &TreeEntry| {
-        theirs.iter().any(|of| of.key == entry.key && is_same(&of.value, &entry.value))
+        theirs.iter().any(|other| other.key == entry.key && is_same(&other.value, &entry.value))
     };
     ours.len() == theirs.len() && ours.iter().all(has_match)
 }

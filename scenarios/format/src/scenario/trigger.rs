@@ -78,7 +78,7 @@ pub enum TaskThreshold {
 impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
     /// Creates a trigger without conditions.
     pub fn new(event: TriggerEvent, nth: F::Of<u32>) -> Self {
-        let (tasks, checkpoint, generation, of, by) = (None, None, None, None, None);
+        let (tasks, checkpoint, generation, component, by) = (None, None, None, None, None);
         let (during, since, after) = (Vec::new(), None, None);
         EventTrigger {
             event,
@@ -86,7 +86,7 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
             tasks,
             checkpoint,
             generation,
-            component: of,
+            component,
             reporter: by,
             during,
             since,
@@ -206,7 +206,7 @@ impl fmt::Display for PlannedEventTrigger {
             |f: &mut fmt::Formatter<'_>, key: &str, value: Option<&dyn fmt::Display>| {
                 value.map_or(Ok(()), |value| write!(f, " {key} {value}"))
             };
-        write_key(f, "of", self.component.as_ref().map(|of| of as _))?;
+        write_key(f, "of", self.component.as_ref().map(|component| component as _))?;
         write_key(f, "checkpoint", self.checkpoint.as_ref().map(|id| id as _))?;
         write_key(f, "generation", self.generation.as_ref().map(|id| id as _))?;
         write_key(f, "by", self.reporter.as_ref().map(|by| by as _))?;
@@ -373,9 +373,9 @@ impl<T: SettingsValue> SettingsValue for OneOrMore<T> {
         if matches!(from.tree, settings::SettingsTree::List(_)) {
             return self.0.read(from);
         }
-        let mut one = T::blank();
-        one.read(from)?;
-        self.0 = Vec::from([one]);
+        let mut single = T::blank();
+        single.read(from)?;
+        self.0 = Vec::from([single]);
         Ok(())
     }
     fn write(&self) -> TreeNode {

@@ -124,7 +124,7 @@ pub(super) struct StandIn {
 impl StandIn {
     fn emit(&self, id: i64, out: &mut dyn Collector) {
         for Outlet { stream, ratio, steps, keys } in self.outlets.iter() {
-            for keys in keys.iter().filter(|_| id == 0).flat_map(|of| &of.by_task) {
+            for keys in keys.iter().filter(|_| id == 0).flat_map(|keys| &keys.by_task) {
                 out.emit_to(stream, &[FILL.into(), keys[0].into()]);
             }
 

@@ -114,7 +114,7 @@ impl Checker for DurableFilesChecker {
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let is_under_replicated = |checkpoint: CheckpointId, task: TaskId| {
             let is_match = |file: &FileDefect| match file {
-                FileDefect::UnderReplicated(of, by) => (*of, *by) == (checkpoint, task),
+                FileDefect::UnderReplicated(affected, by) => (*affected, *by) == (checkpoint, task),
                 _ => false,
             };
             snapshot.file_defects.iter().any(is_match)

@@ -122,7 +122,7 @@ impl Checker for TableUpdateChecker {
                 if self
                     .dataflow
                     .component(task)
-                    .is_some_and(|of| of.table == TableAccess::Updates) =>
+                    .is_some_and(|component| component.table == TableAccess::Updates) =>
             {
                 let batch = self.batches.entry((seen.node, task, table, timestamp)).or_default();
                 batch.insert(RowKey { table, key });

@@ -77,24 +77,27 @@ impl TablePromises {
         let RunDescription { dataflow, scenario, .. } = run;
         let promises = |component: &Component| {
             let service = component.service.map(|id| dataflow.topology.service(id));
-            let is_database = service.is_some_and(|of| of.kind == "postgres");
-            let table = service.and_then(|of| Some((of.settings::<TableSettings>()?, of.nodes)));
+            let is_database = service.is_some_and(|service| service.kind == "postgres");
+            let table = service
+                .and_then(|service| Some((service.settings::<TableSettings>()?, service.nodes)));
             let overlaps_reads = |level: fn(&TableSettings) -> Consistency| {
                 table.map_or(is_database, |(table, nodes)| {
                     quorums_overlap([level(table), table.read], nodes.into(), scenario)
                 })
             };
-            let is_named = |of: &&ServiceBinding| scenario.cluster.services.contains_key(&*of.name);
+            let is_named =
+                |service: &&ServiceBinding| scenario.cluster.services.contains_key(&*service.name);
             let role = if is_database { Role::Receiver } else { Role::Table };
             TablePromises {
                 service: component.service,
-                subject: service
-                    .filter(is_named)
-                    .map_or(Subject::Role(role), |of| Subject::Service(Name(of.name.to_string()))),
+                subject: service.filter(is_named).map_or(Subject::Role(role), |service| {
+                    Subject::Service(Name(service.name.to_string()))
+                }),
                 is_database,
                 reads_see_writes: overlaps_reads(|table| table.write),
                 reads_are_monotonic: overlaps_reads(|table| table.read),
-                max_replica_lag: service.map_or(Span::ZERO, |of| max_replica_lag(of, scenario)),
+                max_replica_lag: service
+                    .map_or(Span::ZERO, |service| max_replica_lag(service, scenario)),
             }
         };
         dataflow.topology.components().iter().map(promises).collect()
@@ -156,7 +159,10 @@ impl Checker for TableChecker {
             }
             TableEvent::Asked { number, table, key } => {
                 // Another service than the writer's has none of the rows.
-                let service = self.dataflow.component(requester(number)).and_then(|of| of.service);
+                let service = self
+                    .dataflow
+                    .component(requester(number))
+                    .and_then(|component| component.service);
                 let visible = self.visible.get(&RowKey { table, key }).copied();
                 let min_timestamp = visible.filter(|_| service == self.promises_of(table).service);
                 self.pending_lookups.insert((seen.node, number), min_timestamp);
@@ -232,8 +238,8 @@ impl TableChecker {
         else {
             return;
         };
-        let table = self.dataflow.component(task).map(|of| of.id);
-        let Some(table) = table.filter(|of| self.promises_of(*of).is_database) else { return };
+        let table = self.dataflow.component(task).map(|component| component.id);
+        let Some(table) = table.filter(|id| self.promises_of(*id).is_database) else { return };
         let row = RowKey { table, key };
         let timestamp = i64::from(generation.0) << 32 | i64::from(sequence);
         if matches!(observation, Observation::Table(_)) {

@@ -83,8 +83,8 @@ impl Checker for DatabaseViewChecker {
             let sink = topology.sinks().find(|sink| sink.name == name.as_str())?;
             let all = (0..run.log.partitions.len() as u16).map(Partition);
             let tables = all.filter(|partition| is_read_from(topology, id, *partition));
-            let table = |of: Partition| {
-                (usize::from(of.0), topology.record_columns(of).unwrap_or_default())
+            let table = |partition: Partition| {
+                (usize::from(partition.0), topology.record_columns(partition).unwrap_or_default())
             };
             let partitions: Vec<_> = tables.map(table).collect();
             let writers = sink.tasks().map(|task| task.0).collect();

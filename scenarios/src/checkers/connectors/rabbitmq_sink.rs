@@ -114,7 +114,7 @@ impl OutputQueueChecker {
         let is_here =
             |(sink, ..): &Origin| self.dataflow.topology.component(*sink).service == broker;
         let is_lost = |(id, times): &(&Origin, &u32)| {
-            is_here(id) && recovered.get(id).is_none_or(|of| of < times)
+            is_here(id) && recovered.get(id).is_none_or(|count| count < times)
         };
         if let Some((&(component, root, _), _)) = self.queued.iter().find(is_lost) {
             self.report(component, ClusterFinding::MessageLost { component, root }, event);

@@ -111,7 +111,9 @@ impl Checker for InputQueueChecker {
                 let held: Vec<(ComponentId, Root)> = self
                     .queues
                     .iter()
-                    .filter(|((of, _), _)| self.dataflow.topology.component(*of).service == broker)
+                    .filter(|((spout, _), _)| {
+                        self.dataflow.topology.component(*spout).service == broker
+                    })
                     .flat_map(|((component, _), queue)| {
                         queue.unacked.keys().chain(&queue.settled).map(|root| (*component, *root))
                     })

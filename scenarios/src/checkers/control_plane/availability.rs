@@ -50,7 +50,7 @@ impl Checker for AvailabilityChecker {
             Observation::Raft(RaftPoint::Campaigned { .. }) => self.last_campaign = seen.at,
             // A client has one operation at a time, so it has abandoned any earlier one.
             Observation::Invoked { operation, .. } => {
-                self.pending.retain(|of, _| of.client != operation.client);
+                self.pending.retain(|other, _| other.client != operation.client);
                 self.pending.insert(operation, **seen);
             }
             Observation::Responded { operation, .. } => drop(self.pending.remove(&operation)),

@@ -60,15 +60,19 @@ impl Checker for CatchUpChecker {
                 *own = index.max(*own);
             }
         }
-        self.committed = self.replicas.iter().map(|of| of.1).fold(self.committed, Ord::max);
+        self.committed =
+            self.replicas.iter().map(|replica| replica.1).fold(self.committed, Ord::max);
     }
 
     fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let all = (self.replicas.len() as u16, false);
-        let voters = look.memberships.iter().filter(|(_, of)| *of == all).count();
+        let voters = look.memberships.iter().filter(|(_, membership)| *membership == all).count();
         let Some(limit) = self.limit.filter(|_| voters == self.replicas.len()) else { return };
-        let calm =
-            self.replicas.iter().map(|of| look.healthy_since(of.0)).fold(Instant::ZERO, Ord::max);
+        let calm = self
+            .replicas
+            .iter()
+            .map(|replica| look.healthy_since(replica.0))
+            .fold(Instant::ZERO, Ord::max);
         for &(node, own, since) in &self.replicas {
             let (entries, waited) = (self.committed.0 - own.0, look.now.since(since.max(calm)));
             if entries > 0 && waited > limit {

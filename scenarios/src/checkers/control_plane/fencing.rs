@@ -67,7 +67,8 @@ impl Checker for FencingChecker {
         }
         let (fences, running_generation) = (Vec::new(), Generation(0));
         let services = dataflow.topology.services().iter().zip(run.services.0.iter());
-        let services = services.filter(|(of, _)| of.is_fenced).map(|(_, at)| at.clone()).collect();
+        let services =
+            services.filter(|(service, _)| service.is_fenced).map(|(_, at)| at.clone()).collect();
         FencingChecker {
             dataflow,
             services,
@@ -126,8 +127,8 @@ impl FencingChecker {
         }
         for &(resource, required) in &self.required {
             let fences = self.fences.iter();
-            let fenced =
-                fences.filter(|(of, _, newest, _)| *of == resource && *newest >= generation);
+            let fenced = fences
+                .filter(|(fenced, _, newest, _)| *fenced == resource && *newest >= generation);
             let fenced = fenced.count();
             if fenced < required {
                 let (fenced, required) = (fenced as u64, required as u64);

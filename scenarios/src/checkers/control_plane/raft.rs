@@ -411,7 +411,9 @@ impl RaftChecker {
             self.entries.insert((index, term), EntryInfo { chain, fingerprint, witness: **event });
         }
         replica.logs.append(index, term);
-        if let Some((_, membership)) = replica.pending_membership.take_if(|(of, _)| *of == index) {
+        if let Some((_, membership)) =
+            replica.pending_membership.take_if(|(pending, _)| *pending == index)
+        {
             self.memberships.insert((index, term), membership);
         }
     }
@@ -443,7 +445,7 @@ impl RaftChecker {
         replica.progress.on_installed(index);
         replica.is_untracked = false;
         let committed = self.committed.term_at(index);
-        if !committed.map_or_else(|| self.is_committed(index), |of| of == term) {
+        if !committed.map_or_else(|| self.is_committed(index), |known| known == term) {
             let entry = LogEntry { index, term };
             let finding = RaftFinding::SnapshotUncommitted { entry }.for_replica(event.node);
             event.report(Subject::COORDINATOR, finding, []);

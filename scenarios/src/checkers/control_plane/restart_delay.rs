@@ -203,7 +203,7 @@ impl RestartStrategyChecker {
                     let growth = (1..n).map(|_| backoff_multiplier).product::<f64>();
                     let delay = initial_backoff.as_nanos() as f64 * growth;
                     let jittered = |by: f64| Span::nanos((delay * (1.0 + by)) as u64);
-                    let bounded = |of: Span| of.max(initial_backoff).min(max_backoff);
+                    let bounded = |delay: Span| delay.max(initial_backoff).min(max_backoff);
                     let least = bounded(jittered(-jitter_factor)).as_nanos();
                     let least = Span::nanos(least.saturating_sub(ROUNDING.as_nanos()));
                     let most = bounded(jittered(jitter_factor) + ROUNDING);

@@ -83,7 +83,7 @@ impl Checker for QueryChecker {
 impl QueryChecker {
     /// Drops the replies to a client. A client has only one query in progress at a time.
     fn drop_replies(&mut self, client: NodeId) {
-        self.replies.retain(|(of, _), _| *of != client);
+        self.replies.retain(|(other, _), _| *other != client);
     }
 }
 

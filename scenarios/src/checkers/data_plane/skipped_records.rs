@@ -141,9 +141,11 @@ impl PoisonInputChecker {
         let times = self.failures.get(&(component.id, root)).map_or(0, |(times, _)| *times);
         self.failures.insert((component.id, root), (times + 1, error.clone()));
         // The results of a timer belong to the record whose watermark happened to reach it.
-        let after_timers = dataflow.upstream(component).any(|of| of.timing.timer_slot.is_some());
+        let after_timers =
+            dataflow.upstream(component).any(|source| source.timing.timer_slot.is_some());
         let root = Some(root).filter(|root| !in_callback && !after_timers && !root.is_timer());
-        let times = self.repeated.get(&(component.id, error.0.clone())).map_or(0, |of| of.times);
+        let times =
+            self.repeated.get(&(component.id, error.0.clone())).map_or(0, |repeat| repeat.times);
         let failure = RepeatedError { root, error, times: times + 1 };
         if self.permanent_error.is_none() && self.is_permanent(component, &failure) {
             self.permanent_error = Some((now, self.failure_reason(component.id, &failure)));
@@ -195,7 +197,7 @@ impl PoisonInputChecker {
     fn text_prefix(&self, root: Root) -> String {
         let log = self.log.partitions.get(usize::from(root.partition().0));
         let record = log.and_then(|log| log.record(root.offset()));
-        record.map_or(String::new(), |of| of.text.chars().take(MAX_RECORD_CHARS).collect())
+        record.map_or(String::new(), |record| record.text.chars().take(MAX_RECORD_CHARS).collect())
     }
 
     /// Returns the error that ends the run, and its time. The run continues if the scenario has a

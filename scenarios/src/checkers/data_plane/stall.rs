@@ -76,10 +76,10 @@ impl Checker for StallChecker {
             }
             Observation::Cut { task, .. } => _ = self.aligning.remove(&task),
             Observation::CheckpointAborted { checkpoint, .. } => {
-                self.aligning.retain(|_, of| *of != checkpoint);
+                self.aligning.retain(|_, id| *id != checkpoint);
             }
             Observation::CheckpointCompleted { checkpoint, .. } => {
-                self.aligning.retain(|_, of| *of > checkpoint);
+                self.aligning.retain(|_, id| *id > checkpoint);
             }
             _ => {}
         }

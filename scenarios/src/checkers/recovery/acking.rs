@@ -167,7 +167,7 @@ impl ComponentEffects {
     fn accounts_for(&self, root: Root) -> bool {
         let effects = if self.rebuilt.is_empty() { &self.applied } else { &self.rebuilt };
         self.exempt.0[usize::from(root.partition().0)].contains(root.offset())
-            || effects.iter().any(|of| of.children(root).next().is_some())
+            || effects.iter().any(|effects| effects.children(root).next().is_some())
     }
 }
 
@@ -420,12 +420,12 @@ impl AckingChecker {
         if !self.commits_state && !updates.keeps_state && self.replay.is_none() {
             self.effects[component].lost += std::mem::take(&mut updates.in_memory);
         }
-        let of = self.dataflow.topology.component_of(task);
-        if of.is_external && !updates.keeps_state && !self.at_most_once {
+        let component = self.dataflow.topology.component_of(task);
+        if component.is_external && !updates.keeps_state && !self.at_most_once {
             // The spout starts over.
-            let index = Some(task.0 - of.first_task.0);
+            let index = Some(task.0 - component.first_task.0);
             self.committed_offsets.retain(|(spout, partition), _| {
-                *spout != of.id || of.reader_of(*partition) != index
+                *spout != component.id || component.reader_of(*partition) != index
             });
         }
     }
@@ -489,7 +489,8 @@ impl AckingChecker {
                 let rows = std::mem::take(&mut self.tasks[usize::from(task.0)].prepared_rows);
                 self.committed_rows.extend(rows.into_iter().map(|(key, row)| ((task, key), row)));
                 let prepared = self.tasks[usize::from(task.0)].prepared.take();
-                let Some((_, updates)) = prepared.filter(|(of, _)| *of == version) else {
+                let Some((_, updates)) = prepared.filter(|(prepared, _)| *prepared == version)
+                else {
                     let finding = Finding::CommittedUnprepared { version, task };
                     event.report(dataflow.subject(task), finding, []);
                     continue;
@@ -497,7 +498,7 @@ impl AckingChecker {
                 updates.into_iter().for_each(|update| effects.apply(update));
             }
         }
-        self.fingerprints.retain(|(_, of), _| of.is_none_or(|of| of >= version));
+        self.fingerprints.retain(|(_, saved), _| saved.is_none_or(|saved| saved >= version));
     }
 
     /// Counts the records that have no effect in a component that they should have reached. Reports
@@ -650,7 +651,10 @@ impl RecoveryChecker for AckingChecker {
                     self.already_read.clear();
                 }
                 self.replay.iter_mut().for_each(ReplayTracker::restart);
-                self.effects.iter_mut().flat_map(|of| &mut of.rebuilt).for_each(TupleSet::clear);
+                self.effects
+                    .iter_mut()
+                    .flat_map(|effects| &mut effects.rebuilt)
+                    .for_each(TupleSet::clear);
             }
             Observation::Restored { task, generation, .. } if generation == self.generation => {
                 self.on_restored(task);
@@ -703,12 +707,12 @@ impl RecoveryChecker for AckingChecker {
     fn pending(&self) -> Option<Pending> {
         let components = self.dataflow.topology.components().iter();
         let spouts = components.filter(|c| matches!(c.kind, ComponentKind::Spout(_)));
-        let all = spouts.flat_map(|spout| (0..).zip(&self.ends).map(move |of| (spout, of)));
+        let all = spouts.flat_map(|spout| (0..).zip(&self.ends).map(move |end| (spout, end)));
         let read = all.filter(|(spout, (partition, _))| spout.partitions.contains(partition));
         let mut all = read.map(|(spout, (partition, records))| {
             let partition = Partition(partition);
             let done = self.committed_offsets.get(&(spout.id, partition)).copied().unwrap_or(0);
-            let rebuilt = self.replay.as_ref().map(|of| of.range(spout.id, partition).1);
+            let rebuilt = self.replay.as_ref().map(|replay| replay.range(spout.id, partition).1);
             (partition, done.min(rebuilt.unwrap_or(done)), *records)
         });
         let Some((partition, done, records)) = all.find(|(_, done, records)| done < records) else {

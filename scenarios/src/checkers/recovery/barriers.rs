@@ -248,7 +248,9 @@ impl BarrierChecker {
         let (task, generation, checkpoint) = transaction;
         let subject = || self.dataflow.subject(task);
         let result = self.staging.publish(transaction, records, commit);
-        if commit == CommitNumber::WHOLE || self.staging.uncommitted().all(|of| of != transaction) {
+        if commit == CommitNumber::WHOLE
+            || self.staging.uncommitted().all(|other| other != transaction)
+        {
             self.expiry.on_finished(transaction);
         }
         let outputs = match result {
@@ -312,7 +314,7 @@ impl BarrierChecker {
     fn is_sink(&self, task: TaskId, accepts: impl Fn(Delivery) -> bool) -> bool {
         let component = self.dataflow.component(task);
         component
-            .is_some_and(|of| matches!(of.kind, ComponentKind::Sink(delivery) if accepts(delivery)))
+            .is_some_and(|component| matches!(component.kind, ComponentKind::Sink(delivery) if accepts(delivery)))
     }
 
     /// Returns a transaction that a completed checkpoint covers but that is not visible. Always
@@ -333,8 +335,8 @@ impl BarrierChecker {
         let behind = spouts.find_map(|(positions, removed)| {
             let ends = self.log.partitions.iter().map(|partition| partition.len());
             let mut all = (0..).map(Partition).zip(positions.iter().copied().zip(ends));
-            let (partition, (covered, records)) = all.find(|&(of, (next, end))| {
-                (next..end).any(|offset| !removed.contains(&Root::new(of, offset)))
+            let (partition, (covered, records)) = all.find(|&(partition, (next, end))| {
+                (next..end).any(|offset| !removed.contains(&Root::new(partition, offset)))
             })?;
             Some(Pending::Records { partition, covered, records })
         });
@@ -369,7 +371,7 @@ impl RecoveryChecker for BarrierChecker {
             return;
         };
         let mut outputs = Vec::with_capacity(batch.len());
-        outputs.extend(batch.iter().filter_map(|one| match *one {
+        outputs.extend(batch.iter().filter_map(|observation| match *observation {
             Observation::Staged { root, child, print, .. } => Some((root, child, print)),
             _ => None,
         }));
@@ -465,9 +467,11 @@ impl RecoveryChecker for BarrierChecker {
         self.committed.compare(dataflow, service, rows, findings);
         for row in rows {
             let is_keyed = match row.observation {
-                Observation::RowKept { task, .. } => dataflow
-                    .component(task)
-                    .is_some_and(|of| matches!(of.kind, ComponentKind::Sink(Delivery::Idempotent))),
+                Observation::RowKept { task, .. } => {
+                    dataflow.component(task).is_some_and(|component| {
+                        matches!(component.kind, ComponentKind::Sink(Delivery::Idempotent))
+                    })
+                }
                 _ => true,
             };
             if is_keyed {
@@ -622,8 +626,9 @@ impl RecoveryChecker for BarrierChecker {
     fn on_output_log_destroyed(&mut self, log: &DestroyedCopy) {
         let service = self.direct.services.service_of(log.node);
         let dataflow = &self.dataflow;
-        let is_there =
-            |task: TaskId| dataflow.component(task).is_some_and(|of| of.service == service);
+        let is_there = |task: TaskId| {
+            dataflow.component(task).is_some_and(|component| component.service == service)
+        };
         self.expiry.expire_all(log.at, is_there, ExpiryCause::Destroyed, &mut self.staging);
         self.mark_expired_lost();
         let keeps_sums = self.dataflow.topology.sinks().any(|sink| {

@@ -172,10 +172,10 @@ impl ChangelogChecker {
         let is_bolt = matches!(kind, ComponentKind::Bolt(_));
         let consumed: Vec<ConsumedTuple> = inbox.consumed.drain(..new).collect();
         if is_bolt {
-            let tuples = (first..).zip(&consumed).map(|(position, one)| {
+            let tuples = (first..).zip(&consumed).map(|(position, record)| {
                 let answers =
                     inbox.newest.and_then(|(_, node)| inbox.answers.remove(&(position, node)));
-                (one.tuple, answers.unwrap_or_default())
+                (record.tuple, answers.unwrap_or_default())
             });
             if let Some(tuple) = self.oracle.run_bolt(task, tuples) {
                 let finding = Finding::NeverSent { task, tuple };
@@ -211,7 +211,7 @@ impl ChangelogChecker {
         let sink = &self.dataflow.topology.components()[component];
         let expected = self.oracle.publish(sink, tuple).filter(|_| !self.oracle.is_disabled);
         if let Some(values) = expected.filter(|expected| fingerprint(expected) != actual) {
-            event.findings.expected.iter_mut().for_each(|of| of.outputs.push(values.to_vec()));
+            event.findings.expected.iter_mut().for_each(|step| step.outputs.push(values.to_vec()));
             let expected = fingerprint(&values);
             let written = |fingerprint| SinkWrite { tuple, fingerprint, key: 0 };
             let (found, expected) = (written(actual), written(expected));
@@ -265,7 +265,7 @@ impl ChangelogChecker {
             Pending::Committed { partition, committed, records }
         });
         all.find(
-            |of| matches!(of, Pending::Committed { committed, records, .. } if committed < records),
+            |pending| matches!(pending, Pending::Committed { committed, records, .. } if committed < records),
         )
     }
 
@@ -333,7 +333,7 @@ impl RecoveryChecker for ChangelogChecker {
                 if self
                     .dataflow
                     .component(task)
-                    .is_some_and(|of| of.table != TableAccess::None) =>
+                    .is_some_and(|component| component.table != TableAccess::None) =>
             {
                 let inbox = &mut self.inboxes[usize::from(task.0)];
                 let position = inbox.positions.get(&event.node).copied().unwrap_or(0);

@@ -27,7 +27,9 @@ const SILENT: O = O::Suspected { node: WORKER, reason: Suspicion::HeartbeatTimeo
 fn violations(clock_ppm: u32, history: &[(u64, NodeId, O)]) -> Vec<(Invariant, Finding)> {
     let mut topology = Arc::unwrap_or_clone(topologies::word_count());
     let table = ServiceBinding::new("table", "cassandra", 3, Arc::new(TableSettings::default()));
-    topology.bind_services(vec![table], |of| (of.name == "publish").then_some("table")).unwrap();
+    topology
+        .bind_services(vec![table], |component| (component.name == "publish").then_some("table"))
+        .unwrap();
     let conditions = conditions_of(&Arc::new(topology), &topologies::log(1, 1));
     let run = RunDescription { coordinators: vec![LEADER, OTHER], clock_ppm, ..conditions };
     let mut control = Common::new(&run);

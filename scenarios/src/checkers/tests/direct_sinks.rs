@@ -135,8 +135,9 @@ fn a_dead_letter_excuses_no_rolled_back_row_of_a_later_generation() {
         let mut events = events.clone();
         insert(&mut events, at, O::Queue(QueueBrokerEvent::Died { component, root, reason }));
         let checkers = check_history(&mini, &events);
-        let mut findings = checkers.violations().iter().map(|of| &of.finding);
-        let is_found = findings.any(|of| matches!(of, Finding::RowRolledBack { key: 7, .. }));
+        let mut findings = checkers.violations().iter().map(|violation| &violation.finding);
+        let is_found =
+            findings.any(|finding| matches!(finding, Finding::RowRolledBack { key: 7, .. }));
         assert_ne!(is_found, is_excused, "{:?}", checkers.violations());
     }
 }

@@ -39,7 +39,7 @@ fn expired_history(outage: usize) -> (MiniEngine, Vec<Event>) {
     insert(&mut events, at, expired);
     let age = Span::nanos(outage as u64);
     let reported = O::TransactionLost { task, generation, checkpoint, records, age };
-    let begins = |o: &O| matches!(o, O::Restored { task: of, .. } if *of == task);
+    let begins = |o: &O| matches!(o, O::Restored { task: restored, .. } if *restored == task);
     let began = position(&events, begins);
     assert!(began < at && at < began + outage, "it expires before somebody comes for it");
     insert(&mut events, began + outage, reported);

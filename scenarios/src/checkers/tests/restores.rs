@@ -109,11 +109,11 @@ fn resources_are_fenced_before_a_restore() {
     for resource in [Resource::Broker, Resource::Store, Resource::Receiver] {
         let mut corrupted = events.clone();
         corrupted.retain(|e| {
-            let O::Fenced { resource: of, generation, .. } = e.what else { return true };
-            (of, generation) != (resource, Generation(2))
+            let O::Fenced { resource: fenced, generation, .. } = e.what else { return true };
+            (fenced, generation) != (resource, Generation(2))
         });
         let violation = expect_violation(&mini, &corrupted, Invariant::Fencing);
-        assert_found!(violation, Finding::StartedUnfenced { resource: of, .. } if of == resource);
+        assert_found!(violation, Finding::StartedUnfenced { resource: found, .. } if found == resource);
     }
 }
 

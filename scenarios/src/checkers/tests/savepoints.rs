@@ -162,7 +162,9 @@ fn a_job_ends_with_its_savepoint_and_with_everything_visible() {
 /// checkpoint failures.
 fn early_failovers(history: &[O]) -> Vec<u64> {
     let mini = MiniEngine::new(topologies::word_count(), topologies::log(1, 1), 1);
-    let two = with_scenario(conditions(&mini), |of| of.checkpoint.tolerated_failures = Some(2));
+    let two = with_scenario(conditions(&mini), |scenario| {
+        scenario.checkpoint.tolerated_failures = Some(2)
+    });
     let (mut tolerance, mut findings) = (ToleranceChecker::new(&two), Findings::default());
     for what in history {
         let seen = Witness { at: Instant(1), node: NodeId::new(0, 9), observation: *what };

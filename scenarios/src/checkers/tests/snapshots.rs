@@ -17,9 +17,9 @@ fn is_snapshot(o: &O) -> bool {
 fn move_update_before_snapshot(events: &mut Vec<Event>) {
     let done = last(events, |o| matches!(o, O::CheckpointCompleted { .. }));
     let mut pairs = (0..done).filter(|at| is_snapshot(&events[*at].what)).filter_map(|cut| {
-        let O::Cut { task: of, .. } = events[cut].what else { return None };
+        let O::Cut { task: cut_task, .. } = events[cut].what else { return None };
         let next = events[cut..done].iter().position(|event| match event.what {
-            O::Executed { task, group, .. } => task == of && group.is_some(),
+            O::Executed { task, group, .. } => task == cut_task && group.is_some(),
             _ => false,
         })?;
         Some((cut, cut + next))
@@ -46,17 +46,17 @@ fn a_tuple_before_the_barrier_is_in_the_cut() {
     let cut = (0..events.len())
         .rev()
         .find(|at| match events[*at].what {
-            O::Cut { task: of, .. } => events[..*at]
-                .iter()
-                .any(|e| matches!(e.what, O::Executed { task, group: Some(_), .. } if task == of)),
+            O::Cut { task: cut_task, .. } => events[..*at].iter().any(
+                |e| matches!(e.what, O::Executed { task, group: Some(_), .. } if task == cut_task),
+            ),
             _ => false,
         })
         .expect("a cut of count");
-    let O::Cut { task: of, .. } = events[cut].what else { unreachable!() };
-    let first_cut = position(&events, |o| matches!(o, O::Cut { task, .. } if *task == of));
+    let O::Cut { task: cut_task, .. } = events[cut].what else { unreachable!() };
+    let first_cut = position(&events, |o| matches!(o, O::Cut { task, .. } if *task == cut_task));
     let late = last(
         &events[..first_cut],
-        |o| matches!(o, O::Executed { task, group: Some(_), .. } if *task == of),
+        |o| matches!(o, O::Executed { task, group: Some(_), .. } if *task == cut_task),
     );
     let event = events.remove(late);
     events.insert(first_cut, event);

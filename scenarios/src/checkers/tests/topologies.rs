@@ -295,6 +295,7 @@ pub(crate) fn log(partitions: u64, records: u64) -> InputLog {
         words.collect::<Vec<_>>().join(" ")
     };
     let record = |n: u64| Record::new(Instant(n * 1_000), line(n).as_str());
-    let of = |p: u64| (0..records / partitions).map(|n| record(n * partitions + p)).collect();
-    InputLog::new((0..partitions).map(of).collect())
+    let partition =
+        |p: u64| (0..records / partitions).map(|n| record(n * partitions + p)).collect();
+    InputLog::new((0..partitions).map(partition).collect())
 }

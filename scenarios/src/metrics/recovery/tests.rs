@@ -42,7 +42,9 @@ fn history<'a>(faults: &'a [ActiveFault], restarts: &'a [RestartFacts]) -> Fault
 /// Returns the fault and the seconds per phase of every recovery.
 fn phases(history: FaultHistory<'_>, late: &[Overdue]) -> Vec<(Option<usize>, [i64; 5])> {
     let all = history.recoveries_from(late.iter().copied(), &[]);
-    all.iter().map(|of| (of.fault, of.phases().map(|phase| phase.as_millis() / 1_000))).collect()
+    all.iter()
+        .map(|recovery| (recovery.fault, recovery.phases().map(|phase| phase.as_millis() / 1_000)))
+        .collect()
 }
 
 #[test]
@@ -88,7 +90,7 @@ fn a_slightly_longer_silence_belongs_to_the_last_fault_before_it() {
     let (faults, restarts) = ([fault(1, 10, 10), fault(2, 60, 61)], [restart(1, 10)]);
     let silences = [(at(70), Span::secs(6))];
     let all = history(&faults, &restarts).recoveries_from([].into_iter(), &silences);
-    let lengths: Vec<_> = all.iter().map(|of| (of.fault, of.length())).collect();
+    let lengths: Vec<_> = all.iter().map(|recovery| (recovery.fault, recovery.length())).collect();
     assert_eq!(lengths, [(Some(1), Span::secs(4)), (Some(2), Span::secs(6))]);
 }
 
@@ -100,6 +102,6 @@ fn the_last_recovery_of_a_job_that_does_not_finish_is_unknown() {
     for (restarts, expected) in [(&restarts[..], &[None, unfinished][..]), (&[], &[unfinished])] {
         let history = FaultHistory { unfinished, ..history(&faults, restarts) };
         let all = history.recoveries_from([].into_iter(), &[]);
-        assert_eq!(all.iter().map(|of| of.unknown).collect::<Vec<_>>(), expected);
+        assert_eq!(all.iter().map(|recovery| recovery.unknown).collect::<Vec<_>>(), expected);
     }
 }

@@ -196,9 +196,9 @@ impl OracleExecution<'_, '_> {
         key: Option<Vec<Value>>,
         user_code: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        let state = |of: &Self| {
-            let (row, operator) = of.rows();
-            copy_state(of.out.emitter.component, row.map_or(&[], |row| row.cells), operator)
+        let state = |collector: &Self| {
+            let (row, operator) = collector.rows();
+            copy_state(collector.out.emitter.component, row.map_or(&[], |row| row.cells), operator)
         };
         let (key, before) = (key.filter(|_| self.rows().0.is_some()), state(self));
         self.out.begin_step(kind, key, before);
@@ -388,7 +388,9 @@ impl<'a> OracleCollector<'a> {
             store_values(values, routing.fingerprint_only[usize::from(stream)], self.emitter.arena);
         let (root, arity) = (self.root, values.len() as u16);
         let mut reached = false;
-        for (nth, outlet) in routing.outlets.iter().enumerate().filter(|of| of.1.stream == stream) {
+        for (nth, outlet) in
+            routing.outlets.iter().enumerate().filter(|outlet| outlet.1.stream == stream)
+        {
             let tuple = SentTuple { root, child, arity, contents, input: outlet.input };
             reached |= self.send_over(nth, outlet, tuple, direct, values);
         }

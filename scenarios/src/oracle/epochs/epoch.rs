@@ -199,12 +199,12 @@ impl Oracle {
                     cut,
                 };
                 let result = self.replay_task(replay, &mut scratch, expected.as_deref_mut());
-                if result
-                    .as_ref()
-                    .err()
-                    .is_none_or(|of| matches!(of.finding, Finding::SavedRowDiffers { .. }))
-                {
-                    expected.iter_mut().for_each(|of| self.trace_snapshot(task, checkpoint, of));
+                if result.as_ref().err().is_none_or(|failure| {
+                    matches!(failure.finding, Finding::SavedRowDiffers { .. })
+                }) {
+                    expected
+                        .iter_mut()
+                        .for_each(|steps| self.trace_snapshot(task, checkpoint, steps));
                 }
                 result?;
             }
@@ -269,7 +269,7 @@ impl Oracle {
             late: &mut self.late,
         };
         let mut out = OracleCollector::new(emitter, &nondet_values);
-        out.expected = expected.map(|of| (of, generation));
+        out.expected = expected.map(|steps| (steps, generation));
         match instance.code.as_mut() {
             Some(UserCode::Spout(spout)) => {
                 let progress = SpoutProgress {
@@ -288,7 +288,7 @@ impl Oracle {
                 let watermarks = self.watermarks.get_mut(id).filter(|_| {
                     let topology = &replay.dataflow.topology;
                     let compares = topology.has_commutative_outputs()
-                        || topology.whole_input().is_some_and(|of| of.reads_watermarks());
+                        || topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks());
                     compares && replay.component.timing.watermark_slot.is_some()
                 });
                 replay.replay_bolt(task, shadow, &scratch.arenas, watermarks, &mut out)?;
@@ -428,13 +428,13 @@ impl EpochReplay<'_> {
                     continue;
                 }
                 let segment = &mut segments[at];
-                if segment.as_ref().and_then(|of| of.at(offset)).is_none()
+                if segment.as_ref().and_then(|segment| segment.at(offset)).is_none()
                     && let Some(next) = log.partitions[at].read_from(offset)
                 {
                     spout.read_ahead(self.component.position_of(entry.root).partition(), &next);
                     *segment = Some(next);
                 }
-                let record = segment.as_ref().and_then(|of| of.at(offset));
+                let record = segment.as_ref().and_then(|segment| segment.at(offset));
                 if offset != positions[at] || record.is_none() {
                     let next = Root::new(partition, positions[at]);
                     return Err(self.order_violation(entry, OrderViolation::NextRecord(next)));
@@ -547,8 +547,8 @@ impl EpochReplay<'_> {
                         }
                         shadow.take_if(|twin| twin.is_done());
                         let table = table.as_deref_mut().filter(|_| feed.is_keyed);
-                        table.iter().for_each(|of| {
-                            of.prefetch_lists(inputs.clone().map(|(_, sent)| sent.hash()))
+                        table.iter().for_each(|table| {
+                            table.prefetch_lists(inputs.clone().map(|(_, sent)| sent.hash()))
                         });
                         let task = BoltTask { bolt, table, operator_state };
                         self.execute_tuples(task, shadow.as_deref_mut(), inputs, feed, arena, out)?;
@@ -695,7 +695,7 @@ impl EpochReplay<'_> {
         if now.is_some() {
             out.report_step(|| StepKind::Advance { from, mark: signal.clone() });
         }
-        let has_timers = |of| topology.component(of).timing.timer_slot.is_some();
+        let has_timers = |id| topology.component(id).timing.timer_slot.is_some();
         if let Some(table) = &mut table
             && component.inputs.iter().any(|input| has_timers(input.from))
         {
@@ -821,7 +821,7 @@ impl EpochReplay<'_> {
         results: &mut SinkResults,
     ) -> CheckResult<DirectWrites> {
         let has_delivery =
-            |delivery| matches!(self.component.kind, ComponentKind::Sink(of) if of == delivery);
+            |delivery| matches!(self.component.kind, ComponentKind::Sink(own) if own == delivery);
         let (keyed, aggregates) =
             (has_delivery(Delivery::Idempotent), has_delivery(Delivery::Aggregating));
         let (mut outputs, mut sums, mut key_buffer) = (Vec::new(), Vec::new(), Vec::new());

@@ -40,7 +40,7 @@ type Cells = SmallVec<[Value; 1]>;
 fn copy(cells: &[Value]) -> Cells {
     match cells {
         [] => Cells::new(),
-        [one] => Cells::from_buf([one.clone()]),
+        [only] => Cells::from_buf([only.clone()]),
         all => Cells::from_vec(all.to_vec()),
     }
 }

@@ -47,8 +47,10 @@ impl OracleSnapshot {
 fn convert(row: &[Value], stored: &[Cell], declared: &[Cell]) -> Vec<Value> {
     let contents = |cell: &Cell| {
         let (old, value) = stored.iter().zip(row).find(|(old, _)| old.name == cell.name)?;
-        let migration =
-            cell.migrations.iter().find(|of| of.from == old.version && of.from != cell.version);
+        let migration = cell
+            .migrations
+            .iter()
+            .find(|migration| migration.from == old.version && migration.from != cell.version);
         let Some(migration) = migration.filter(|_| *value != Value::Null) else {
             return Some(value.clone());
         };

@@ -39,7 +39,7 @@ fn mix(hash: i32) -> usize {
 #[inline(always)]
 fn touch<T>(items: &[T], read: impl Fn(&T) -> bool) {
     let lines = items.iter().step_by(64 / size_of::<T>());
-    std::hint::black_box(lines.fold(false, |sum, one| sum ^ read(one)));
+    std::hint::black_box(lines.fold(false, |sum, line| sum ^ read(line)));
 }
 
 impl Rows {
@@ -80,8 +80,8 @@ impl Rows {
             if entry ^ mixed <= mask {
                 let at = (entry & mask).wrapping_sub(1);
                 let is_match = match key {
-                    [one] => {
-                        self.values[at.wrapping_mul(self.width)] == *one
+                    [only] => {
+                        self.values[at.wrapping_mul(self.width)] == *only
                             && self.headers[at].key_len == 1
                     }
                     all => self.row(at).0 == all,

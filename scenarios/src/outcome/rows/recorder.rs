@@ -124,10 +124,12 @@ impl RowRecorder {
         let sink = |component: &Component| {
             let ComponentKind::Sink(delivery) = component.kind else { return None };
             let service = component.service.map(|id| topology.service(id));
-            let is_named =
-                service.is_some_and(|of| scenario.cluster.services.contains_key(&*of.name));
+            let is_named = service
+                .is_some_and(|service| scenario.cluster.services.contains_key(&*service.name));
             let target = match delivery {
-                Delivery::Idempotent if service.is_some_and(|of| of.kind == "cassandra") => {
+                Delivery::Idempotent
+                    if service.is_some_and(|service| service.kind == "cassandra") =>
+                {
                     SinkTarget::Table
                 }
                 _ if queue_broker_of(topology, component).is_some() => SinkTarget::Queue,
@@ -198,8 +200,9 @@ impl RowRecorder {
 
     /// Records outputs that were staged in a transaction.
     pub(crate) fn on_staged(&mut self, observations: &[Observation]) {
-        for one in observations {
-            if let Observation::Staged { task, generation, checkpoint, root, child, print } = *one
+        for observation in observations {
+            if let Observation::Staged { task, generation, checkpoint, root, child, print } =
+                *observation
                 && self.sink(task).is_some()
             {
                 let outputs = self.staged.entry((task, generation, checkpoint)).or_default();
@@ -263,7 +266,8 @@ impl RowRecorder {
             }
             // A write can become durable just before a crash: then it is visible after the restart.
             Observation::ServiceReturned { resource: Resource::Receiver, .. } => {
-                let stored = self.sinks.iter_mut().flatten().flat_map(|of| of.stored.values_mut());
+                let stored =
+                    self.sinks.iter_mut().flatten().flat_map(|sink| sink.stored.values_mut());
                 stored.for_each(|(.., found)| *found = 0);
             }
             Observation::RowKept { task, key, print, .. } => {
@@ -276,7 +280,9 @@ impl RowRecorder {
             Observation::Queue(QueueBrokerEvent::Recovered { .. }) => {
                 let queues = self.sinks.iter_mut().flatten();
                 let queues = queues.filter(|sink| sink.target == SinkTarget::Queue);
-                queues.flat_map(|of| of.stored.values_mut()).for_each(|(.., found)| *found = 0);
+                queues
+                    .flat_map(|queue| queue.stored.values_mut())
+                    .for_each(|(.., found)| *found = 0);
             }
             Observation::Stopped { .. } => self.is_stopped = true,
             _ => {}
@@ -379,7 +385,9 @@ impl SinkRecorder {
             }
             SinkTarget::Database => self.stored.entry(StoredId::Row(print)).or_default().0 = print,
             // A tombstone has no values, and is known by its key.
-            SinkTarget::Table if without_kind.is_some() && kind.is_some_and(|of| !of.adds()) => {
+            SinkTarget::Table
+                if without_kind.is_some() && kind.is_some_and(|kind| !kind.adds()) =>
+            {
                 self.encodings.insert(fingerprint(&project(values, key)), print);
             }
             SinkTarget::Table => {
@@ -481,7 +489,8 @@ impl SinkRecorder {
         }
         let Some(id) = self.find_output(values_hash) else { return };
         let ExecutedTuple { kind, row, .. } = &self.executed[&id];
-        let is_same = |old: &VisibleChange| old.row == *row && kind.is_none_or(|of| of == old.kind);
+        let is_same =
+            |old: &VisibleChange| old.row == *row && kind.is_none_or(|kind| kind == old.kind);
         if !self.current(key).is_some_and(is_same) {
             self.write(at, id);
         }

@@ -130,7 +130,8 @@ impl FileInspector {
     ) -> Vec<FileDefect> {
         let stores = cluster.layout.iter_nodes(Role::Store);
         let edits = stores.map(|store| cluster.world.disk_edits(store.machine)).sum();
-        let newest = cluster.newest_metadata().and_then(Metadata::latest).map(|of| of.checkpoint);
+        let newest =
+            cluster.newest_metadata().and_then(Metadata::latest).map(|latest| latest.checkpoint);
         // A killed topology retains no checkpoints.
         let is_killed = cluster.world.watcher().checkers.killed_at().is_some();
         if is_killed || self.intact.0 == edits && self.all_intact == newest {

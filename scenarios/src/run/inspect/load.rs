@@ -45,21 +45,22 @@ pub(crate) fn sample(
     let completed = world.watcher().metrics.completed_checkpoints();
     let phases = world.watcher().phases(now);
     let startup_phases = [Phase::Deployment, Phase::Restore, Phase::Rescale];
-    let is_starting = startup_phases.iter().any(|of| phases.contains(*of));
+    let is_starting = startup_phases.iter().any(|phase| phases.contains(*phase));
     let is_waiting = is_starting
         || !phases.contains(Phase::BetweenCheckpoints)
         || !cluster.setup.scenario.recovery.takes_checkpoints();
     if is_waiting {
         let machines = cluster.layout.machines().chain(cluster.layout.shared_machines());
-        let devices = machines.flat_map(|of| Device::ALL.map(|device| (of, device)));
+        let devices = machines.flat_map(|machine| Device::ALL.map(|device| (machine, device)));
         let stores = cluster.layout.machines_of(Role::Store).into_iter();
         // Deployments that time out go to the workers in turn, so the first stands for all.
         let workers = cluster.layout.machines_of(Role::Worker);
-        let is_busy =
-            |&(of, device): &(_, Device)| match is_starting && workers.first() == Some(&of) {
-                true => workers.iter().any(|worker| world.is_busy(*worker, device)),
-                false => world.is_busy(of, device),
-            };
+        let is_busy = |&(machine, device): &(_, Device)| match is_starting
+            && workers.first() == Some(&machine)
+        {
+            true => workers.iter().any(|worker| world.is_busy(*worker, device)),
+            false => world.is_busy(machine, device),
+        };
         load.sample_devices(
             (since, completed),
             devices.filter(is_busy),
@@ -125,7 +126,9 @@ fn restore_too_slow(cluster: &SimulatedCluster) -> Option<Why> {
     let (world, bandwidth) = (&cluster.world, cluster.setup.scenario.cluster.restore_bandwidth?.0);
     let is_loading = |node: &NodeId| {
         matches!(world.process(*node), Some(Node::Worker(worker)) if worker.is_loading_state())
-            && world.usage(node.machine).is_some_and(|of| Instant::ZERO + of.cpu * 2 > world.now())
+            && world
+                .usage(node.machine)
+                .is_some_and(|usage| Instant::ZERO + usage.cpu * 2 > world.now())
     };
     let worker = world.nodes().filter(|node| cluster.layout.contains(*node)).find(is_loading)?;
     Some(Why::RestoreTooSlow { worker, bandwidth })

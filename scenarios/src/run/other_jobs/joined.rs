@@ -122,11 +122,13 @@ impl Run {
             if queue.is_none() && std::mem::take(&mut facts.held) {
                 facts.verdict = "without a broker that has the topic".to_string();
             }
-            let records = queue.map_or(vec![Vec::new(); topic.partitions.into()], |of| of.records);
+            let records =
+                queue.map_or(vec![Vec::new(); topic.partitions.into()], |queue| queue.records);
             return TopicInput { records, uncompacted: None, facts, seal: None };
         };
         let TopicContents { records, uncompacted, counts } = Arc::unwrap_or_clone(contents);
-        let len = |all: &Vec<Vec<Record>>| all.iter().map(|of| of.len() as u64).sum::<u64>();
+        let len =
+            |all: &Vec<Vec<Record>>| all.iter().map(|records| records.len() as u64).sum::<u64>();
         let facts = TopicFacts {
             aborted: counts.aborted,
             lost: counts.lost,

@@ -59,8 +59,9 @@ impl SubmittedRuns {
 
     /// Returns the time of the next submission or fault, if any is left.
     pub(crate) fn next_due(&self) -> Option<Instant> {
-        let due =
-            |of: &SubmittedRun| if of.has_begun { of.run.faults.next_due() } else { Some(of.at) };
+        let due = |job: &SubmittedRun| {
+            if job.has_begun { job.run.faults.next_due() } else { Some(job.at) }
+        };
         self.0.iter().filter_map(due).min()
     }
 
@@ -119,7 +120,7 @@ impl SubmittedRuns {
         }
         let mut injected = vec![of_first];
         let others = self.0.iter_mut();
-        injected.extend(others.map(|of| std::mem::take(&mut of.run.cluster.unshared_faults)));
+        injected.extend(others.map(|job| std::mem::take(&mut job.run.cluster.unshared_faults)));
         let observer = first.cluster.world.watcher_mut();
         for (job, faults) in injected.iter().enumerate() {
             for (at, fault) in faults {
@@ -131,11 +132,12 @@ impl SubmittedRuns {
             }
         }
         let observer = first.cluster.world.watcher();
-        let observers = [observer].into_iter().chain(observer.submitted.iter().map(|of| &of.1));
+        let observers =
+            [observer].into_iter().chain(observer.submitted.iter().map(|entry| &entry.1));
         let runs = || [&*first].into_iter().chain(self.0.iter().map(|other| &other.run));
         let own: Vec<Vec<FaultState>> = runs()
             .zip(observers)
-            .map(|(run, of)| run.faults.own_states(run.cluster.own_faults, of))
+            .map(|(run, observer)| run.faults.own_states(run.cluster.own_faults, observer))
             .collect();
         let healed_at = runs().map(|run| run.faults.healed_at).fold(Instant::ZERO, Ord::max);
         let others_than = |job: usize| [own[..job].concat(), own[job + 1..].concat()].concat();
@@ -259,7 +261,7 @@ impl SubmittedRun {
         let SubmittedRun { at, run, .. } = self;
         let name = run.cluster.setup.topology.name();
         // A topology can be submitted several times; number the later submissions.
-        let prefix = match outcome.submitted.iter().filter(|of| of.topology == name).count() {
+        let prefix = match outcome.submitted.iter().filter(|job| job.topology == name).count() {
             0 => name.to_string(),
             earlier => format!("{name}-{}", earlier + 1),
         };
@@ -267,10 +269,13 @@ impl SubmittedRun {
         outcome.rows.extend(submitted.rows.into_iter().map(named));
         // List only skipped checks: one that ran here would seem to cover the first topology.
         for facts in submitted.checks.into_iter().filter(|facts| facts.skipped.is_some()) {
-            let part = facts.subject.as_ref().map_or(String::new(), |of| format!("/{of}"));
+            let part =
+                facts.subject.as_ref().map_or(String::new(), |subject| format!("/{subject}"));
             outcome.checks.push(facts.with_subject(&format!("{prefix}{part}")));
         }
-        outcome.warnings.extend(submitted.warnings.into_iter().map(|of| of.in_topology(&prefix)));
+        outcome
+            .warnings
+            .extend(submitted.warnings.into_iter().map(|warning| warning.in_topology(&prefix)));
         outcome.submitted.push(SubmittedFacts {
             topology: name.to_string(),
             at: *at,

@@ -10,10 +10,12 @@ use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
 use stormglass_format::generate;
-use stormglass_format::input::{InputFile, Loader, self};
+use stormglass_format::input::{self, InputFile, Loader};
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Medium, Phase, RecoveryMechanism, Scenario, SourceText, TriggerEvent, folder_of};
+use stormglass_format::scenario::{
+    InputSource, Medium, Phase, RecoveryMechanism, Scenario, SourceText, TriggerEvent, folder_of,
+};
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::suggest;
@@ -23,8 +25,8 @@ use stormglass_topologies::{Registry, topic};
 use crate::catalog;
 use crate::checkers::finding::UserText;
 use crate::outcome::TopicFacts;
-use crate::run::warnings;
 use crate::run::setup::{Setup, Upstream, UpstreamNotes, with_topic};
+use crate::run::warnings;
 
 #[cfg(test)]
 mod tests;
@@ -46,7 +48,9 @@ impl From<InputLog> for Input {
 
 impl Input {
     pub(crate) fn duration(&self) -> Span {
-        self.upstream.as_ref().map_or_else(|| input::duration(&self.log), |of| of.duration)
+        self.upstream
+            .as_ref()
+            .map_or_else(|| input::duration(&self.log), |upstream| upstream.duration)
     }
 
     /// Decides whether the upstream job runs in the world of its reader, or alone before it.
@@ -100,7 +104,8 @@ impl Upstream {
 /// Whether a fault acts on the job's own copy of its input, or waits for a phase that follows from
 /// its lag, which a rehearsal does not know.
 fn depends_on_own_input(fault: &PlannedFault) -> bool {
-    let is_by_lag = |of: &Phase| matches!(of, Phase::Running | Phase::Replay | Phase::CatchUp);
+    let is_by_lag =
+        |phase: &Phase| matches!(phase, Phase::Running | Phase::Replay | Phase::CatchUp);
     matches!(fault.action, PlannedAction::Rewind { .. } | PlannedAction::Trim { .. })
         || matches!(&fault.trigger, Trigger::On(on) if on.chain().any(|stage| {
             matches!(&stage.event, TriggerEvent::Entered(phase) if is_by_lag(phase))
@@ -221,7 +226,8 @@ fn primary_input(
     };
     let upstream = load_scenario(scenario, from, settings, "input.topic.from", loader)?;
     let readers = [&[scenario], readers].concat();
-    let text = |of: &Scenario| of.origin.text_and_settings().map(|(text, _)| text.to_string());
+    let text =
+        |scenario: &Scenario| scenario.origin.text_and_settings().map(|(text, _)| text.to_string());
     if readers.iter().any(|reader| text(reader) == text(&upstream)) {
         let names = readers.iter().rev().map(|reader| reader.origin.source());
         let names = names.chain([from.as_str()]).collect::<Vec<_>>().join(" reads ");
@@ -288,7 +294,7 @@ pub(crate) fn load_scenario(
     let loaded = match from.ends_with(".toml") {
         true => 'file: {
             let text = loader(from)
-                .and_then(|of| of.into_text(from))
+                .and_then(|content| content.into_text(from))
                 .map_err(|why| error(why, String::new()))?;
             let source = &folder_of(scenario.origin.source()).join(from).display().to_string();
             let settings = &Vec::from_iter(settings.iter().map(Into::into));
@@ -296,7 +302,7 @@ pub(crate) fn load_scenario(
                 break 'file Scenario::parse_with(&text, source, settings);
             };
             let script = relative_loader(from, loader)(&file)
-                .and_then(|of| of.into_text(&file))
+                .and_then(|content| content.into_text(&file))
                 .map_err(|why| error(why, String::new()))?;
             Scenario::parse_with(&SourceText::with_script(&text, &file, &script), source, settings)
         }

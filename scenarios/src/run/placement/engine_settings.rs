@@ -96,7 +96,8 @@ fn zones(layout: &ClusterLayout, scenario: &Scenario) -> SortedMap<MachineId, u1
 
 fn input_files(scenario: &Scenario, log: &InputLog) -> InputFiles {
     let is_in_files = |partition: Partition| {
-        let mut topics = scenario.topic_places().filter(|of| of.partitions.contains(&partition.0));
+        let mut topics =
+            scenario.topic_places().filter(|place| place.partitions.contains(&partition.0));
         topics.any(|topic| matches!(topic.medium, Some(Medium::LocalFiles | Medium::StoredFiles)))
     };
     InputFiles::new(log, is_in_files, scenario.cluster.stores, scenario.store.replication)

@@ -13,9 +13,9 @@ const OFFSETS: &str = "offsets";
 /// Returns the component of `topology` with the name and kind of `other`. Spouts must also read the
 /// same topic.
 pub(crate) fn counterpart<'a>(topology: &'a Topology, other: &Component) -> Option<&'a Component> {
-    topology.find(&other.name).filter(|of| {
-        std::mem::discriminant(&of.kind) == std::mem::discriminant(&other.kind)
-            && of.partitions == other.partitions
+    topology.find(&other.name).filter(|component| {
+        std::mem::discriminant(&component.kind) == std::mem::discriminant(&other.kind)
+            && component.partitions == other.partitions
     })
 }
 
@@ -26,14 +26,15 @@ pub(crate) fn compare(
     ignores_unclaimed: bool,
 ) -> Vec<UpgradedState> {
     let mut all = Vec::new();
-    let mut add = |of: &Component, state: &str, (effect, reason): (UpgradeEffect, String)| {
-        all.push(UpgradedState {
-            component: of.name.to_string(),
-            state: state.to_string(),
-            effect,
-            reason,
-        });
-    };
+    let mut add =
+        |component: &Component, state: &str, (effect, reason): (UpgradeEffect, String)| {
+            all.push(UpgradedState {
+                component: component.name.to_string(),
+                state: state.to_string(),
+                effect,
+                reason,
+            });
+        };
     for saved in old.in_order() {
         let claimed = counterpart(new, saved).map_or(Vec::new(), state_names);
         for state in state_names(saved).into_iter().filter(|name| !claimed.contains(name)) {
@@ -56,10 +57,10 @@ pub(crate) fn compare(
     for component in new.in_order() {
         let saved = counterpart(old, component);
         let is_spout = component.inputs.is_empty();
-        let was_read = old.spouts().any(|of| of.partitions == component.partitions);
+        let was_read = old.spouts().any(|spout| spout.partitions == component.partitions);
         let replay = match is_spout {
             true => (saved.is_none() && was_read).then_some(component.name.as_str()),
-            false => component.inputs.iter().find_map(|of| replays[usize::from(of.from.0)]),
+            false => component.inputs.iter().find_map(|input| replays[usize::from(input.from.0)]),
         };
         replays[usize::from(component.id.0)] = replay;
         let twice = replay.map(|spout| {
@@ -69,7 +70,7 @@ pub(crate) fn compare(
         });
         if is_spout {
             let (effect, reason) = match saved {
-                Some(of) if of.has_partition_state != component.has_partition_state => {
+                Some(saved) if saved.has_partition_state != component.has_partition_state => {
                     (UpgradeEffect::RefusedAtTaskStart, "only one version has state per partition")
                 }
                 Some(_) => (UpgradeEffect::Kept, ""),
@@ -84,7 +85,8 @@ pub(crate) fn compare(
             add(component, "outputs", twice.clone());
         }
         for cell in cells(component) {
-            let stored = saved.and_then(|of| cells(of).find(|stored| stored.name == cell.name));
+            let stored =
+                saved.and_then(|saved| cells(saved).find(|stored| stored.name == cell.name));
             let Some((saved, stored)) = saved.zip(stored) else {
                 add(component, cell.name, (UpgradeEffect::New, "starts empty".to_string()));
                 continue;
@@ -129,7 +131,7 @@ fn keyed_refusal(
             format!("the state has another {what}: {before} in the savepoint, {after} now")
         })
     };
-    let groups = [old, new].map(|of| of.max_parallelism().to_string());
+    let groups = [old, new].map(|topology| topology.max_parallelism().to_string());
     if let Some(reason) = differs("number of key groups", groups) {
         return Some((UpgradeEffect::RefusedAtSubmission, reason));
     }
@@ -139,10 +141,10 @@ fn keyed_refusal(
     }
     let keys = [key_fields(old, saved), key_fields(new, component)];
     let reason = match (&saved.state_types, &component.state_types) {
-        (Some(before), Some(after)) => differs("key", [before, after].map(|of| of.key.clone()))
-            .or_else(|| differs("number of key fields", keys.map(|of| of.len().to_string())))
-            .or_else(|| differs("layout", [before, after].map(|of| of.layout.clone()))),
-        _ => differs("key", keys.map(|of| format!("({})", of.join(", ")))),
+        (Some(before), Some(after)) => differs("key", [before, after].map(|side| side.key.clone()))
+            .or_else(|| differs("number of key fields", keys.map(|key| key.len().to_string())))
+            .or_else(|| differs("layout", [before, after].map(|side| side.layout.clone()))),
+        _ => differs("key", keys.map(|key| format!("({})", key.join(", ")))),
     };
     reason.map(|reason| (UpgradeEffect::RefusedAtTaskStart, reason))
 }

@@ -25,9 +25,9 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
     setup.plan.faults.clear();
     let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
     let outcome = setup.recording(|record| record.history = true).run();
-    let checkpoints = outcome.recording.iter().flat_map(|of| &of.checkpoints);
-    let completed =
-        checkpoints.filter(|of| matches!(of.end, Some((_, CheckpointEnd::Completed { .. }))));
+    let checkpoints = outcome.recording.iter().flat_map(|recording| &recording.checkpoints);
+    let completed = checkpoints
+        .filter(|checkpoint| matches!(checkpoint.end, Some((_, CheckpointEnd::Completed { .. }))));
     if completed.clone().next().is_none() {
         let problem = Diagnostic::new(
             scenario.origin.source(),
@@ -46,7 +46,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
             let own = value
                 .entries()
                 .iter()
-                .filter(|of| !["table-nodes", "writers"].contains(&of.key.as_str()));
+                .filter(|entry| !["table-nodes", "writers"].contains(&entry.key.as_str()));
             keys.set(
                 key,
                 if key == "cluster" {
@@ -60,7 +60,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
     keys.set("topology.name", topology.name());
     keys.set("topology.max-parallelism", u64::from(topology.max_parallelism()));
     let mut spouts: Vec<&Component> = topology.spouts().collect();
-    spouts.sort_by_key(|of| of.name != "input");
+    spouts.sort_by_key(|spout| spout.name != "input");
     for (number, Component { id, name, parallelism, partitions, .. }) in
         spouts.into_iter().enumerate()
     {
@@ -78,7 +78,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
             ..Vertex::blank()
         };
         let mut sent = 0.0;
-        for input in component.inputs.iter().filter(|of| !topology.is_watermark_input(of)) {
+        for input in component.inputs.iter().filter(|input| !topology.is_watermark_input(input)) {
             let exchange = match input.grouping {
                 Grouping::Fields(_)
                 | Grouping::PartialKey(_)
@@ -101,7 +101,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
         if sent > 0.0 {
             vertex.intake = round(rate(id) / sent);
         }
-        if vertex.inputs.values().any(|of| *of == Exchange::Hash) {
+        if vertex.inputs.values().any(|input| *input == Exchange::Hash) {
             let busiest = facts(id).by_task.iter().map(|task| task.executed).max().unwrap_or(0);
             vertex.skew =
                 round((busiest * u64::from(tasks)) as f64 / facts(id).all.executed.max(1) as f64)
@@ -110,8 +110,9 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
         match component.kind {
             ComponentKind::Sink(delivery) => vertex.sink = Some(delivery),
             ComponentKind::Bolt(_) => {
-                let sizes = completed.clone().map(|of| {
-                    of.parts
+                let sizes = completed.clone().map(|checkpoint| {
+                    checkpoint
+                        .parts
                         .iter()
                         .filter(|part| topology.component_of(part.task).id == id)
                         .map(|part| part.bytes)
@@ -124,7 +125,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
                 vertex.changes = scenario
                     .state
                     .bytes_per_key
-                    .map(|of| of.0)
+                    .map(|bytes| bytes.0)
                     .or(weight)
                     .map(|bytes| Bandwidth((bytes as f64 * rate(id)) as u64));
             }

@@ -91,7 +91,7 @@ fn costs_of_a_cluster_are_found_by_its_failures() {
         .recovery_times(&placeholders, [Span::secs(2), Span::ZERO, Span::ZERO], &mut || ())
         .unwrap();
     let known = placeholders.iter().zip(&truth);
-    let known = known.map(|(of, time)| MeasuredFailure { recovery: *time, ..of.clone() });
+    let known = known.map(|(failure, time)| MeasuredFailure { recovery: *time, ..failure.clone() });
     let measured = MeasuredFailures {
         skipped_lines: vec![],
         failures: known.collect(),
@@ -99,7 +99,7 @@ fn costs_of_a_cluster_are_found_by_its_failures() {
     };
     let mut costs = calibration.replay(&measured, 3, &mut || ()).unwrap();
     assert!(costs.differs_significantly());
-    assert!(costs.failures.iter().all(|of| ratio(of.before, &of.measured) < 0.9));
+    assert!(costs.failures.iter().all(|failure| ratio(failure.before, &failure.measured) < 0.9));
     let mut runs = 0;
     calibration.fit(&mut costs, &mut || runs += 1).unwrap();
     assert_eq!(runs, Calibration::runs(3, 3));

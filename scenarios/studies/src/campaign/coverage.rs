@@ -113,7 +113,7 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
         }
         Probe::PublishedAgain => scenario.sink.queue.is_some(),
         Probe::PartitionsRevoked | Probe::PartitionsLost | Probe::OffsetCommitRefused => {
-            cluster.services.values().any(|of| of.settings.0.get("group").is_some())
+            cluster.services.values().any(|service| service.settings.0.get("group").is_some())
         }
         Probe::BlockFreed => scenario.files.rename,
         // Trimmed input exceeds every fault budget, and only a slow receiver can stall a sink.

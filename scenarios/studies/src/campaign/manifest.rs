@@ -63,8 +63,9 @@ pub enum ManifestDifference<'a> {
 impl CampaignManifest {
     /// Returns the first difference from `other`, ignoring seeds and shard.
     pub fn difference<'a>(&'a self, other: &'a Self) -> Option<ManifestDifference<'a>> {
-        let names: [Vec<&str>; 2] =
-            [self, other].map(|of| of.scenarios.iter().map(|one| one.name.as_str()).collect());
+        let names: [Vec<&str>; 2] = [self, other].map(|manifest| {
+            manifest.scenarios.iter().map(|scenario| scenario.name.as_str()).collect()
+        });
         if names[0] != names[1] {
             return Some(ManifestDifference::ScenarioNames(names));
         }

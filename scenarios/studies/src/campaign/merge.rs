@@ -39,7 +39,7 @@ impl MergedSeeds {
     pub fn missing(&self, recorded: &BTreeSet<u64>) -> Vec<Range<u64>> {
         let mut gaps: Vec<Range<u64>> = Vec::new();
         let is_ended = |seed: u64| {
-            self.ended.iter().any(|(of, shard)| of.contains(&seed) && shard.contains(seed))
+            self.ended.iter().any(|(seeds, shard)| seeds.contains(&seed) && shard.contains(seed))
         };
         for seed in self.ranges.iter().cloned().flatten() {
             if recorded.contains(&seed) || is_ended(seed) {

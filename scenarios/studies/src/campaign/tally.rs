@@ -261,7 +261,7 @@ impl Tally {
         for (name, label) in row
             .drew
             .iter()
-            .flat_map(|(name, all)| all.split(SEPARATOR).map(move |one| (name, one.to_string())))
+            .flat_map(|(name, all)| all.split(SEPARATOR).map(move |part| (name, part.to_string())))
         {
             let by_label = self.drew.entry(name.clone()).or_default();
             let counts = by_label.entry(label.clone()).or_default();

@@ -40,7 +40,8 @@ fn the_same_faults_strike_all_variants() {
     let scenario = catalog::load("flight-delays", &["input.csv.limit=2000"]).unwrap();
     let registry = Registry::default();
     let all = RecoveryMechanism::ALL.iter();
-    let variants = all.flat_map(|of| Variant::recovery(&scenario, *of, &registry)).collect();
+    let variants =
+        all.flat_map(|recovery| Variant::recovery(&scenario, *recovery, &registry)).collect();
     let comparison = ScenarioComparison::new(scenario, variants);
     let runs = comparison.run(&registry, &|_, file| catalog::file(file), 3).unwrap();
     let injected_faults = |run: &ComparedRun| -> Vec<_> {

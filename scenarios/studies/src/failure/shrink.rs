@@ -317,10 +317,14 @@ impl Shrinker<'_> {
         // miss a threshold for another reason. A smaller input also changes the expected rows.
         let passes = match self.search.failure.reason.invariant {
             // These limits hold for every part of a job.
-            Invariant::Threshold if scenario.thresholds.iter().all(|of| of.limits_failures()) => {
+            Invariant::Threshold
+                if scenario.thresholds.iter().all(|threshold| threshold.limits_failures()) =>
+            {
                 &passes[..7]
             }
-            Invariant::ExpectedRows if scenario.expected_rows.values().all(|of| of == NO_ROWS) => {
+            Invariant::ExpectedRows
+                if scenario.expected_rows.values().all(|rows| rows == NO_ROWS) =>
+            {
                 &passes[..7]
             }
             Invariant::Threshold | Invariant::ExpectedRows => &passes[..6],

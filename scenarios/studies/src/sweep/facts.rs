@@ -208,7 +208,8 @@ impl SweepFacts {
         let latency = &flow.latency;
         let failures = outcome.failovers().into_iter();
         let downtimes: Vec<u64> = failures.map(|restart| nanos(restart.downtime())).collect();
-        let phases = outcome.longest_recovery().map_or([0; 5], |of| of.phases().map(nanos));
+        let phases =
+            outcome.longest_recovery().map_or([0; 5], |recovery| recovery.phases().map(nanos));
         SweepFacts {
             verdict: outcome.verdict.name().to_string(),
             digest: outcome.digest.to_string(),

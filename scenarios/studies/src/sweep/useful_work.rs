@@ -72,7 +72,7 @@ impl FormulaParameters {
 /// times of a run. `None` if the interval is not fixed or the formula does not apply.
 pub(super) fn model_ppm(outcome: &RunOutcome, scenario: &Scenario) -> Option<u64> {
     let FormulaParameters { cost, restart, .. } = FormulaParameters::of(scenario)?;
-    let fixed = scenario.checkpoint.adaptive.as_ref().is_none_or(|of| of.min == of.max);
+    let fixed = scenario.checkpoint.adaptive.as_ref().is_none_or(|bounds| bounds.min == bounds.max);
     let interval = scenario.checkpoint.interval.as_secs_f64();
     if !fixed || interval <= cost {
         return None;
@@ -186,7 +186,7 @@ fn estimate_gap(
 pub fn fit_optimum(compared: &[UsefulWorkComparison]) -> Option<(Cubic, f64)> {
     let points: Vec<DataPoint> = compared
         .iter()
-        .map(|one| DataPoint { x: one.interval, y: one.measured, error: one.error })
+        .map(|point| DataPoint { x: point.interval, y: point.measured, error: point.error })
         .collect();
     Cubic::fit(&points).map(|curve| (curve, curve.argmax()))
 }

@@ -70,23 +70,26 @@ impl Bolt for CheckedCollections {
 }
 
 fn compare(model: &[Value], value: &Value, cx: &mut dyn BoltContext) {
-    let (all, is_alive) = (model.chunks(2), |of: &&[Value]| of[0] != Value::Null);
-    assert!(LIST.get(cx).eq(all.clone().filter(is_alive).map(|of| &of[1])), "the list differs");
+    let (all, is_alive) = (model.chunks(2), |entry: &&[Value]| entry[0] != Value::Null);
+    assert!(
+        LIST.get(cx).eq(all.clone().filter(is_alive).map(|entry| &entry[1])),
+        "the list differs"
+    );
     let mut map = std::collections::BTreeMap::new();
-    all.clone().for_each(|of| _ = map.insert(&of[1], &of[0]));
+    all.clone().for_each(|entry| _ = map.insert(&entry[1], &entry[0]));
     map.retain(|_, time| **time != Value::Null);
     assert_eq!(MAP.get(cx, value), map.get(value).copied(), "an entry of the map differs");
     assert!(MAP.entries(cx).eq(map), "the map differs");
-    let latest = all.clone().next_back().filter(is_alive).map(|of| &of[1]);
+    let latest = all.clone().next_back().filter(is_alive).map(|entry| &entry[1]);
     assert_eq!(LATEST.get(cx), latest, "the value differs");
     let is_renewed = match value.as_int() < Some(5) {
         true => RENEWED.entries(cx).len() == 1,
         false => RENEWED.get(cx, &Value::Null).is_some(),
     };
     assert_eq!(is_renewed, latest.is_some(), "reads renew another time to live");
-    assert_eq!(HIGHEST.get(cx), all.clone().map(|of| &of[1]).max(), "the maximum differs");
+    assert_eq!(HIGHEST.get(cx), all.clone().map(|entry| &entry[1]).max(), "the maximum differs");
     assert_eq!(
-        NUMBER.get(cx).and_then(|of| of.as_int()).unwrap_or(0),
+        NUMBER.get(cx).and_then(|value| value.as_int()).unwrap_or(0),
         all.len() as i64,
         "the count differs"
     );

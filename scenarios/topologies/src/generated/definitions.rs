@@ -37,15 +37,17 @@ impl WholeInput for Graph {
 
 impl Graph {
     fn follows_timers(&self, vertex: &Vertex) -> bool {
-        let is_input =
-            |of: &&Vertex| vertex.from.iter().any(|from| from.split(':').next() == Some(&of.name));
-        let has_timers = |of: &Vertex| operator(&of.kind).is_some_and(|of| of.is & TIMED != 0);
+        let is_input = |other: &&Vertex| {
+            vertex.from.iter().any(|from| from.split(':').next() == Some(&other.name))
+        };
+        let has_timers =
+            |other: &Vertex| operator(&other.kind).is_some_and(|kind| kind.is & TIMED != 0);
         vertex.kind != "spout"
             && self
                 .components
                 .iter()
                 .filter(is_input)
-                .any(|of| has_timers(of) || self.follows_timers(of))
+                .any(|vertex| has_timers(vertex) || self.follows_timers(vertex))
     }
 
     /// Returns the rows of `component` or `component:stream`. With `is_timed`, an operator in event
@@ -57,7 +59,8 @@ impl Graph {
         run: &WholeRun<'_>,
     ) -> Result<Vec<TimedRow>, String> {
         let (component, stream) = name.split_once(':').unwrap_or((name, ""));
-        let vertex = self.components.iter().find(|of| of.name == component).expect("it was built");
+        let vertex =
+            self.components.iter().find(|vertex| vertex.name == component).expect("it was built");
         let kind = vertex.kind.as_str();
         if kind == "spout" {
             return read(vertex, is_timed, run);
@@ -69,7 +72,7 @@ impl Graph {
         if is_timed && (is_by_key || kind == "any-key") {
             return Err(format!("the rows of `{name}` have no time"));
         }
-        let is_timed = is_timed || operator(kind).is_some_and(|of| of.is & TIMED != 0);
+        let is_timed = is_timed || operator(kind).is_some_and(|kind| kind.is & TIMED != 0);
         let mut inputs = Vec::new();
         for from in &vertex.from {
             let copies = |row: TimedRow| match vertex.by.as_str() {
@@ -86,7 +89,7 @@ impl Graph {
         let event = |(time, row): &TimedRow| match kind {
             "narrow" => [row[0].as_int().unwrap_or(0), (fingerprint(row) % 10) as i64, *time],
             _ => {
-                let quarters = || row[1].as_float().map_or(0, |of| (of * 4.0) as i64);
+                let quarters = || row[1].as_float().map_or(0, |number| (number * 4.0) as i64);
                 [row[0].as_int().unwrap_or(0), row[1].as_int().unwrap_or_else(quarters), *time]
             }
         };
@@ -98,12 +101,13 @@ impl Graph {
         let sources = Vec::from_iter(
             self.components
                 .iter()
-                .filter(|of| vertex.from.contains(&of.name))
-                .map(|of| of.kind.as_str()),
+                .filter(|other| vertex.from.contains(&other.name))
+                .map(|other| other.kind.as_str()),
         );
         let has_quarters =
             sources == ["quarters"] && vertex.from.len() == 1 && WINDOWS.contains(&kind);
-        let has_events = sources.iter().all(|of| operator(of).is_none_or(|of| of.is & WIDE == 0));
+        let has_events =
+            sources.iter().all(|kind| operator(kind).is_none_or(|kind| kind.is & WIDE == 0));
         let rows = if !["", ODD, "late"].contains(&stream) {
             None
         } else if is_by_key {
@@ -131,7 +135,7 @@ impl Graph {
 /// Returns the events of a spout. With `is_timed`, fails if any of them can be late.
 fn read(spout: &Vertex, is_timed: bool, run: &WholeRun<'_>) -> Result<Vec<TimedRow>, String> {
     let (mut rows, mut can_be_late) = (Vec::new(), spout.by == "idle" || !run.in_order);
-    for partition in run.input.iter().filter(|of| of.spout == spout.name) {
+    for partition in run.input.iter().filter(|partition| partition.spout == spout.name) {
         let mut newest = 0;
         for event in partition.log.records().filter_map(|record| records::parse(&record.text)) {
             newest = event[2].max(newest);
@@ -160,8 +164,10 @@ fn row(time: i64, head: &[i64], values: &[Option<i64>]) -> TimedRow {
 fn by_key(kind: &str, sources: &[&str], rows: Vec<TimedRow>) -> Option<Vec<TimedRow>> {
     let (mut counts, mut all) = (BTreeMap::new(), Vec::<Vec<Value>>::new());
     for (_, row) in rows {
-        let (key, count) =
-            (row[0].clone(), *counts.entry(row[0].clone()).and_modify(|of| *of += 1).or_insert(1));
+        let (key, count) = (
+            row[0].clone(),
+            *counts.entry(row[0].clone()).and_modify(|count| *count += 1).or_insert(1),
+        );
         let change = |kind: &str, count: i64| vec![kind.into(), key.clone(), count.into()];
         match (kind, sources) {
             ("to-upsert", ["to-retract"]) => all.push(vec![
@@ -193,16 +199,16 @@ fn evaluate(
     let events = all.iter().copied();
     let rekeyed = |[key, value, time]: Event, by| as_row([(key + value + by) % 5, value, time]);
     Some(match (kind, inputs) {
-        ("quarters", _) => events.map(|of| (of[2], quartered(of))).collect(),
-        ("any-key", _) => events.map(|of| (0, vec![any_key(of)])).collect(),
+        ("quarters", _) => events.map(|event| (event[2], quartered(event))).collect(),
+        ("any-key", _) => events.map(|event| (0, vec![any_key(event)])).collect(),
         ("narrow" | "route" | "collections", _) => events.map(as_row).collect(),
-        ("filter", _) => events.filter(|of| of[1] % 3 != 0).map(as_row).collect(),
+        ("filter", _) => events.filter(|event| event[1] % 3 != 0).map(as_row).collect(),
         ("split", _) => {
-            events.filter(|of| (of[1] % 2 != 0) == (stream == ODD)).map(as_row).collect()
+            events.filter(|event| (event[1] % 2 != 0) == (stream == ODD)).map(as_row).collect()
         }
-        ("map", _) => events.map(|of| rekeyed(of, 1)).collect(),
+        ("map", _) => events.map(|event| rekeyed(event, 1)).collect(),
         ("flat-map", _) => {
-            events.flat_map(|of| (0..of[1] % 3).map(move |by| rekeyed(of, by))).collect()
+            events.flat_map(|event| (0..event[1] % 3).map(move |by| rekeyed(event, by))).collect()
         }
         ("tumbling" | "lateness", _) => sums(windows(&all, 1_000, 1_000, 0), i64::MAX),
         ("offset", _) => sums(windows(&all, 1_000, 1_000, 300), i64::MAX),
@@ -211,13 +217,14 @@ fn evaluate(
         ("session", _) => sums(sessions(&all, 400), i64::MAX),
         ("pattern", _) => {
             let mut rows = Vec::new();
-            for key in BTreeSet::from_iter(events.map(|of| of[0])) {
-                let mut own =
-                    Vec::from_iter(all.iter().filter(|of| of[0] == key).map(|of| (of[2], of[1])));
+            for key in BTreeSet::from_iter(events.map(|event| event[0])) {
+                let mut own = Vec::from_iter(
+                    all.iter().filter(|event| event[0] == key).map(|event| (event[2], event[1])),
+                );
                 own.sort_unstable();
                 for (time, stages) in patterns::matches(&vertex.stages, &own)? {
-                    let list = |of: Vec<i64>| {
-                        Value::List(Vec::from_iter(of.into_iter().map(Value::Int)).into())
+                    let list = |numbers: Vec<i64>| {
+                        Value::List(Vec::from_iter(numbers.into_iter().map(Value::Int)).into())
                     };
                     rows.push((
                         time,
@@ -244,7 +251,9 @@ fn evaluate(
             let join = |&[key, value, time]: &Event| {
                 let joined = |at, other| row(at, &[key, at], &[Some(value), other]);
                 let partners = inside(right, [key, time - 100, time + 201]);
-                let rows = Vec::from_iter(partners.map(|of| joined(time.max(of[2]), Some(of[1]))));
+                let rows = Vec::from_iter(
+                    partners.map(|partner| joined(time.max(partner[2]), Some(partner[1]))),
+                );
                 if rows.is_empty() && kind == "interval-join" {
                     vec![joined(time + 200, None)]
                 } else {
@@ -255,9 +264,9 @@ fn evaluate(
         }
         ("temporal-join", [left, right]) => {
             let join = |&[key, value, time]: &Event| {
-                let version =
-                    inside(right, [key, i64::MIN, time + 1]).max_by_key(|of| (of[2], of[1]));
-                row(time, &[key, time], &[Some(value), version.map(|of| of[1])])
+                let version = inside(right, [key, i64::MIN, time + 1])
+                    .max_by_key(|version| (version[2], version[1]));
+                row(time, &[key, time], &[Some(value), version.map(|version| version[1])])
             };
             left.iter().map(join).collect()
         }
@@ -276,21 +285,21 @@ fn windows(events: &[Event], size: i64, slide: i64, offset: i64) -> BTreeSet<[i6
 }
 
 fn inside(events: &[Event], [key, start, end]: [i64; 3]) -> impl Iterator<Item = &Event> {
-    events.iter().filter(move |of| of[0] == key && (start..end).contains(&of[2]))
+    events.iter().filter(move |event| event[0] == key && (start..end).contains(&event[2]))
 }
 
 /// Returns the values of one side of a join. An outer join has a null if there are none.
 fn values<'a>(events: impl Iterator<Item = &'a Event>, is_outer: bool) -> Vec<Option<i64>> {
-    let values = Vec::from_iter(events.map(|of| Some(of[1])));
+    let values = Vec::from_iter(events.map(|event| Some(event[1])));
     if values.is_empty() && is_outer { vec![None] } else { values }
 }
 
 /// Returns the sessions. Those that touch are one.
 fn sessions(events: &[Event], gap: i64) -> BTreeSet<[i64; 3]> {
     let mut all = Vec::<[i64; 3]>::new();
-    for (key, time) in BTreeSet::from_iter(events.iter().map(|of| (of[0], of[2]))) {
+    for (key, time) in BTreeSet::from_iter(events.iter().map(|event| (event[0], event[2]))) {
         match all.last_mut() {
-            Some([of, _, end]) if *of == key && time <= *end => *end = time + gap,
+            Some([last_key, _, end]) if *last_key == key && time <= *end => *end = time + gap,
             _ => all.push([key, time, time + gap]),
         }
     }
@@ -306,9 +315,11 @@ fn aggregates(
     has_quarters: bool,
 ) -> Vec<TimedRow> {
     let aggregate = |window @ [key, start, end]: [i64; 3]| {
-        let newest = inside(events, window).map(|of| of[2]).max().unwrap_or(end);
+        let newest = inside(events, window).map(|event| event[2]).max().unwrap_or(end);
         let kept = Vec::from_iter(
-            inside(events, window).filter(|of| newest - of[2] < max_age).map(|of| of[1]),
+            inside(events, window)
+                .filter(|event| newest - event[2] < max_age)
+                .map(|event| event[1]),
         );
         let (sum, unit) = (kept.iter().sum::<i64>(), if has_quarters { 0.25 } else { 1.0 });
         let mut row = row(end - 1, &[key, start, end, end - 1], &[]);
@@ -326,10 +337,10 @@ fn aggregates(
 
 /// Pairs each low value with the next high one of its key, if that follows within a second.
 fn rises(mut events: Vec<Event>) -> Vec<TimedRow> {
-    events.sort_unstable_by_key(|of| (of[2], of[1]));
+    events.sort_unstable_by_key(|event| (event[2], event[1]));
     let rise = |(at, &[key, low, since]): (usize, &Event)| {
-        let &[_, high, time] =
-            inside(&events[at..], [key, since, since + 1_000]).find(|of| low < 4 && of[1] > 6)?;
+        let &[_, high, time] = inside(&events[at..], [key, since, since + 1_000])
+            .find(|event| low < 4 && event[1] > 6)?;
         let stage = |value: i64| Value::List(vec![value.into()].into());
         Some((time, vec![key.into(), time.into(), stage(low), stage(high)]))
     };

@@ -49,8 +49,9 @@ impl PatternStage {
 
 pub(super) fn build(stages: &[PatternStage], skip: Skip) -> PatternBolt {
     let add = |before: Option<Pattern>, (at, &stage): (usize, &PatternStage)| {
-        let (name, test) =
-            (&format!("stage-{at}"), move |of: &Candidate<'_>| stage.takes(of.int("value")));
+        let (name, test) = (&format!("stage-{at}"), move |candidate: &Candidate<'_>| {
+            stage.takes(candidate.int("value"))
+        });
         let pattern = match (before, stage.after) {
             (None, _) => Pattern::begin(name, test),
             (Some(before), Succession::Next) => before.next(name, test),
@@ -87,17 +88,21 @@ pub(super) type FoundMatch = (i64, Vec<Vec<i64>>);
 /// meaning only Flink's automaton defines.
 pub(super) fn matches(stages: &[PatternStage], events: &[(i64, i64)]) -> Option<Vec<FoundMatch>> {
     let is_single = |at: usize| {
-        stages.get(at).is_some_and(|of| !of.optional && of.repeats == 0 && !of.is_negation())
+        stages
+            .get(at)
+            .is_some_and(|stage| !stage.optional && stage.repeats == 0 && !stage.is_negation())
     };
-    let is_defined = |(at, of): (usize, &PatternStage)| {
-        !of.greedy && (!of.is_negation() || at > 0 && is_single(at - 1) && is_single(at + 1))
+    let is_defined = |(at, stage): (usize, &PatternStage)| {
+        !stage.greedy && (!stage.is_negation() || at > 0 && is_single(at - 1) && is_single(at + 1))
     };
     if stages[0].optional || !stages.iter().enumerate().all(is_defined) {
         return None;
     }
     let mut found = Vec::new();
-    for (at, &(since, value)) in events.iter().enumerate().filter(|of| stages[0].takes(of.1.1)) {
-        let end = events.partition_point(|of| of.0 < since + WITHIN);
+    for (at, &(since, value)) in
+        events.iter().enumerate().filter(|event| stages[0].takes(event.1.1))
+    {
+        let end = events.partition_point(|event| event.0 < since + WITHIN);
         repeat(stages, &events[at + 1..end], (since, vec![vec![value]]), &mut found);
     }
     Some(found)
@@ -127,7 +132,7 @@ fn advance(
 ) {
     let Some(stage) = stages.first() else { return found.push(path) };
     if stage.is_negation() {
-        let forbidden = events.iter().position(|of| stage.takes(of.1));
+        let forbidden = events.iter().position(|event| stage.takes(event.1));
         let is_next = stage.after == Succession::NotNext;
         // As in Flink, a forbidden event can itself complete a match.
         let end = forbidden

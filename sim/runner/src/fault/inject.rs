@@ -18,8 +18,8 @@ pub(crate) fn beginning(fault: &ProtocolFault, targets: &[usize], peers: &[usize
     }
     // The targets of a cut stay connected to each other, unless they are all peers, too.
     let is_side = matches!(kind, FaultKind::Partition | FaultKind::Cut)
-        && peers.iter().any(|of| !targets.contains(of));
-    let peers = peers.iter().filter(|of| !is_side || !targets.contains(of));
+        && peers.iter().any(|peer| !targets.contains(peer));
+    let peers = peers.iter().filter(|peer| !is_side || !targets.contains(peer));
     let machine = |process: &usize| address(*process).machine;
     let pairs = peers.flat_map(|to| targets.iter().map(move |from| (machine(from), machine(to))));
     let back = pairs.clone().filter(|_| kind == FaultKind::Partition).map(|(from, to)| (to, from));

@@ -34,7 +34,8 @@ pub(crate) fn draw(
     let random = RandomStream::new(seed, &[fingerprint(b"faults")]);
     let mut planner =
         Planner { random, roster, budget, length: duration.as_millis().max(10) as u64 };
-    let (background, events): (Vec<_>, Vec<_>) = allowed.iter().partition(|of| weight(**of) == 0);
+    let (background, events): (Vec<_>, Vec<_>) =
+        allowed.iter().partition(|kind| weight(**kind) == 0);
     let mut faults = Vec::new();
     for kind in background {
         if planner.percent(if events.is_empty() { 70 } else { 35 }) {
@@ -100,10 +101,12 @@ impl Planner<'_> {
         let strikes_clients =
             kind.has_peers() || matches!(kind, Pause | ClockAhead | ClockBehind | ClockDrift);
         let is_client = strikes_clients && self.percent(35);
-        let is_target = |of: &Member| kind.has_peers() || !self.budget.spared.contains(&of.group);
-        let candidates = [is_client, !is_client && strikes_clients]
-            .map(|is_client| roster.select(|of| of.is_client == is_client && is_target(of)));
-        let member = &roster.members[self.pick(candidates.iter().find(|of| !of.is_empty())?)];
+        let is_target =
+            |member: &Member| kind.has_peers() || !self.budget.spared.contains(&member.group);
+        let candidates = [is_client, !is_client && strikes_clients].map(|is_client| {
+            roster.select(|member| member.is_client == is_client && is_target(member))
+        });
+        let member = &roster.members[self.pick(candidates.iter().find(|list| !list.is_empty())?)];
         let mut fault = ProtocolFault::new(kind, &member.name);
         fault.at = Instant::ZERO + Span::millis(self.random.below(length * 4 / 5));
         if let Some(previous) = previous.filter(|_| self.percent(40)) {
@@ -117,7 +120,7 @@ impl Planner<'_> {
             fault.at = Instant::ZERO;
         } else if !roster.roles.is_empty() && self.percent(50) {
             fault.target =
-                self.pick(&Vec::from_iter(roster.roles.iter().map(|of| of.0))).to_string();
+                self.pick(&Vec::from_iter(roster.roles.iter().map(|role| role.0))).to_string();
         }
         let (mut duration, mut by) = (self.span(length * 2 / 5), self.span(length / 2));
         match kind {
@@ -141,7 +144,7 @@ impl Planner<'_> {
         }
         if (kind.kills() || kind == Pause) && (is_at_start || self.percent(50)) {
             let mut points = roster.all_points();
-            points.retain(|of| !member.is_client || ![WRITE, SYNC].contains(of));
+            points.retain(|point| !member.is_client || ![WRITE, SYNC].contains(point));
             fault.point = Some(self.pick(&points).to_string());
             fault.nth = self.random.between(1, 4);
         }
@@ -176,8 +179,8 @@ impl Planner<'_> {
     /// Chooses both sides of a partition or cut. Clients often reach both.
     fn choose_links(&mut self, fault: &mut ProtocolFault, member: &Member) {
         let roster = self.roster;
-        let is_peer = |of: &Member| !of.is_client && of.name != member.name;
-        let servers = Vec::from_iter(roster.members.iter().filter(|of| is_peer(of)));
+        let is_peer = |other: &Member| !other.is_client && other.name != member.name;
+        let servers = Vec::from_iter(roster.members.iter().filter(|other| is_peer(other)));
         if !servers.is_empty() {
             let other = self.pick(&servers);
             fault.peers = self.pick(&[ALL, other.group, other.group, &other.name]).to_string();
@@ -189,7 +192,7 @@ impl Planner<'_> {
             }
         }
         if fault.kind == FaultKind::Cut && self.percent(50) {
-            let rest = fault.target.split(',').map(|of| format!(",-{of}"));
+            let rest = fault.target.split(',').map(|name| format!(",-{name}"));
             let senders = fault.peers.clone() + &String::from_iter(rest);
             fault.peers = std::mem::replace(&mut fault.target, senders);
         }

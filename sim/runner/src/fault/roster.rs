@@ -40,8 +40,13 @@ impl Roster {
     pub(crate) fn names(&self) -> Vec<&str> {
         let mut names = vec![ALL];
         names.extend(&self.groups);
-        names.extend(self.members.iter().filter(|of| of.name != of.group).map(|of| &*of.name));
-        names.extend(self.roles.iter().map(|of| of.0));
+        names.extend(
+            self.members
+                .iter()
+                .filter(|member| member.name != member.group)
+                .map(|member| &*member.name),
+        );
+        names.extend(self.roles.iter().map(|role| role.0));
         names
     }
 
@@ -58,18 +63,20 @@ impl Roster {
         let mut all = Vec::new();
         for item in target.split(',') {
             let found = self.resolve_item(item.strip_prefix('-').unwrap_or(item))?;
-            all.retain(|of| !found.contains(of));
+            all.retain(|index| !found.contains(index));
             all.extend(found.iter().filter(|_| !item.starts_with('-')));
         }
         Ok(all)
     }
 
     fn resolve_item(&self, item: &str) -> Result<Vec<usize>, String> {
-        let holders = |name: &str| self.roles.iter().find(|of| of.0 == name).map(|of| &of.1);
+        let holders =
+            |name: &str| self.roles.iter().find(|role| role.0 == name).map(|role| &role.1);
         if let Some((name, number)) = item.rsplit_once('#') {
-            let index = number.parse::<usize>().ok().and_then(|of| of.checked_sub(1));
+            let index = number.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
             let index = index.ok_or(format!("write a number from 1 after the `#` of `{item}`"))?;
-            let all = holders(name).map_or_else(|| self.resolve_item(name), |of| Ok(of.clone()))?;
+            let all = holders(name)
+                .map_or_else(|| self.resolve_item(name), |holders| Ok(holders.clone()))?;
             if index >= all.len() && self.groups.contains(&name) {
                 return Err(format!("`{item}` does not exist: the group has {}", all.len()));
             }
@@ -78,16 +85,17 @@ impl Roster {
         if let Some(name) = item.strip_prefix('!') {
             let own = self.resolve_item(name)?;
             let mut rest =
-                self.select(|of| own.iter().any(|at| self.members[*at].group == of.group));
-            rest.retain(|of| !own.contains(of));
+                self.select(|member| own.iter().any(|at| self.members[*at].group == member.group));
+            rest.retain(|index| !own.contains(index));
             return Ok(rest);
         }
-        holders(item).map_or_else(|| self.group(item), |of| Ok(Vec::from_iter(of.last().copied())))
+        holders(item)
+            .map_or_else(|| self.group(item), |holders| Ok(Vec::from_iter(holders.last().copied())))
     }
 
     /// Returns the processes of a group, or the one with this name.
     pub(crate) fn group(&self, name: &str) -> Result<Vec<usize>, String> {
-        let named = self.select(|of| [ALL, of.group, &of.name].contains(&name));
+        let named = self.select(|member| [ALL, member.group, &member.name].contains(&name));
         if !named.is_empty() || self.groups.contains(&name) {
             return Ok(named);
         }
@@ -116,9 +124,10 @@ impl Roster {
         let mut out = String::with_capacity(text.len());
         for piece in text.split_inclusive(is_separator) {
             let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric());
-            let index =
-                word.strip_prefix('m').and_then(|of| of.strip_suffix(":0")?.parse::<usize>().ok());
-            out += index.and_then(|at| self.members.get(at)).map_or(word, |of| &of.name);
+            let index = word
+                .strip_prefix('m')
+                .and_then(|rest| rest.strip_suffix(":0")?.parse::<usize>().ok());
+            out += index.and_then(|at| self.members.get(at)).map_or(word, |member| &member.name);
             out += &piece[word.len()..];
         }
         out

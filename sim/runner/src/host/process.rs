@@ -89,7 +89,7 @@ impl<M: UserMessage> Hosted<M> {
                 handler.on_message(from, message, host);
             }
             (Event::Posted { message: Wire::Due(event) }, _) => {
-                host.run_reports(|on, of| on <= lane && of == event)
+                host.run_reports(|on, cause| on <= lane && cause == event)
             }
             (Event::Start, _) => {
                 host.log_io(EntryKind::Starts, None, host.incarnation().into(), format_args!(""));
@@ -106,7 +106,7 @@ impl<M: UserMessage> Host<'_, M> {
     fn run_reports(&mut self, is_due: impl Fn(Lane, u64) -> bool) {
         let now = self.reporter();
         while let Some((_, _, event, report)) =
-            self.state.reports.pop_front_if(|of| is_due(of.0, of.2))
+            self.state.reports.pop_front_if(|report| is_due(report.0, report.2))
         {
             self.run_report(report, Reporter { event, ..now });
         }

@@ -188,8 +188,9 @@ impl Recorder {
     /// although others of its group ask for load.
     pub(crate) fn awaited_client(&self) -> Option<usize> {
         let members = &self.roster.members;
-        let asks =
-            |group| self.loads.iter().any(|of| of.1.has_asked && members[*of.0].group == group);
+        let asks = |group| {
+            self.loads.iter().any(|load| load.1.has_asked && members[*load.0].group == group)
+        };
         (0..members.len()).find(|at| match self.loads.get(at) {
             Some(load) => load.is_awaited,
             None => members[*at].is_client && asks(members[*at].group),
@@ -197,11 +198,11 @@ impl Recorder {
     }
 
     pub(crate) fn set_role(&mut self, by: Reporter, name: &'static str, holds: bool) {
-        let Some((_, holders)) = self.roster.roles.iter_mut().find(|of| of.0 == name) else {
+        let Some((_, holders)) = self.roster.roles.iter_mut().find(|role| role.0 == name) else {
             return self.refuse_undeclared("role", name);
         };
         if holders.contains(&by.process) != holds {
-            holders.retain(|of| *of != by.process);
+            holders.retain(|holder| *holder != by.process);
             holders.extend(holds.then_some(by.process));
             *self.counts.sometimes.entry(name).or_default() += u64::from(holds);
             self.log(by, if holds { EntryKind::TakesRole } else { EntryKind::LeavesRole }, name);
@@ -224,7 +225,7 @@ impl Recorder {
 
     /// Takes the roles of a process away, and the entries that its last handler has not reached.
     pub(crate) fn on_death(&mut self, process: usize, now: Instant) {
-        self.roster.roles.iter_mut().for_each(|role| role.1.retain(|of| *of != process));
+        self.roster.roles.iter_mut().for_each(|role| role.1.retain(|holder| *holder != process));
         let mut is_first = true;
         self.entries.retain_mut(|entry| {
             if entry.process != process || entry.at <= now {
@@ -238,7 +239,8 @@ impl Recorder {
 
     /// Delays the entries that the last handler of a process has not reached.
     pub(crate) fn on_pause(&mut self, process: usize, now: Instant, delay: Span) {
-        let later = self.entries.iter_mut().filter(|of| of.process == process && of.at > now);
+        let later =
+            self.entries.iter_mut().filter(|entry| entry.process == process && entry.at > now);
         later.for_each(|entry| entry.at += delay);
     }
 }

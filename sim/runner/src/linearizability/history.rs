@@ -61,7 +61,7 @@ impl<S: Model> History<S> {
         host.always("reply-has-a-request", (1..self.next_id()).contains(&id));
         host.report(move |recorder, by| {
             let all = &mut *all.borrow_mut();
-            if let Some(open) = all.by_id.get_mut(&id).filter(|of| of.reply.is_none()) {
+            if let Some(open) = all.by_id.get_mut(&id).filter(|call| call.reply.is_none()) {
                 recorder
                     .on_completion(by, &format!("operation {id}, {:?}, with {reply:?}", open.call));
                 open.reply = Some((all.times.len() as u64, reply));
@@ -74,7 +74,10 @@ impl<S: Model> History<S> {
     pub fn cancel<M: UserMessage>(&self, id: u64, host: &mut Host<M>) {
         let all = self.0.clone();
         host.report(move |_, _| {
-            all.borrow_mut().by_id.extract_if(id..=id, |_, of| of.reply.is_none()).for_each(drop)
+            all.borrow_mut()
+                .by_id
+                .extract_if(id..=id, |_, call| call.reply.is_none())
+                .for_each(drop)
         });
     }
 }
@@ -84,7 +87,7 @@ impl<S: Model> Operations<S> {
         let mut by_key = BTreeMap::<u64, Vec<_>>::new();
         self.by_id
             .values()
-            .for_each(|of| by_key.entry(S::key(&of.call)).or_default().push(of.clone()));
+            .for_each(|call| by_key.entry(S::key(&call.call)).or_default().push(call.clone()));
         let mut is_decided = true;
         for history in by_key.values() {
             match linearizability::check(model, history) {
@@ -108,34 +111,34 @@ impl<S: Model> Operations<S> {
         possible: &[S::Reply],
     ) -> (Reporter, FailureEvidence) {
         let (replied, reply) = wrong.reply.as_ref().expect("only a reply can be wrong");
-        let end = |of: &Invocation<S>| of.reply.as_ref().map_or(u64::MAX, |of| of.0);
+        let end = |call: &Invocation<S>| call.reply.as_ref().map_or(u64::MAX, |call| call.0);
         let mut others = Vec::from_iter(
-            history.iter().filter(|of| of.invoked < *replied && of.invoked != wrong.invoked),
+            history.iter().filter(|call| call.invoked < *replied && call.invoked != wrong.invoked),
         );
-        others.sort_by_key(|of| end(of).min(*replied));
+        others.sort_by_key(|call| end(call).min(*replied));
         let latest = || others.iter().rev().copied();
-        let writes = || latest().filter(|of| !S::is_read(&of.call));
+        let writes = || latest().filter(|call| !S::is_read(&call.call));
         let related = latest()
-            .filter(|of| end(of) < wrong.invoked)
+            .filter(|call| end(call) < wrong.invoked)
             .take(1)
-            .chain(writes().filter(|of| end(of) < wrong.invoked).take(RELATED - 1))
-            .chain(writes().filter(|of| end(of) > wrong.invoked).take(RELATED))
-            .chain(writes().find(|of| S::can_show(reply, &of.call)));
-        let related = BTreeMap::from_iter(related.map(|of| (of.invoked, self.show(of))));
+            .chain(writes().filter(|call| end(call) < wrong.invoked).take(RELATED - 1))
+            .chain(writes().filter(|call| end(call) > wrong.invoked).take(RELATED))
+            .chain(writes().find(|call| S::can_show(reply, &call.call)));
+        let related = BTreeMap::from_iter(related.map(|call| (call.invoked, self.show(call))));
         let evidence = FailureEvidence::NotLinearizable {
             operation: self.show(wrong),
-            possible: possible.iter().map(|of| format!("{of:?}")).collect(),
+            possible: possible.iter().map(|call| format!("{call:?}")).collect(),
             related: related.into_values().collect(),
         };
         (self.times[*replied as usize], evidence)
     }
 
-    fn show(&self, of: &Invocation<S>) -> ShownOperation {
-        let Reporter { at: invoked, process, .. } = self.times[of.invoked as usize];
-        let reply = of
+    fn show(&self, call: &Invocation<S>) -> ShownOperation {
+        let Reporter { at: invoked, process, .. } = self.times[call.invoked as usize];
+        let reply = call
             .reply
             .as_ref()
             .map(|(at, reply)| (self.times[*at as usize].at, format!("{reply:?}")));
-        ShownOperation { process, invoked, call: format!("{:?}", of.call), reply }
+        ShownOperation { process, invoked, call: format!("{:?}", call.call), reply }
     }
 }

@@ -21,14 +21,16 @@ impl Model for Stack {
 
 /// The definition: tries every order.
 fn has_order<S: Model>(state: &S, rest: &[Invocation<S>]) -> bool {
-    let Some(first_reply) = rest.iter().filter_map(|of| Some(of.reply.as_ref()?.0)).min() else {
+    let Some(first_reply) =
+        rest.iter().filter_map(|invocation| Some(invocation.reply.as_ref()?.0)).min()
+    else {
         return true;
     };
     (0..rest.len()).filter(|at| rest[*at].invoked <= first_reply).any(|at| {
         let (mut state, mut rest) = (state.clone(), rest.to_vec());
         let next = rest.remove(at);
         let reply = state.apply(&next.call);
-        next.reply.is_none_or(|of| of.1 == reply) && has_order(&state, &rest)
+        next.reply.is_none_or(|seen| seen.1 == reply) && has_order(&state, &rest)
     })
 }
 

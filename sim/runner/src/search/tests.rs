@@ -18,10 +18,10 @@ fn a_list_shrinks_to_what_matters() {
     assert_eq!(shrink_range(0, |_| true).0, [0u32; 0]);
     assert_eq!(shrink_range(21, |_| true), (vec![], 1), "nothing matters");
     assert_eq!(shrink_range(1, |list| !list.is_empty()).0, [0]);
-    for one in 0..21 {
-        let (left, tested) = shrink_range(21, |list| list.contains(&one));
-        assert_eq!(left, [one]);
-        assert!(tested <= 12, "{tested} lists for {one}");
+    for culprit in 0..21 {
+        let (left, tested) = shrink_range(21, |list| list.contains(&culprit));
+        assert_eq!(left, [culprit]);
+        assert!(tested <= 12, "{tested} lists for {culprit}");
     }
     assert_eq!(shrink_range(21, |list| list.contains(&3) && list.contains(&20)).0, [3, 20]);
     assert_eq!(shrink_range(8, |list| list.len() == 8).0.len(), 8, "all matter");

@@ -58,9 +58,13 @@ fn one_way_is_one_way_and_nobody_is_cut_off_from_himself() {
 
 #[test]
 fn links_are_the_same_listed_and_asked_for() {
-    let one = MachineId(1);
-    let some = Links::Pairs(Vec::from([(one, one), (one, MachineId(3)), (one, MachineId(3))]));
-    let kinds = [Links::All, Links::From(one), Links::To(one), Links::Of(one), some];
+    let machine = MachineId(1);
+    let some = Links::Pairs(Vec::from([
+        (machine, machine),
+        (machine, MachineId(3)),
+        (machine, MachineId(3)),
+    ]));
+    let kinds = [Links::All, Links::From(machine), Links::To(machine), Links::Of(machine), some];
     let counts = kinds.each_ref().map(|links| {
         let pairs = links.pairs(4);
         for from in machines(4) {

@@ -83,15 +83,16 @@ impl<P: Process> Kernel<P> {
     /// Schedules the crash of a process's current incarnation for a crash loop.
     fn schedule_loop_crash(&mut self, slot: u32, id: ArmedId) {
         let owner = ProcessId { slot, incarnation: self.nodes[slot as usize].incarnation };
-        let crash_loop = self.crash_loops.iter().find(|of| of.id == id).expect("active loop");
+        let crash_loop =
+            self.crash_loops.iter().find(|crash_loop| crash_loop.id == id).expect("active loop");
         self.queue.push_in_order(self.now + crash_loop.lifetime, Envelope::LoopCrash { owner, id });
     }
 
     /// Schedules a crash of a new incarnation for each crash loop of its address.
     #[cold]
     pub(crate) fn schedule_loop_crashes(&mut self, slot: u32) {
-        let loops = self.crash_loops.iter().filter(|of| of.slot == slot);
-        let ids: Vec<ArmedId> = loops.map(|of| of.id).collect();
+        let loops = self.crash_loops.iter().filter(|crash_loop| crash_loop.slot == slot);
+        let ids: Vec<ArmedId> = loops.map(|crash_loop| crash_loop.id).collect();
         ids.into_iter().for_each(|id| self.schedule_loop_crash(slot, id));
     }
 
@@ -104,7 +105,11 @@ impl<P: Process> Kernel<P> {
         let slot = owner.slot;
         self.end_process(slot, Exit::Crashed, false);
         self.armed_hits[id.0 as usize] += 1;
-        let at = self.crash_loops.iter().position(|of| of.id == id).expect("active loop");
+        let at = self
+            .crash_loops
+            .iter()
+            .position(|crash_loop| crash_loop.id == id)
+            .expect("active loop");
         let crash_loop = &mut self.crash_loops[at];
         crash_loop.remaining -= 1;
         let restart_at = self.now + crash_loop.restart_delay;

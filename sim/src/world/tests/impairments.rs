@@ -153,7 +153,7 @@ fn checksums_find_flipped_bits_and_without_them_they_arrive() {
 fn impairments_add_up_and_expire() {
     let mut lab = three_nodes(reliable_network(), send_hundred, quiet);
     let (slow, lossy) = (Impairment::slow(Span::millis(3)), Span::millis(50));
-    let one = impair(&mut lab, Links::From(MA), slow, Span::millis(20));
+    let first = impair(&mut lab, Links::From(MA), slow, Span::millis(20));
     let two = impair(&mut lab, Links::To(MB), slow, Span::millis(10));
     let half = Impairment { loss_ppm: ALWAYS / 2, ..Impairment::default() };
     lab.run_until(Instant(39_500_000));
@@ -165,7 +165,7 @@ fn impairments_add_up_and_expire() {
     let at = |node, nth: usize| arrivals(&lab, node)[nth + 1].0;
     assert_eq!((at(B, 0), at(C, 0)), (ms(7), ms(4)));
     assert_eq!(arrivals(&lab, C)[100].0, ms(100));
-    assert_eq!((one.count(&lab), two.count(&lab)), (40, 10));
+    assert_eq!((first.count(&lab), two.count(&lab)), (40, 10));
     assert_eq!(lab.received(B).len(), 50, "two halves are a whole");
     assert_eq!(three.count(&lab) + four.count(&lab), 50);
     assert!(three.count(&lab) > 10 && four.count(&lab) > 10);

@@ -277,12 +277,12 @@ fn scrambled_ties_change_the_order_of_equals_and_nothing_ordered() {
     let in_order: Vec<u64> = (0..20).collect();
     let (posts, plain) = run(1, false);
     assert_eq!((posts, &plain[..20]), (in_order.clone(), &in_order[..]));
-    let (posts, one) = run(1, true);
+    let (posts, single) = run(1, true);
     assert_eq!(posts, in_order);
-    assert_ne!(one, plain);
-    assert_eq!(one[20..], plain[20..]);
-    assert_ne!(one, run(2, true).1);
-    assert_eq!(one, run(1, true).1);
+    assert_ne!(single, plain);
+    assert_eq!(single[20..], plain[20..]);
+    assert_ne!(single, run(2, true).1);
+    assert_eq!(single, run(1, true).1);
 }
 
 #[test]

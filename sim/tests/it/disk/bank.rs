@@ -290,7 +290,9 @@ impl Server {
                 let fits = number == old.count + 1 || !self.guards.has(Guards::SEQUENCE);
                 if !fits {
                     cx.send(from, BankMessage::Answer { account, state: old });
-                } else if self.waiting.is_none_or(|(_, of)| of != account) || number != old.count {
+                } else if self.waiting.is_none_or(|(_, other)| other != account)
+                    || number != old.count
+                {
                     self.deposit(from, account, number, cx);
                 }
             }
@@ -306,7 +308,7 @@ impl Server {
             }
             BankMessage::Replicated { account, state: is } => {
                 if is == self.accounts[account as usize]
-                    && let Some((client, _)) = self.waiting.take_if(|(_, of)| *of == account)
+                    && let Some((client, _)) = self.waiting.take_if(|(_, other)| *other == account)
                 {
                     cx.send(client, BankMessage::Answer { account, state: is });
                 }

@@ -130,9 +130,9 @@ impl Replica {
             }
             Event::Disk { result: Err(DiskError::NotFound), .. } => self.on_loaded(true, cx),
             Event::Disk { ticket, result: Ok(_) } => {
-                let done = self.pending_acks.iter().filter(|(of, _)| *of == ticket);
+                let done = self.pending_acks.iter().filter(|(awaited, _)| *awaited == ticket);
                 done.for_each(|(_, number)| cx.send(CLIENT, TestMessage::Done(*number)));
-                self.pending_acks.retain(|(of, _)| *of != ticket);
+                self.pending_acks.retain(|(awaited, _)| *awaited != ticket);
             }
             Event::Timer { .. } => self.learn(cx),
             Event::Datagram { from, message: TestMessage::Answer(value, LEARN) } => {

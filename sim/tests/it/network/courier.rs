@@ -150,7 +150,9 @@ impl Courier {
                     *timer = cx.set_timer(Lane(0), ACK_TIMEOUT, number);
                 }
             }
-            Event::Datagram { message: Parcel::Ack { load: of, number }, .. } if of == *load => {
+            Event::Datagram { message: Parcel::Ack { load: acked, number }, .. }
+                if acked == *load =>
+            {
                 for (_, timer) in unacknowledged.extract_if(.., |(open, _)| *open == number) {
                     cx.cancel_timer(timer);
                 }
@@ -174,14 +176,14 @@ impl Courier {
         if lacks != Some(Lacks::Checksum) && check != checksum(item_load, number, value) {
             return;
         }
-        let of = if lacks == Some(Lacks::Session) { *load } else { item_load };
-        if of > *load {
+        let session = if lacks == Some(Lacks::Session) { *load } else { item_load };
+        if session > *load {
             return; // The client retransmits it until the current load is complete.
         }
-        cx.send(from, Parcel::Ack { load: of, number });
+        cx.send(from, Parcel::Ack { load: session, number });
         if lacks == Some(Lacks::Sequencing) {
             taken.push(value);
-        } else if of == *load && early.iter().all(|(other, _)| *other != number) {
+        } else if session == *load && early.iter().all(|(other, _)| *other != number) {
             early.push((number, value));
             let mut next = taken.len() as u64 % ITEMS;
             while let Some(at) = early.iter().position(|(other, _)| *other == next) {

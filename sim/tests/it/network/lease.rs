@@ -183,9 +183,9 @@ pub(crate) fn run(seed: u64, lacks: Option<Lacks>, faults: &[TimedFault]) -> Ver
     }
     let hit = run_with_faults(&mut world, faults, ms(4_000));
     let Holders(held) = world.watcher();
-    let overlap = held.iter().enumerate().find_map(|(at, one)| {
-        let other = held[..at].iter().rfind(|other| other.0 != one.0 && other.2 > one.1)?;
-        Some((other, one))
+    let overlap = held.iter().enumerate().find_map(|(at, lease)| {
+        let other = held[..at].iter().rfind(|other| other.0 != lease.0 && other.2 > lease.1)?;
+        Some((other, lease))
     });
     let outcome = match overlap {
         Some((one, other)) => Err(format!("two hold it: {one:?} and {other:?}")),

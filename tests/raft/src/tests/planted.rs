@@ -63,7 +63,7 @@ fn assert_caught(all: &[Planted], scope: CheckScope, seeds: u64) {
                 && let Some((check, (run, _))) =
                     faulty.campaign(seeds.clone(), 1, &mut |_| {}).unwrap().failures.pop_first()
             {
-                if invariants.iter().any(|of| of.name() == check) {
+                if invariants.iter().any(|invariant| invariant.name() == check) {
                     println!("{:<30} {check} in seed {} of {profile:?}", bug.name(), run.case.seed);
                     return sound.run(run.case.seed).holds();
                 }
@@ -72,7 +72,9 @@ fn assert_caught(all: &[Planted], scope: CheckScope, seeds: u64) {
             false
         })
     };
-    let missed = Vec::from_iter(all.iter().filter(|of| !is_caught(of)).map(|of| of.bug.name()));
+    let missed = Vec::from_iter(
+        all.iter().filter(|planted| !is_caught(planted)).map(|planted| planted.bug.name()),
+    );
     assert!(missed.is_empty(), "not found in {seeds} seeds each: {missed:?}");
 }
 

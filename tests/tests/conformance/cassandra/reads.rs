@@ -44,10 +44,10 @@ impl Column {
         let mut cells =
             cells.map(|((_, path), cell)| (path, cell.value.as_deref().unwrap_or_default()));
         let elements: Vec<Datum> = match &self.kind {
-            Type::List(of) => cells.map(|(_, value)| of.decode(value)).collect(),
-            Type::Set(of) => cells.map(|(path, _)| of.decode(path)).collect(),
-            Type::Map(key, of) => cells
-                .map(|(path, value)| Datum::Collection(vec![key.decode(path), of.decode(value)]))
+            Type::List(inner) => cells.map(|(_, value)| inner.decode(value)).collect(),
+            Type::Set(inner) => cells.map(|(path, _)| inner.decode(path)).collect(),
+            Type::Map(key, inner) => cells
+                .map(|(path, value)| Datum::Collection(vec![key.decode(path), inner.decode(value)]))
                 .collect(),
             single => return cells.next().map(|(_, value)| single.decode(value)),
         };
@@ -67,10 +67,10 @@ pub(super) fn allowed_keys(
 ) -> Result<Option<Vec<Vec<Datum>>>, Refused> {
     let mut all = vec![Vec::new()];
     for column in columns {
-        let restricts_column = |of: &&Relation| {
-            of.columns == [column.name.as_str()]
-                && !of.is_token
-                && matches!(of.comparison, Comparison::Equal | Comparison::In)
+        let restricts_column = |relation: &&Relation| {
+            relation.columns == [column.name.as_str()]
+                && !relation.is_token
+                && matches!(relation.comparison, Comparison::Equal | Comparison::In)
         };
         let Some(relation) = relations.iter().find(restricts_column) else { return Ok(None) };
         let mut values = Vec::new();
@@ -121,7 +121,10 @@ impl Schema {
             let tokens = relation.values.iter().map(|value| Type::Int(8).value(value));
             let token = Datum::Int(found.partition.0);
             let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
-            return Ok(tokens.iter().flatten().any(|of| compare(relation.comparison, &token, of)));
+            return Ok(tokens
+                .iter()
+                .flatten()
+                .any(|bound| compare(relation.comparison, &token, bound)));
         }
         let columns = relation.columns.iter().map(|name| self.column(name));
         let columns = columns.collect::<Result<Vec<_>, _>>()?;
@@ -151,13 +154,18 @@ impl Schema {
     /// Refuses a query that needs `ALLOW FILTERING`.
     fn check_filtering(&self, select: &Select, has_partition: bool) -> Result<(), Refused> {
         let restricted = |name: &str| {
-            select.relations.iter().find(|of| of.columns.iter().any(|column| column == name))
+            select
+                .relations
+                .iter()
+                .find(|relation| relation.columns.iter().any(|column| column == name))
         };
         let mut is_open = !has_partition;
         for column in self.clustering() {
             match restricted(&column.name) {
                 Some(_) if is_open => return refuse(format!("{} needs filtering", column.name)),
-                Some(of) => is_open = !matches!(of.comparison, Comparison::Equal | Comparison::In),
+                Some(relation) => {
+                    is_open = !matches!(relation.comparison, Comparison::Equal | Comparison::In)
+                }
                 None => is_open = true,
             }
         }
@@ -165,7 +173,7 @@ impl Schema {
             let of_partition = matches!(column.role, Role::Partition(_));
             let needs = matches!(column.role, Role::Static | Role::Regular)
                 || of_partition && !has_partition;
-            if restricted(&column.name).is_some_and(|of| needs && !of.is_token) {
+            if restricted(&column.name).is_some_and(|relation| needs && !relation.is_token) {
                 return refuse(format!("{} needs filtering", column.name));
             }
         }
@@ -185,7 +193,7 @@ impl Schema {
             }
             reversed.push(*down != self.descending[at]);
         }
-        if !has_partition || reversed.iter().any(|of| *of != reversed[0]) {
+        if !has_partition || reversed.iter().any(|other| *other != reversed[0]) {
             return refuse("rows have no such order");
         }
         Ok(reversed[0])
@@ -209,7 +217,7 @@ impl Node {
             relation.columns.iter().any(|name| {
                 schema
                     .column(name)
-                    .is_ok_and(|of| matches!(of.role, Role::Clustering(_) | Role::Regular))
+                    .is_ok_and(|column| matches!(column.role, Role::Clustering(_) | Role::Regular))
             })
         };
         let selects_rows = select.relations.iter().any(|relation| of_rows(&relation));

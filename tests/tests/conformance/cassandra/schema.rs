@@ -75,7 +75,7 @@ impl Schema {
         }
         parser.expect(")")?;
         for column in &mut columns {
-            let at = |of: &[String]| of.iter().position(|name| *name == column.name);
+            let at = |names: &[String]| names.iter().position(|name| *name == column.name);
             if let Some(at) = at(&partition) {
                 column.role = Role::Partition(at);
             } else if let Some(at) = at(&clustering) {

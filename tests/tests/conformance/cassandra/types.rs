@@ -142,12 +142,12 @@ impl Type {
             }
             (Type::Boolean, Literal::Boolean(value)) => Datum::Boolean(*value),
             (Type::Text, Literal::Text(text)) => Datum::Text(text.clone()),
-            (Type::Frozen(of), literal) => return of.value(literal),
-            (Type::List(of), Literal::List(elements)) => {
-                Datum::Collection(convert_all(of, elements)?)
+            (Type::Frozen(inner), literal) => return inner.value(literal),
+            (Type::List(inner), Literal::List(elements)) => {
+                Datum::Collection(convert_all(inner, elements)?)
             }
-            (Type::Set(of), Literal::Set(elements)) => {
-                let mut elements = convert_all(of, elements)?;
+            (Type::Set(inner), Literal::Set(elements)) => {
+                let mut elements = convert_all(inner, elements)?;
                 elements.sort();
                 elements.dedup();
                 Datum::Collection(elements)
@@ -179,21 +179,21 @@ impl Type {
             (_, Datum::Double(number)) => number.to_be_bytes().to_vec(),
             (_, Datum::Boolean(value)) => vec![u8::from(*value)],
             (_, Datum::Text(text)) => text.as_bytes().to_vec(),
-            (Type::Frozen(of), value) => of.encode(value),
+            (Type::Frozen(inner), value) => inner.encode(value),
             (_, Datum::Collection(elements)) => {
                 let mut bytes = (elements.len() as u32).to_be_bytes().to_vec();
-                let mut put = |of: &Type, value: &Datum| {
-                    let element = of.encode(value);
+                let mut put = |inner: &Type, value: &Datum| {
+                    let element = inner.encode(value);
                     bytes.extend((element.len() as u32).to_be_bytes());
                     bytes.extend(element);
                 };
                 for element in elements {
                     match (self, element) {
-                        (Type::Map(key, of), Datum::Collection(entry)) => {
+                        (Type::Map(key, inner), Datum::Collection(entry)) => {
                             put(key, &entry[0]);
-                            put(of, &entry[1]);
+                            put(inner, &entry[1]);
                         }
-                        (Type::List(of) | Type::Set(of), element) => put(of, element),
+                        (Type::List(inner) | Type::Set(inner), element) => put(inner, element),
                         _ => {}
                     }
                 }
@@ -215,14 +215,14 @@ impl Type {
             Type::Double => Datum::Double(f64::from_be_bytes(bytes.try_into().unwrap_or_default())),
             Type::Boolean => Datum::Boolean(bytes == [1]),
             Type::Text => Datum::Text(String::from_utf8_lossy(bytes).into_owned()),
-            Type::Frozen(of) => of.decode(bytes),
-            Type::List(of) | Type::Set(of) => Datum::Collection(
-                split_elements(bytes).iter().map(|part| of.decode(part)).collect(),
+            Type::Frozen(inner) => inner.decode(bytes),
+            Type::List(inner) | Type::Set(inner) => Datum::Collection(
+                split_elements(bytes).iter().map(|part| inner.decode(part)).collect(),
             ),
-            Type::Map(key, of) => {
+            Type::Map(key, inner) => {
                 let parts = split_elements(bytes);
                 let entry = |entry: &[&[u8]]| {
-                    Datum::Collection(vec![key.decode(entry[0]), of.decode(entry[1])])
+                    Datum::Collection(vec![key.decode(entry[0]), inner.decode(entry[1])])
                 };
                 Datum::Collection(parts.chunks_exact(2).map(entry).collect())
             }
@@ -232,8 +232,8 @@ impl Type {
     /// Formats a value as the recorder does. A missing collection is written as an empty one.
     pub(super) fn json(&self, value: Option<&Datum>) -> Value {
         match (self, value) {
-            (Type::Frozen(of), value) => of.json(value),
-            (Type::Map(key, of), value) => {
+            (Type::Frozen(inner), value) => inner.json(value),
+            (Type::Map(key, inner), value) => {
                 let Some(Datum::Collection(entries)) = value else { return json!({}) };
                 let entry = |entry: &Datum| {
                     let Datum::Collection(entry) = entry else {
@@ -241,13 +241,13 @@ impl Type {
                     };
                     let key = key.json(Some(&entry[0]));
                     let key = key.as_str().map_or_else(|| key.to_string(), str::to_string);
-                    (key, of.json(Some(&entry[1])))
+                    (key, inner.json(Some(&entry[1])))
                 };
                 Value::Object(entries.iter().map(entry).collect())
             }
-            (Type::List(of) | Type::Set(of), value) => {
+            (Type::List(inner) | Type::Set(inner), value) => {
                 let Some(Datum::Collection(elements)) = value else { return json!([]) };
-                elements.iter().map(|element| of.json(Some(element))).collect()
+                elements.iter().map(|element| inner.json(Some(element))).collect()
             }
             (_, Some(Datum::Int(number))) => json!(number),
             (_, Some(Datum::Double(number))) => json!(number),

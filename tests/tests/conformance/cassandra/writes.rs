@@ -173,7 +173,7 @@ impl Node {
         };
         let restrictions: Vec<&Relation> = relations.iter().filter(is_clustering).collect();
         let max_relations = self.schema.partition().len() + restrictions.len();
-        if relations.iter().any(|of| of.is_token || of.columns.len() > 1)
+        if relations.iter().any(|relation| relation.is_token || relation.columns.len() > 1)
             || relations.len() > max_relations
         {
             return refuse("a relation is of no use here");
@@ -186,17 +186,18 @@ impl Node {
         }
         // Range of rows: a prefix of the clustering key is fixed, and the next column is bounded.
         let is_equal = |column: &&Column| {
-            restrictions
-                .iter()
-                .any(|of| of.columns[0] == column.name && of.comparison == Comparison::Equal)
+            restrictions.iter().any(|relation| {
+                relation.columns[0] == column.name && relation.comparison == Comparison::Equal
+            })
         };
         let fixed = key.iter().take_while(|column| is_equal(column)).count();
         let prefix = allowed_keys(&key[..fixed], relations)?.unwrap_or_default().remove(0);
         let with_prefix = |more: &[Datum]| [prefix.as_slice(), more].concat();
         let mut range =
             (Bound::Included(with_prefix(&[])), Bound::Included(with_prefix(&[Datum::Max])));
-        for relation in
-            restrictions.iter().filter(|of| key[..fixed].iter().all(|c| c.name != of.columns[0]))
+        for relation in restrictions
+            .iter()
+            .filter(|relation| key[..fixed].iter().all(|c| c.name != relation.columns[0]))
         {
             let Some(value) = key[fixed].kind.value(&relation.values[0])? else {
                 return refuse("a range with null");
@@ -331,34 +332,34 @@ impl Node {
                         let removed = self.encode_elements(column, value, false)?;
                         let old = self.stored_list(column, row.as_ref(), partition);
                         let is_removed =
-                            |old: &(Vec<u8>, Vec<u8>)| removed.iter().any(|of| of.1 == old.1);
+                            |old: &(Vec<u8>, Vec<u8>)| removed.iter().any(|cell| cell.1 == old.1);
                         old.into_iter().filter(is_removed).map(|(path, _)| path).collect()
                     }
                     Type::Map(key, _) => match Type::Set(key.clone()).value(value)? {
                         Some(Datum::Collection(keys)) => {
-                            keys.iter().map(|of| key.encode(of)).collect()
+                            keys.iter().map(|value| key.encode(value)).collect()
                         }
                         _ => Vec::new(),
                     },
                     _ => self
                         .encode_elements(column, value, false)?
                         .into_iter()
-                        .map(|of| of.0)
+                        .map(|cell| cell.0)
                         .collect(),
                 };
                 changes.extend(paths.into_iter().map(|path| set(path, None)));
             }
             Change::SetAt(index, _) | Change::DeleteAt(index) => {
                 let (path, value_type) = match &column.kind {
-                    Type::Map(key, of) => (key.value(index)?.map(|at| key.encode(&at)), of),
-                    Type::Set(of) => (of.value(index)?.map(|at| of.encode(&at)), of),
-                    Type::List(of) => {
+                    Type::Map(key, inner) => (key.value(index)?.map(|at| key.encode(&at)), inner),
+                    Type::Set(inner) => (inner.value(index)?.map(|at| inner.encode(&at)), inner),
+                    Type::List(inner) => {
                         let old = self.stored_list(column, row.as_ref(), partition);
                         let at = match Type::Int(4).value(index)? {
                             Some(Datum::Int(at)) => usize::try_from(at).ok(),
                             _ => None,
                         };
-                        (at.and_then(|at| Some(old.get(at)?.0.clone())), of)
+                        (at.and_then(|at| Some(old.get(at)?.0.clone())), inner)
                     }
                     _ => return refuse(format!("{} has no elements", column.name)),
                 };
@@ -393,11 +394,11 @@ impl Node {
             (at ^ i64::MIN).to_be_bytes().to_vec()
         };
         let element = |(at, element): (usize, &Datum)| match (&column.kind, element) {
-            (Type::Map(key, of), Datum::Collection(entry)) => {
-                (key.encode(&entry[0]), of.encode(&entry[1]))
+            (Type::Map(key, inner), Datum::Collection(entry)) => {
+                (key.encode(&entry[0]), inner.encode(&entry[1]))
             }
-            (Type::List(of), element) => (list_path(at), of.encode(element)),
-            (Type::Set(of), element) => (of.encode(element), Vec::new()),
+            (Type::List(inner), element) => (list_path(at), inner.encode(element)),
+            (Type::Set(inner), element) => (inner.encode(element), Vec::new()),
             _ => (Vec::new(), Vec::new()),
         };
         Ok(elements.iter().enumerate().map(element).collect())
@@ -431,14 +432,19 @@ impl Node {
         changes: Vec<TableChange<RowKey>>,
     ) -> Result<Answer, Refused> {
         let mut conditions: Vec<(Option<RowKey>, &Condition)> = Vec::new();
-        for statement in checked.iter().filter(|of| of.write.condition != Condition::None) {
+        for statement in
+            checked.iter().filter(|statement| statement.write.condition != Condition::None)
+        {
             let row = match &statement.rows {
                 Rows::Keys(keys) => keys.first().cloned(),
                 _ => None,
             };
-            let kind = |of: &Condition| std::mem::discriminant(of);
+            let kind = |condition: &Condition| std::mem::discriminant(condition);
             let condition = &statement.write.condition;
-            if conditions.iter().any(|(of, other)| *of == row && kind(other) != kind(condition)) {
+            if conditions
+                .iter()
+                .any(|(written, other)| *written == row && kind(other) != kind(condition))
+            {
                 return refuse("two kinds of conditions for one row");
             }
             conditions.push((row, condition));
@@ -503,7 +509,7 @@ impl Node {
                     _ => Vec::new(),
                 };
                 (value, kind) = match kind {
-                    Type::Map(key, of) => {
+                    Type::Map(key, inner) => {
                         let key = key.value(element)?;
                         let found = elements.into_iter().find_map(|entry| match entry {
                             Datum::Collection(entry) if entry.first() == key.as_ref() => {
@@ -511,10 +517,10 @@ impl Node {
                             }
                             _ => None,
                         });
-                        (found, &**of)
+                        (found, &**inner)
                     }
-                    Type::List(of) => match Type::Int(4).value(element)? {
-                        Some(Datum::Int(at)) => (elements.get(at as usize).cloned(), &**of),
+                    Type::List(inner) => match Type::Int(4).value(element)? {
+                        Some(Datum::Int(at)) => (elements.get(at as usize).cloned(), &**inner),
                         _ => return refuse("null is no place"),
                     },
                     _ => return refuse(format!("{name} has no elements")),
@@ -523,8 +529,9 @@ impl Node {
             let mut any = false;
             for wanted in wanted {
                 let wanted = kind.value(wanted)?;
-                let wanted = wanted
-                    .filter(|of| !kind.is_collection() || *of != Datum::Collection(Vec::new()));
+                let wanted = wanted.filter(|value| {
+                    !kind.is_collection() || *value != Datum::Collection(Vec::new())
+                });
                 any |= match (&value, &wanted) {
                     (Some(value), Some(wanted)) => compare(*comparison, value, wanted),
                     (value, wanted) => match comparison {
@@ -559,21 +566,21 @@ fn find_row(
 /// Converts a JSON value to a literal of the given type.
 fn literal(value: &Value, kind: &Type) -> Literal {
     match (value, kind) {
-        (value, Type::Frozen(of)) => literal(value, of),
+        (value, Type::Frozen(inner)) => literal(value, inner),
         (Value::Null, _) => Literal::Null,
         (Value::Bool(value), _) => Literal::Boolean(*value),
         (Value::Number(number), _) => Literal::Number(number.to_string()),
         (Value::String(text), Type::Text) => Literal::Text(text.clone()),
         (Value::String(text), _) => Literal::Number(text.clone()),
-        (Value::Array(all), Type::Set(of)) => {
-            Literal::Set(all.iter().map(|value| literal(value, of)).collect())
+        (Value::Array(all), Type::Set(inner)) => {
+            Literal::Set(all.iter().map(|value| literal(value, inner)).collect())
         }
-        (Value::Array(all), Type::List(of)) => {
-            Literal::List(all.iter().map(|value| literal(value, of)).collect())
+        (Value::Array(all), Type::List(inner)) => {
+            Literal::List(all.iter().map(|value| literal(value, inner)).collect())
         }
-        (Value::Object(all), Type::Map(key, of)) => {
+        (Value::Object(all), Type::Map(key, inner)) => {
             let entry = |(name, value): (&String, &Value)| {
-                (literal(&Value::String(name.clone()), key), literal(value, of))
+                (literal(&Value::String(name.clone()), key), literal(value, inner))
             };
             Literal::Map(all.iter().map(entry).collect())
         }

@@ -18,7 +18,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
         for field in
             ["/error", "/loaded", "/job/error", "/checkpoints", "/restart", "/state_backend"]
         {
-            let [recorded, got] = [recorded, &got].map(|of| match of.pointer(field) {
+            let [recorded, got] = [recorded, &got].map(|json| match json.pointer(field) {
                 Some(value) if field.ends_with("error") || value["error"].is_string() => {
                     json!("an error")
                 }
@@ -46,7 +46,7 @@ fn read(files: &Value, version: FlinkVersion) -> Value {
     };
     let loaded: Value = config.loaded().collect();
     let (checkpoints, retention) =
-        match config.checkpoints().and_then(|of| Ok((of, retention(&config)?))) {
+        match config.checkpoints().and_then(|checkpoints| Ok((checkpoints, retention(&config)?))) {
             Ok(both) => both,
             Err(problem) => return json!({ "loaded": loaded, "job": error(problem) }),
         };
@@ -76,16 +76,16 @@ fn retention(config: &FlinkConfig) -> Result<&'static str, Diagnostic> {
     )
 }
 
-fn checkpoints_json(of: FlinkCheckpoints, retention: &str) -> Option<Value> {
+fn checkpoints_json(checkpoints: FlinkCheckpoints, retention: &str) -> Option<Value> {
     Some(json!({
-        "interval_ms": of.interval?.as_millis(),
-        "timeout_ms": of.timeout.as_millis(),
-        "min_pause_ms": of.min_pause.as_millis(),
-        "max_concurrent": of.max_concurrent,
-        "exactly_once": of.is_exactly_once,
-        "unaligned": of.is_unaligned,
-        "aligned_timeout_ms": of.aligned_timeout.as_millis(),
-        "tolerable_failures": of.tolerable_failures,
+        "interval_ms": checkpoints.interval?.as_millis(),
+        "timeout_ms": checkpoints.timeout.as_millis(),
+        "min_pause_ms": checkpoints.min_pause.as_millis(),
+        "max_concurrent": checkpoints.max_concurrent,
+        "exactly_once": checkpoints.is_exactly_once,
+        "unaligned": checkpoints.is_unaligned,
+        "aligned_timeout_ms": checkpoints.aligned_timeout.as_millis(),
+        "tolerable_failures": checkpoints.tolerable_failures,
         "retention": retention,
     }))
 }

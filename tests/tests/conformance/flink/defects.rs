@@ -51,7 +51,7 @@ fn text_of(case: &Json) -> &str {
 }
 
 fn is_recorded(case: &Json, (outputs, error): &JobResult) -> bool {
-    ["phase", "step"].iter().all(|of| error[of] == case["error"][of])
+    ["phase", "step"].iter().all(|field| error[field] == case["error"][field])
         && difference(case, outputs, error["step"].as_u64().unwrap_or(u64::MAX)).is_none()
 }
 
@@ -164,14 +164,14 @@ fn repair_shape(value: &mut Json, ty: SqlType) {
     match (ty, &mut *value) {
         (SqlType::Char(_) | SqlType::Varchar(_), _) => {}
         (SqlType::Array(ty), Json::Array(all)) => {
-            all.iter_mut().for_each(|of| repair_shape(of, *ty))
+            all.iter_mut().for_each(|value| repair_shape(value, *ty))
         }
         (SqlType::Map((_, ty)), Json::Object(all)) => {
-            all.values_mut().for_each(|of| repair_shape(of, *ty));
+            all.values_mut().for_each(|value| repair_shape(value, *ty));
         }
         (SqlType::Row(row), Json::Object(all)) => {
             for (name, ty) in &row.fields {
-                all.get_mut(name).into_iter().for_each(|of| repair_shape(of, *ty));
+                all.get_mut(name).into_iter().for_each(|value| repair_shape(value, *ty));
             }
         }
         (_, Json::Array(_) | Json::Object(_)) => {
@@ -184,7 +184,7 @@ fn repair_shape(value: &mut Json, ty: SqlType) {
 fn wrong_shape(table: &TableDescription, record: &Json) -> Option<[Vec<Json>; 2]> {
     let mut row = parsed(&record["value"]);
     for column in &table.columns {
-        row.get_mut(&column.name).into_iter().for_each(|of| repair_shape(of, column.ty));
+        row.get_mut(&column.name).into_iter().for_each(|value| repair_shape(value, column.ty));
     }
     (row != parsed(&record["value"]))
         .then(|| [Vec::new(), vec![with(record, "value", row.to_string())]])
@@ -192,11 +192,13 @@ fn wrong_shape(table: &TableDescription, record: &Json) -> Option<[Vec<Json>; 2]
 
 /// Flink spoils or drops the row of such a record. The rows of all other records must be equal.
 fn shape_spoils_the_row(case: &Json, script: &Script, result: &JobResult) -> bool {
-    let [(others, _), right] = with_records(case, script, wrong_shape).map(|of| run_script(&of));
+    let [(others, _), right] =
+        with_records(case, script, wrong_shape).map(|changed| run_script(&changed));
     let has_others = |(place, ours): (&String, &Vec<Json>)| {
         let mut recorded = lines(case, place, list(&case["outputs"][place]), u64::MAX).into_iter();
         let others = lines(case, place, &others[place], u64::MAX);
-        recorded.len() <= ours.len() && others.iter().all(|line| recorded.any(|of| of == *line))
+        recorded.len() <= ours.len()
+            && others.iter().all(|line| recorded.any(|other| other == *line))
     };
     has_no_error(case, result) && right == *result && result.0.iter().all(has_others)
 }
@@ -211,8 +213,10 @@ fn required_value_is_invented(case: &Json, script: &Script, (outputs, error): &J
     let missing = tables.filter_map(|table| {
         list(&case["inputs"][&table.place]).iter().find_map(|record| {
             let row = Some(parsed(&record["value"])).filter(Json::is_object)?;
-            let column =
-                table.columns.iter().find(|of| of.is_not_null && row[&of.name].is_null())?;
+            let column = table
+                .columns
+                .iter()
+                .find(|column| column.is_not_null && row[&column.name].is_null())?;
             Some((step_of(record), format!("`{}` is NOT NULL, but has no value", column.name)))
         })
     });
@@ -233,7 +237,9 @@ fn tombstone_is_refused(case: &Json, script: &Script, result: &JobResult) -> boo
     let nullable = run_script(&with(case, "script", constraint.replace_all(text_of(case), "$1")));
     let only = |tombstones: bool, (outputs, _): &JobResult| {
         let mut outputs = outputs.clone();
-        outputs.values_mut().for_each(|all| all.retain(|of| of["value"].is_null() == tombstones));
+        outputs
+            .values_mut()
+            .for_each(|all| all.retain(|record| record["value"].is_null() == tombstones));
         outputs
     };
     let (tombstones, failed) = (only(true, result), case["error"]["step"].as_u64());
@@ -249,8 +255,10 @@ fn tombstone_is_refused(case: &Json, script: &Script, result: &JobResult) -> boo
 /// Our result must be the recording, with null in each sum from the overflow of its key on.
 fn sum_starts_again(case: &Json, script: &Script, result: &JobResult) -> bool {
     let is_right = |table: &TableDescription| {
-        let change = |of: &Json| (step_of(of), of["key"].to_string(), parsed(&of["value"]));
-        let sums = || table.columns.iter().filter(|of| matches!(of.ty, SqlType::Decimal(38, _)));
+        let change =
+            |record: &Json| (step_of(record), record["key"].to_string(), parsed(&record["value"]));
+        let sums =
+            || table.columns.iter().filter(|column| matches!(column.ty, SqlType::Decimal(38, _)));
         let (mut right, mut latest) = (Vec::new(), BTreeMap::<String, Json>::new());
         let mut overflowed = Vec::new();
         for (step, key, mut row) in list(&case["outputs"][&table.place]).iter().map(change) {
@@ -277,7 +285,8 @@ fn sum_starts_again(case: &Json, script: &Script, result: &JobResult) -> bool {
 /// Returns the case with only inserts: one for each row that its tables have at the end.
 fn with_final_rows(case: &Json, script: &Script) -> Json {
     let mut case = case.clone();
-    for table in script.sources().into_iter().filter(|of| of.mode != ChangelogMode::Insert) {
+    for table in script.sources().into_iter().filter(|source| source.mode != ChangelogMode::Insert)
+    {
         let mut live: Vec<Json> = Vec::new();
         for record in list(&case["inputs"][&table.place]) {
             let (event, mut record) = (parsed(&record["value"]), record.clone());
@@ -300,10 +309,11 @@ fn with_final_rows(case: &Json, script: &Script) -> Json {
 /// Returns the rows that an upsert sink has at the end.
 fn final_table(case: &Json, place: &str, records: &[Json]) -> Vec<String> {
     let key = |record: &Json| record[if record["key"].is_null() { "value" } else { "key" }].clone();
-    let last: BTreeMap<_, _> = records.iter().map(|of| (key(of).to_string(), of)).collect();
+    let last: BTreeMap<_, _> =
+        records.iter().map(|record| (key(record).to_string(), record)).collect();
     let live = last.into_values().filter(|record| !record["value"].is_null());
     let live: Vec<Json> =
-        live.map(|of| json!({ "key": of["key"], "value": of["value"] })).collect();
+        live.map(|record| json!({ "key": record["key"], "value": record["value"] })).collect();
     lines(case, place, &live, u64::MAX)
 }
 
@@ -331,7 +341,7 @@ fn join_leaves_stale_rows(case: &Json, script: &Script, result: &JobResult) -> b
     script
         .outputs()
         .iter()
-        .all(|of| of.target.is_some_and(|of| of.accepts == ChangelogMode::Upsert))
+        .all(|output| output.target.is_some_and(|table| table.accepts == ChangelogMode::Upsert))
         && result.0.iter().all(|(place, records)| is_right(place, records))
         && right.keys().any(|place| !is_right(place, list(&case["outputs"][place])))
 }
@@ -340,8 +350,8 @@ fn join_leaves_stale_rows(case: &Json, script: &Script, result: &JobResult) -> b
 pub(super) fn rule_for(case: &Json, result: &JobResult) -> Option<&'static str> {
     let has_run = case["error"].is_null() || case["error"]["phase"] == "run";
     let script = parse(case).ok().filter(|script| has_run && !script.outputs().is_empty())?;
-    let records = RECORD_DEFECTS.map(|(of, rule)| (with_records(case, &script, of), rule));
-    let calls = CALL_DEFECTS.map(|(name, of, rule)| (with_calls(case, name, of), rule));
+    let records = RECORD_DEFECTS.map(|(repair, rule)| (with_records(case, &script, repair), rule));
+    let calls = CALL_DEFECTS.map(|(name, repair, rule)| (with_calls(case, name, repair), rule));
     for ([flink, right], rule) in records.into_iter().chain(calls) {
         if is_recorded(case, &run_script(&flink)) && run_script(&right) == *result {
             return Some(rule);

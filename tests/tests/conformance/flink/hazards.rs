@@ -22,7 +22,10 @@ fn cases() -> impl Iterator<Item = (String, Json)> {
 fn found(case: &Json, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
     let (script, text) = (parse(case).unwrap(), case["script"].as_str().unwrap());
     let sinks = script.check(text, &(0..300), asked, &|_, _| ()).unwrap();
-    let found = sinks.iter().flat_map(|of| &of.findings).map(|of| Some(of.cause.as_ref()?.kind));
+    let found = sinks
+        .iter()
+        .flat_map(|sink| &sink.findings)
+        .map(|finding| Some(finding.cause.as_ref()?.kind));
     let unjudged = sinks.iter().filter(|sink| sink.tried.iter().all(|(_, cases)| *cases == 0));
     found.chain(unjudged.map(|_| None)).collect()
 }
@@ -46,7 +49,10 @@ fn half_of_the_realistic_jobs_are_clear() {
     let jobs = cases().filter(|(name, _)| name.starts_with("job-"));
     let found: Vec<_> = jobs.map(|(name, case)| (found(&case, &[]), name)).collect();
     assert!(found.iter().all(|(kinds, _)| !kinds.contains(&None)), "{found:?}");
-    assert!(2 * found.iter().filter(|of| of.0.is_empty()).count() >= found.len(), "{found:?}");
+    assert!(
+        2 * found.iter().filter(|finding| finding.0.is_empty()).count() >= found.len(),
+        "{found:?}"
+    );
 }
 
 #[test]

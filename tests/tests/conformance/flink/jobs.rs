@@ -74,8 +74,10 @@ fn to_json(record: &Record, step: u64) -> Json {
 fn inputs_of(case: &Json, script: &Script, table: &TableDescription) -> Vec<Input> {
     if table.connector == TableConnector::Generator {
         let tables = script.generate(1, 100).unwrap_or_default().into_iter();
-        let records = tables.filter(|of| of.table == table.name).flat_map(|of| of.records);
-        let records = records.map(|of| Record::from_value(Instant::ZERO, of.value.as_deref()));
+        let records =
+            tables.filter(|input| input.table == table.name).flat_map(|input| input.records);
+        let records =
+            records.map(|record| Record::from_value(Instant::ZERO, record.value.as_deref()));
         return (0..).zip(records).map(|(offset, record)| (0, Root(offset), record)).collect();
     }
     let is_read = |place: &str| {
@@ -130,10 +132,14 @@ impl JobRun<'_> {
 
     fn write(&mut self, step: u64, published: StepOutputs<'_>) -> Result<(), ComponentError> {
         for (sink, tuples) in published {
-            let table =
-                self.script.outputs().iter().find(|of| of.sink == sink).and_then(|of| of.target);
+            let table = self
+                .script
+                .outputs()
+                .iter()
+                .find(|output| output.sink == sink)
+                .and_then(|output| output.target);
             let Some((table, codec)) =
-                table.and_then(|of| Some((of, self.script.codec(&of.name)?)))
+                table.and_then(|table| Some((table, self.script.codec(&table.name)?)))
             else {
                 continue;
             };
@@ -185,7 +191,7 @@ fn database_row(row: &Json) -> String {
         other => other.clone(),
     };
     let columns = row.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
-    Json::Object(columns.map(|(name, of)| (name.clone(), value(of))).collect()).to_string()
+    Json::Object(columns.map(|(name, json)| (name.clone(), value(json))).collect()).to_string()
 }
 
 /// Returns one line per record, in an order that does not depend on chance.
@@ -210,7 +216,8 @@ pub(super) fn lines(case: &Json, place: &str, records: &[Json], end: u64) -> Vec
         let step = if case["order"] == "final-table" { 0 } else { step_of(record) };
         (step, key, value + &more.collect::<String>())
     };
-    let mut lines: Vec<_> = records.iter().filter(|of| step_of(of) < end).map(line).collect();
+    let mut lines: Vec<_> =
+        records.iter().filter(|record| step_of(record) < end).map(line).collect();
     match case["order"].as_str() {
         Some("exact") if !place.starts_with("jdbc:") => {}
         Some("per-key") if has("key") => lines.sort_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1))),
@@ -242,14 +249,17 @@ pub(super) fn run_script(case: &Json) -> JobResult {
     }
     let topology = script.topology("case").expect("it is planned").build().expect("it is valid");
     let sources = script.sources().into_iter().filter(|table| topology.find(&table.name).is_some());
-    let mut sources: Vec<_> = sources.map(|of| (of, inputs_of(case, &script, of))).collect();
+    let mut sources: Vec<_> =
+        sources.map(|source| (source, inputs_of(case, &script, source))).collect();
     sources.sort_by_key(|(table, _)| table.connector != TableConnector::Jdbc);
     let mut outputs = Outputs::new();
     for table in script.outputs().iter().filter_map(|output| output.target) {
         let rows = list(&case["inputs"][&table.place]).iter();
         let rows = rows.filter(|_| table.connector == TableConnector::Jdbc);
-        outputs
-            .insert(table.place.clone(), rows.map(|of| json!({ "value": of["value"] })).collect());
+        outputs.insert(
+            table.place.clone(),
+            rows.map(|row| json!({ "value": row["value"] })).collect(),
+        );
     }
     let job = StepRun::new(&script, &topology);
     let mut job = JobRun { case, script: &script, job, sources, outputs };
@@ -277,7 +287,8 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let ((outputs, error), recorded) = (&result, &case["error"]);
     // A refusal for a feature that we lack is not Flink's refusal, even at the same statement.
     let is_lacking = error["message"].as_str().is_some_and(|why| why.contains(" supported"));
-    let is_same_error = ["phase", "statement", "step"].iter().all(|of| error[of] == recorded[of]);
+    let is_same_error =
+        ["phase", "statement", "step"].iter().all(|field| error[field] == recorded[field]);
     let first = match is_same_error && !is_lacking {
         true => difference(case, outputs, error["step"].as_u64().unwrap_or(u64::MAX)),
         false => Some(format!("  error\n    got      {error}\n    recorded {recorded}")),

@@ -35,10 +35,10 @@ pub(crate) fn run(case: &Value) -> Outcome {
     let twin =
         Scenario::parse(&fs::read_to_string(out.join("scenario.toml")).unwrap(), name).unwrap();
 
-    let list = |of: &Value| of.as_array().cloned().unwrap_or_default();
+    let list = |json: &Value| json.as_array().cloned().unwrap_or_default();
     let job = &case["rest"][format!("/jobs/{}", case["job_id"].as_str().unwrap())];
     let name_of = |id: &Value| {
-        let at = list(&job["vertices"]).iter().position(|of| of["id"] == *id).unwrap();
+        let at = list(&job["vertices"]).iter().position(|vertex| vertex["id"] == *id).unwrap();
         report["vertices"][at]["name"].as_str().unwrap()
     };
     assert_eq!(twin.topology.vertices.len(), list(&job["plan"]["nodes"]).len());
@@ -68,9 +68,10 @@ pub(crate) fn run(case: &Value) -> Outcome {
     }
     let shares = list(&report["vertices"])
         .into_iter()
-        .flat_map(|of| [of["busy"].clone(), of["busiest_task"].clone()]);
-    let apart = shares
-        .filter_map(|of| Some((of["real"].as_f64()? - of["simulated"].as_f64().unwrap()).abs()));
+        .flat_map(|vertex| [vertex["busy"].clone(), vertex["busiest_task"].clone()]);
+    let apart = shares.filter_map(|share| {
+        Some((share["real"].as_f64()? - share["simulated"].as_f64().unwrap()).abs())
+    });
     figures.push(("points between busy shares", 100.0 * apart.fold(0.0, f64::max), 0.0..10.0));
     for (label, real, simulated) in
         [("resumed", "output_resumed_ms", "resumed"), ("caught up", "caught_up_ms", "mean")]

@@ -208,7 +208,8 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         changelog.extend(published.iter().map(|row| (after, change(&row[0], &row[1..]))));
     }
     let input = topology.spouts().map(|spout| {
-        let records = read.iter().filter(|of| of.0 == spout.name).map(|of| of.1.clone());
+        let records =
+            read.iter().filter(|entry| entry.0 == spout.name).map(|entry| entry.1.clone());
         ReadPartition::only(&spout.name, records)
     });
     let (input, late) = (input.collect::<Vec<_>>(), harness.late());

@@ -39,7 +39,10 @@ const LOG: &str = "'connector' = 'log'";
 /// Returns the records of a job's inputs, as rows of the first script that reads their table.
 fn records(job: &Json, scripts: [&Script; 2]) -> Vec<(String, Record)> {
     let record = |row: &Json| {
-        let table = scripts.iter().flat_map(|of| of.sources()).find(|of| row[0] == of.name)?;
+        let table = scripts
+            .iter()
+            .flat_map(|script| script.sources())
+            .find(|source| row[0] == source.name)?;
         let columns = table.columns.iter().filter(|column| column.is_written());
         let values =
             list(row)[1..].iter().zip(columns).map(|(value, column)| match value.as_i64() {
@@ -63,11 +66,11 @@ fn difference(got: &SinkChanges, recorded: [&Json; 2], is_ordered: bool) -> Opti
         Ok(number) => number.to_string(),
         Err(_) => timestamp_millis(&text).map_or(text, |time| time.to_string()),
     };
-    let value = |of: &Value| plain(of.as_str().map_or_else(|| of.to_string(), String::from));
+    let value = |json: &Value| plain(json.as_str().map_or_else(|| json.to_string(), String::from));
     let mut sinks = BTreeMap::<String, [Vec<Vec<String>>; 2]>::new();
     for (sink, rows) in got {
         sinks.entry(sink.clone()).or_default()[0]
-            .extend(rows.iter().map(|of| of.iter().map(value).collect()));
+            .extend(rows.iter().map(|row| row.iter().map(value).collect()));
     }
     for row in recorded.into_iter().flat_map(list) {
         sinks.entry(text(&row[0])).or_default()[1]
@@ -113,12 +116,12 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let is_ordered = |script: &Script| {
         script.settings().parallelism.unwrap_or(1) == 1
             && script.settings().mini_batch().is_none()
-            && script.sources().iter().all(|of| !of.place.starts_with("kafka:"))
+            && script.sources().iter().all(|source| !source.place.starts_with("kafka:"))
     };
     let ends = |job: &'_ Json| [job["outputs"].clone(), job["outputs_at_end"].clone()];
     let outputs = start.outputs.clone().unwrap_or_default();
     let mut compared =
-        vec![(&findings.before, [before, &case["stop"]].map(|of| of["outputs"].clone()), &old)];
+        vec![(&findings.before, [before, &case["stop"]].map(|step| step["outputs"].clone()), &old)];
     if phase.is_none() {
         compared.push((&outputs, ends(after), &new));
         compared.push((&findings.uninterrupted, ends(&case["uninterrupted"]), &new));

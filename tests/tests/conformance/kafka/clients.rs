@@ -110,7 +110,7 @@ impl<'a> Replayer<'a> {
         if !self.has_flag("partitions_by_appearance") {
             return partition.into();
         }
-        let known = self.seen_partitions.iter().position(|one| *one == partition);
+        let known = self.seen_partitions.iter().position(|other| *other == partition);
         let rank = known.unwrap_or_else(|| {
             self.seen_partitions.push(partition);
             self.seen_partitions.len() - 1
@@ -230,7 +230,9 @@ impl<'a> Replayer<'a> {
         for name in self.polling_members() {
             let Some(member) = self.members.get_mut(name) else { continue };
             let (owns, changes) = (member.assignment(), std::mem::take(&mut member.changes));
-            let names = |all: &[_]| Value::from_iter(all.iter().map(|one| self.short_name(one)));
+            let names = |all: &[_]| {
+                Value::from_iter(all.iter().map(|partition| self.short_name(partition)))
+            };
             let mut row = json!({"member": name, "owns": names(&owns)});
             if self.has_flag("events") && !changes.is_empty() {
                 let label = |change| format!("{change:?}").to_lowercase();

@@ -200,7 +200,8 @@ impl<'a> Replayer<'a> {
         while stable_rounds < 20 {
             self.advance(100);
             let segments = self.topics.log(partition)?.segments().iter();
-            let current: Vec<_> = segments.map(|one| (one.base, one.batches.clone())).collect();
+            let current: Vec<_> =
+                segments.map(|segment| (segment.base, segment.batches.clone())).collect();
             stable_rounds = if current == before { stable_rounds + 1 } else { 0 };
             before = current;
         }

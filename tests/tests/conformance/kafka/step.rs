@@ -16,7 +16,7 @@ impl<'a> Step<'a> {
 
     /// Fails if the step has a field that is not in the space-separated list `known`.
     pub(crate) fn check_fields(self, known: &str) -> Result<(), CaseError> {
-        match self.0.keys().find(|key| *key != "do" && !known.split(' ').any(|one| one == *key)) {
+        match self.0.keys().find(|key| *key != "do" && !known.split(' ').any(|name| name == *key)) {
             Some(key) => Err(format!("the field `{key}` of {} is not known", self.text("do")?)),
             None => Ok(()),
         }

@@ -40,7 +40,8 @@ pub(crate) fn run(case: &Value) -> Outcome {
             return Outcome::NotRun(what.leak());
         }
     };
-    let normalize = |events: &[Value]| events.iter().map(|it| normalize(it, &server)).collect();
+    let normalize =
+        |events: &[Value]| events.iter().map(|event| normalize(event, &server)).collect();
     let recorded: Vec<Value> = normalize(case["events"].as_array().expect("a case has events"));
     let steps = case["steps"].as_array().expect("a case has steps");
     let difference = crate::first_difference(steps, &recorded, &normalize(&events));
@@ -143,10 +144,11 @@ fn to_json(step: usize, event: &DebeziumEvent) -> Value {
 /// Returns the parts of an event that are compared.
 fn normalize(event: &Value, server: &Server) -> Value {
     let mut tables = server.database.schema().tables.iter();
-    let table = tables.find(|(_, of)| event["topic"] == format!("{}.{}", of.namespace, of.name));
+    let table =
+        tables.find(|(_, table)| event["topic"] == format!("{}.{}", table.namespace, table.name));
     let details = table.map(|(id, _)| &server.details[id]);
     let field = |(name, value): (&String, &Value)| {
-        let ty = details.and_then(|of| Some(of.types[of.column(name).ok()?]));
+        let ty = details.and_then(|table| Some(table.types[table.column(name).ok()?]));
         let value = match (ty, value.as_str()) {
             (Some(SqlType::Numeric(_) | SqlType::Float | SqlType::Other), _) => {
                 json!(!value.is_null())

@@ -130,7 +130,7 @@ impl Server {
             let zero = if matches!(ty, SqlType::Text | SqlType::Char(_)) { "" } else { "0" };
             column.zero = cast(zero.into(), *ty)?;
             column.default =
-                default.evaluate(&[]).and_then(|it| cast(it, *ty)).unwrap_or(Value::Null);
+                default.evaluate(&[]).and_then(|value| cast(value, *ty)).unwrap_or(Value::Null);
         }
         self.details.insert(id, details);
         Ok(self.database.change_schema(Some(txn), |schema| {
@@ -548,7 +548,7 @@ impl Server {
                 Ok(self.database.change_schema(Some(txn), |schema| {
                     let is_dropped = |id: &TableId, table: &TableSchema| {
                         dropped.contains(id)
-                            || table.partition_of.is_some_and(|of| dropped.contains(&of))
+                            || table.partition_of.is_some_and(|parent| dropped.contains(&parent))
                     };
                     schema.tables.retain(|id, table| !is_dropped(id, table));
                     for table in schema.tables.values_mut() {
@@ -651,7 +651,7 @@ impl Server {
                 let mut dropped = Publication::default();
                 self.add_published(&mut dropped, parser)?;
                 let stays =
-                    |of: &PublishedTable| dropped.tables.iter().all(|g| g.table != of.table);
+                    |table: &PublishedTable| dropped.tables.iter().all(|g| g.table != table.table);
                 publication.tables.retain(stays);
                 publication.namespaces.retain(|name| !dropped.namespaces.contains(name));
             }

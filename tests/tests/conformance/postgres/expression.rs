@@ -74,13 +74,13 @@ impl Parser {
 
     /// Parses an optional `is null`, `in (...)`, `between` or `like` that follows `operand`.
     fn postfix_predicate(&mut self, operand: &Expression) -> Result<Option<Expression>, Failure> {
-        let of = || operand.clone();
+        let subject = || operand.clone();
         if self.eat("is") {
             let is_not = self.eat("not");
             let test = if self.eat("distinct from") {
-                call("not", vec![call("same", vec![of(), self.binary(COMPARISON_LEVEL + 1)?])])
+                call("not", vec![call("same", vec![subject(), self.binary(COMPARISON_LEVEL + 1)?])])
             } else {
-                call("same", vec![of(), self.primary()?])
+                call("same", vec![subject(), self.primary()?])
             };
             return Ok(Some(if is_not { call("not", vec![test]) } else { test }));
         }
@@ -89,16 +89,16 @@ impl Parser {
             self.next();
         }
         let test = if self.eat("in") {
-            let equal = |one| call("=", vec![of(), one]);
+            let equal = |item| call("=", vec![subject(), item]);
             let all = self.paren_list(Parser::expression)?.into_iter().map(equal);
             all.reduce(|one, other| call("or", vec![one, other]))
         } else if self.eat("between") {
-            let low = call(">=", vec![of(), self.binary(COMPARISON_LEVEL + 1)?]);
+            let low = call(">=", vec![subject(), self.binary(COMPARISON_LEVEL + 1)?]);
             self.expect("and")?;
-            let high = call("<=", vec![of(), self.binary(COMPARISON_LEVEL + 1)?]);
+            let high = call("<=", vec![subject(), self.binary(COMPARISON_LEVEL + 1)?]);
             Some(call("and", vec![low, high]))
         } else if self.eat("like") {
-            Some(call("like", vec![of(), self.binary(COMPARISON_LEVEL + 1)?]))
+            Some(call("like", vec![subject(), self.binary(COMPARISON_LEVEL + 1)?]))
         } else {
             None
         };
@@ -171,7 +171,8 @@ impl Parser {
         let mut cases = Vec::new();
         while self.eat("when") {
             let when = self.expression()?;
-            let when = operand.iter().fold(when, |when, of| call("=", vec![of.clone(), when]));
+            let when =
+                operand.iter().fold(when, |when, operand| call("=", vec![operand.clone(), when]));
             self.expect("then")?;
             cases.push((when, self.expression()?));
         }
@@ -235,8 +236,8 @@ impl Expression {
             Expression::Value(value) => Ok(value.clone()),
             Expression::Default => unknown("DEFAULT in an expression"),
             Expression::Column(table, name) => {
-                let matches_table = |(of, _, _): &&(&str, &[String], &[Value])| {
-                    table.as_deref().is_none_or(|table| table == *of)
+                let matches_table = |(owner, _, _): &&(&str, &[String], &[Value])| {
+                    table.as_deref().is_none_or(|table| table == *owner)
                 };
                 let value = |(_, names, values): &(&str, &[String], &[Value])| {
                     let at = names.iter().position(|own| own == name)?;
@@ -264,7 +265,7 @@ impl Expression {
 
 /// Whether a condition is true for a row. An absent condition is true.
 pub(super) fn holds(condition: Option<&Expression>, scope: &Scope) -> Result<bool, Failure> {
-    condition.map_or(Ok(true), |of| Ok(of.evaluate(scope)? == Value::Bool(true)))
+    condition.map_or(Ok(true), |condition| Ok(condition.evaluate(scope)? == Value::Bool(true)))
 }
 
 /// Formats a value as PostgreSQL does.
@@ -377,14 +378,14 @@ fn apply(name: &str, values: &[Value]) -> Result<Value, Failure> {
             })
         }
         ("||", [one, other]) => (text(one) + &text(other)).into(),
-        ("repeat", [of, Value::Int(times)]) => text(of).repeat((*times).max(0) as usize).into(),
-        ("length" | "char_length", [of]) => Value::Int(text(of).chars().count() as i64),
-        ("upper", [of]) => text(of).to_uppercase().into(),
-        ("lower", [of]) => text(of).to_lowercase().into(),
-        ("abs", [Value::Int(of)]) => Value::Int(of.abs()),
+        ("repeat", [arg, Value::Int(times)]) => text(arg).repeat((*times).max(0) as usize).into(),
+        ("length" | "char_length", [arg]) => Value::Int(text(arg).chars().count() as i64),
+        ("upper", [arg]) => text(arg).to_uppercase().into(),
+        ("lower", [arg]) => text(arg).to_lowercase().into(),
+        ("abs", [Value::Int(arg)]) => Value::Int(arg.abs()),
         ("greatest", _) => values.iter().max().cloned().unwrap_or(Value::Null),
         ("least", _) => values.iter().min().cloned().unwrap_or(Value::Null),
-        ("like", [of, pattern]) => is_like(&text(of), &text(pattern)).into(),
+        ("like", [arg, pattern]) => is_like(&text(arg), &text(pattern)).into(),
         _ => return unknown(format!("{name} of {} values", values.len())),
     })
 }

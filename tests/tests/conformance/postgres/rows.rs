@@ -446,7 +446,7 @@ fn alias(parser: &mut Parser, name: String) -> Result<String, Failure> {
 
 /// Returns a table and all its partitions, recursively.
 fn with_partitions(schema: &DatabaseSchema, table: TableId) -> Vec<TableId> {
-    let parts = schema.tables.iter().filter(|(_, of)| of.partition_of == Some(table));
+    let parts = schema.tables.iter().filter(|(_, other)| other.partition_of == Some(table));
     let parts = parts.flat_map(|(id, _)| with_partitions(schema, *id));
     [table].into_iter().chain(parts).collect()
 }
@@ -523,7 +523,8 @@ impl Writer<'_, '_> {
                 on_row(self, row.collect::<Result<_, _>>()?)
             }),
             SourceKind::Series(first, last, step) => {
-                let number = |of: &Expression| of.evaluate(&[]).map(|value| value.as_int());
+                let number =
+                    |expression: &Expression| expression.evaluate(&[]).map(|value| value.as_int());
                 let (Some(first), Some(last), Some(step)) =
                     (number(first)?, number(last)?, number(step)?)
                 else {
@@ -614,7 +615,8 @@ impl Writer<'_, '_> {
         let scope = [("", &details.columns[..], values)];
         let key = details.partition_key.iter().map(|part| part.evaluate(&scope));
         let key = key.collect::<Result<Vec<Value>, Failure>>()?;
-        let parts = self.schema.tables.iter().filter(|(_, of)| of.partition_of == Some(table));
+        let parts =
+            self.schema.tables.iter().filter(|(_, other)| other.partition_of == Some(table));
         let parts: Vec<TableId> = parts.map(|(id, _)| *id).collect();
         let contains_key = |id: &&TableId| match &self.details[*id].bound {
             Bound::Default => false,
@@ -686,11 +688,11 @@ impl Writer<'_, '_> {
         for (at, expression) in set {
             // A column that is assigned to itself does not count as changed.
             let column_name = &self.details[&table].columns[*at];
-            let is_same_column = |of: &Option<String>, name| {
-                name == column_name && of.as_deref() != Some("excluded")
+            let is_same_column = |qualifier: &Option<String>, name| {
+                name == column_name && qualifier.as_deref() != Some("excluded")
             };
-            if let Expression::Column(of, name) = expression
-                && is_same_column(of, name)
+            if let Expression::Column(qualifier, name) = expression
+                && is_same_column(qualifier, name)
                 && expression.evaluate(scope)? == old[*at]
             {
                 continue;
@@ -703,7 +705,7 @@ impl Writer<'_, '_> {
         }
         self.finish_row(table, &mut values)?;
         let generated = self.details[&table].generated.iter().enumerate();
-        changed.extend(generated.filter(|(_, of)| of.is_some()).map(|(at, _)| at));
+        changed.extend(generated.filter(|(_, expression)| expression.is_some()).map(|(at, _)| at));
         if let Some(parent) = self.schema.tables[&table].partition_of {
             let leaf = self.partition(parent, &values)?;
             if leaf != table {

@@ -61,7 +61,7 @@ impl Operator {
         })();
         done.map_err(|error| error.to_string())?;
         let emitted = self.task.take_emitted();
-        let is_late = emitted.iter().any(|one| one.stream == LATE);
+        let is_late = emitted.iter().any(|tuple| tuple.stream == LATE);
         Ok((!is_late).then(|| emitted.iter().map(to_record).collect()))
     }
 }
@@ -69,8 +69,9 @@ impl Operator {
 fn to_record(emitted: &Emitted) -> Record {
     match &emitted.values[..] {
         [key, start, end, _, Value::List(all)] => {
-            let times = all.iter().filter_map(|one| unpack(one).1.as_int());
-            let joined = all.iter().map(|one| unpack(one).0.clone()).reduce(|a, b| join(&a, &b));
+            let times = all.iter().filter_map(|element| unpack(element).1.as_int());
+            let joined =
+                all.iter().map(|element| unpack(element).0.clone()).reduce(|a, b| join(&a, &b));
             let key = Value::List(Arc::new([key.clone(), start.clone(), end.clone()].into()));
             (key, times.max().unwrap_or_default(), joined.unwrap_or(Value::Null))
         }
@@ -105,9 +106,9 @@ pub(crate) fn row((key, time, value): &Record) -> Json {
         other => json!(text(other)),
     };
     match (key, value) {
-        (Value::List(of), value) => json!({
-            "timestamp": time, "key": plain(&of[0]), "value": plain(value),
-            "window": [plain(&of[1]), plain(&of[2])]
+        (Value::List(pair), value) => json!({
+            "timestamp": time, "key": plain(&pair[0]), "value": plain(value),
+            "window": [plain(&pair[1]), plain(&pair[2])]
         }),
         (_, Value::List(seen)) => {
             json!({"timestamp": time, "value": plain(&seen[0]), "stream_time": plain(&seen[1])})

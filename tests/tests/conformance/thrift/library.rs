@@ -51,15 +51,15 @@ fn random_type(rng: &mut RandomStream, depth: u32) -> ThriftType {
     TYPES[rng.below(if depth == 0 { 8 } else { 12 }) as usize]
 }
 
-fn random_value(of: ThriftType, rng: &mut RandomStream, depth: u32) -> Tree {
+fn random_value(ty: ThriftType, rng: &mut RandomStream, depth: u32) -> Tree {
     // The shift makes all bit lengths equally likely.
     let number = rng.next_u64() as i64 >> rng.below(64);
     let len = rng.below(if depth == 0 { 200 } else { 18 }) as usize;
     let deeper = depth.saturating_sub(1);
-    let random_items = |draw: &mut RandomStream, of| -> Vec<Tree> {
-        (0..len).map(|_| random_value(of, draw, deeper)).collect()
+    let random_items = |draw: &mut RandomStream, ty| -> Vec<Tree> {
+        (0..len).map(|_| random_value(ty, draw, deeper)).collect()
     };
-    match of {
+    match ty {
         ThriftType::Bool => Tree::Bool(number & 1 == 1),
         ThriftType::I8 => Tree::I8(number as i8),
         ThriftType::I16 => Tree::I16(number as i16),
@@ -69,18 +69,18 @@ fn random_value(of: ThriftType, rng: &mut RandomStream, depth: u32) -> Tree {
         ThriftType::Binary => Tree::Binary((0..len).map(|_| rng.next_u64() as u8).collect()),
         ThriftType::Uuid => Tree::Uuid([number as u8; 16]),
         ThriftType::List => {
-            let of = random_type(rng, deeper);
-            Tree::List(of, random_items(rng, of))
+            let ty = random_type(rng, deeper);
+            Tree::List(ty, random_items(rng, ty))
         }
         ThriftType::Set => {
-            let of = random_type(rng, 0);
-            Tree::set(of, random_items(rng, of))
+            let ty = random_type(rng, 0);
+            Tree::set(ty, random_items(rng, ty))
         }
         ThriftType::Map => {
-            let of = [random_type(rng, 0), random_type(rng, deeper)];
-            let keys = random_items(rng, of[0]);
-            let entry = |key| (key, random_value(of[1], rng, deeper));
-            Tree::map(of, keys.into_iter().map(entry).collect())
+            let types = [random_type(rng, 0), random_type(rng, deeper)];
+            let keys = random_items(rng, types[0]);
+            let entry = |key| (key, random_value(types[1], rng, deeper));
+            Tree::map(types, keys.into_iter().map(entry).collect())
         }
         ThriftType::Struct => Tree::Struct(random_fields(rng, deeper)),
     }
@@ -90,8 +90,8 @@ fn random_fields(rng: &mut RandomStream, depth: u32) -> Vec<(i16, Tree)> {
     let (mut number, mut fields) = (0_i16, Vec::new());
     for _ in 0..rng.below(8) {
         number += 1 + (rng.below(20) * rng.below(20)) as i16;
-        let of = random_type(rng, depth);
-        fields.push((number, random_value(of, rng, depth)));
+        let ty = random_type(rng, depth);
+        fields.push((number, random_value(ty, rng, depth)));
     }
     fields
 }
@@ -106,16 +106,16 @@ fn write(tree: &Tree, protocol: &mut dyn TOutputProtocol) -> thrift::Result<()> 
         Tree::Double(x) => protocol.write_double(*x),
         Tree::Binary(bytes) => protocol.write_bytes(bytes),
         Tree::Uuid(bytes) => protocol.write_uuid(&uuid::Uuid::from_bytes(*bytes)),
-        Tree::List(of, items) => {
-            protocol.write_list_begin(&TListIdentifier::new(to_ttype(*of), items.len() as i32))?;
+        Tree::List(ty, items) => {
+            protocol.write_list_begin(&TListIdentifier::new(to_ttype(*ty), items.len() as i32))?;
             items.iter().try_for_each(|item| write(item, protocol))
         }
-        Tree::Set(of, items) => {
-            protocol.write_set_begin(&TSetIdentifier::new(to_ttype(*of), items.len() as i32))?;
+        Tree::Set(ty, items) => {
+            protocol.write_set_begin(&TSetIdentifier::new(to_ttype(*ty), items.len() as i32))?;
             items.iter().try_for_each(|item| write(item, protocol))
         }
-        Tree::Map(of, entries) => {
-            let [key, value] = of.map(to_ttype);
+        Tree::Map(types, entries) => {
+            let [key, value] = types.map(to_ttype);
             protocol.write_map_begin(&TMapIdentifier::new(key, value, entries.len() as i32))?;
             entries.iter().try_for_each(|(key, value)| {
                 write(key, protocol)?;

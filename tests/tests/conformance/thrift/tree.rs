@@ -37,17 +37,17 @@ impl Tree {
     }
 
     /// Creates a set, sorted as in the Rust library.
-    pub(crate) fn set(of: ThriftType, mut items: Vec<Tree>) -> Tree {
+    pub(crate) fn set(ty: ThriftType, mut items: Vec<Tree>) -> Tree {
         items.sort_by(|a, b| a.partial_cmp(b).expect("no NaN"));
         items.dedup();
-        Tree::Set(of, items)
+        Tree::Set(ty, items)
     }
 
     /// Creates a map, sorted as in the Rust library.
-    pub(crate) fn map(of: [ThriftType; 2], mut entries: Vec<(Tree, Tree)>) -> Tree {
+    pub(crate) fn map(types: [ThriftType; 2], mut entries: Vec<(Tree, Tree)>) -> Tree {
         entries.sort_by(|a, b| a.0.partial_cmp(&b.0).expect("no NaN"));
         entries.dedup_by(|a, b| a.0 == b.0);
-        Tree::Map(of, entries)
+        Tree::Map(types, entries)
     }
 
     fn write<P: ThriftProtocol>(&self, to: &mut Vec<u8>) {
@@ -60,12 +60,12 @@ impl Tree {
             Tree::Double(x) => P::write_double(*x, to),
             Tree::Binary(bytes) => P::write_bytes(bytes, to),
             Tree::Uuid(bytes) => to.extend_from_slice(bytes),
-            Tree::List(of, items) | Tree::Set(of, items) => {
-                P::write_list(*of, items.len(), to);
+            Tree::List(ty, items) | Tree::Set(ty, items) => {
+                P::write_list(*ty, items.len(), to);
                 items.iter().for_each(|item| item.write::<P>(to));
             }
-            Tree::Map(of, entries) => {
-                P::write_map(*of, entries.len(), to);
+            Tree::Map(types, entries) => {
+                P::write_map(*types, entries.len(), to);
                 for (key, value) in entries {
                     key.write::<P>(to);
                     value.write::<P>(to);
@@ -75,8 +75,8 @@ impl Tree {
         }
     }
 
-    fn read<P: ThriftProtocol>(of: ThriftType, from: &mut &[u8]) -> Option<Tree> {
-        Some(match of {
+    fn read<P: ThriftProtocol>(ty: ThriftType, from: &mut &[u8]) -> Option<Tree> {
+        Some(match ty {
             ThriftType::Bool => Tree::Bool(P::read_bool(from)?),
             ThriftType::I8 => Tree::I8(P::read_integer::<1>(from)? as i8),
             ThriftType::I16 => Tree::I16(P::read_integer::<2>(from)? as i16),
@@ -92,23 +92,23 @@ impl Tree {
             ThriftType::List | ThriftType::Set => {
                 let (item, len) = P::read_list(from)?;
                 let items: Option<_> = (0..len).map(|_| Tree::read::<P>(item, from)).collect();
-                match of {
+                match ty {
                     ThriftType::List => Tree::List(item, items?),
                     _ => Tree::Set(item, items?),
                 }
             }
             ThriftType::Map => {
-                let (of, len) = P::read_map(from)?;
+                let (types, len) = P::read_map(from)?;
                 let mut entry =
-                    || Some((Tree::read::<P>(of[0], from)?, Tree::read::<P>(of[1], from)?));
-                Tree::Map(of, (0..len).map(|_| entry()).collect::<Option<_>>()?)
+                    || Some((Tree::read::<P>(types[0], from)?, Tree::read::<P>(types[1], from)?));
+                Tree::Map(types, (0..len).map(|_| entry()).collect::<Option<_>>()?)
             }
             ThriftType::Struct => {
                 let (mut last, mut fields) = (0, Vec::new());
                 while let Some(field) = P::read_field(&mut last, from)? {
                     let value = match field.field_type {
                         ThriftType::Bool => Tree::Bool(P::read_bool_field(&field, from)?),
-                        of => Tree::read::<P>(of, from)?,
+                        ty => Tree::read::<P>(ty, from)?,
                     };
                     fields.push((field.id, value));
                 }

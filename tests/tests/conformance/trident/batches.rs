@@ -64,7 +64,7 @@ fn new(case: &Json) -> Replayer<'_> {
     let mut log: Vec<Vec<Vec<Row>>> = vec![Vec::new(); steps[0].len()];
     for (at, part) in steps.iter().flat_map(|parts| parts.iter().enumerate()) {
         match has_single_rows {
-            true => log[at].extend(items(part).map(|one| vec![row(one)])),
+            true => log[at].extend(items(part).map(|item| vec![row(item)])),
             false => log[at].push(items(part).map(row).collect()),
         }
     }
@@ -205,7 +205,7 @@ impl Replayer<'_> {
                 ("count", _) => parts.iter().map(|part| json!([total(part).records])).collect(),
                 ("aggregates", _) => vec![json!([total(&rows).records, total(&rows).value])],
                 ("sum", Some(1)) => vec![json!([total(&rows).value])],
-                ("sum", _) => sums(&rows).iter().map(|of| named((of.0, of.1.value))).collect(),
+                ("sum", _) => sums(&rows).iter().map(|sum| named((sum.0, sum.1.value))).collect(),
                 _ => continue,
             };
             self.emit(name, results)?;
@@ -232,7 +232,8 @@ impl Replayer<'_> {
         for key in self.tables.add(&update) {
             let (name, row) = (self.keys[key as usize], self.tables.row(SINK, key));
             let has_changed = before.row(SINK, key) != row;
-            let Some(row) = row.filter(|_| update.sums.iter().any(|(of, _)| *of == key)) else {
+            let Some(row) = row.filter(|_| update.sums.iter().any(|(other, _)| *other == key))
+            else {
                 is_undone |= has_changed;
                 continue;
             };

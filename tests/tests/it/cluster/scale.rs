@@ -33,7 +33,7 @@ fn results_do_not_depend_on_the_scale() {
             let outcome = setup(&scenario, 1).recording(|record| record.recovery_time = true).run();
             assert_holds(&outcome);
             let records = outcome.input.records * outcome.input.scale.unwrap_or(1);
-            let busy = outcome.components.iter().map(|of| of.all.busy);
+            let busy = outcome.components.iter().map(|facts| facts.all.busy);
             busy.chain([
                 records,
                 outcome.checkpoints.last_bytes,

@@ -33,9 +33,9 @@ const PROTOCOLS: [&str; 3] = [
 const PAUSE: &str = "fault=[{ at='40%', pause={ who='worker-of:words', for='2500ms' } }]";
 
 fn prepare(settings: &[&str]) -> Result<Setup, String> {
-    let scenario = Scenario::parse_with(JOB, "", settings).map_err(|of| of.to_string())?;
+    let scenario = Scenario::parse_with(JOB, "", settings).map_err(|error| error.to_string())?;
     let setup = Setup::new(&Arc::new(scenario), &Registry::default(), &catalog::file, 1);
-    setup.map_err(|of| of.to_string())
+    setup.map_err(|error| error.to_string())
 }
 
 /// Runs the job, which must hold and publish each record.

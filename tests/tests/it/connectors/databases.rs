@@ -25,7 +25,8 @@ fn a_copy_with_other_rows_is_found() {
         "topology.sinks.statuses=idempotent",
     ];
     let outcome = setup(&scenario("database", &settings), 1).run();
-    let broken: Vec<Invariant> = outcome.violations().iter().map(|one| one.invariant()).collect();
+    let broken: Vec<Invariant> =
+        outcome.violations().iter().map(|violation| violation.invariant()).collect();
     assert_eq!(broken, [Invariant::ViewEqualsTables]);
 }
 

@@ -22,7 +22,8 @@ fn a_queue_delivers_each_record_until_it_is_acknowledged() {
         assert_holds(&outcome);
         assert!(outcome.effective_faults() >= 3, "{settings:?}");
         let published = outcome.published["publish"];
-        let deduplicates = settings.iter().any(|of| of.starts_with("sink.queue.remove-duplicates"));
+        let deduplicates =
+            settings.iter().any(|setting| setting.starts_with("sink.queue.remove-duplicates"));
         assert!(!deduplicates || published <= 10_000, "{published}");
         repeated += published.saturating_sub(10_000);
     }
@@ -114,7 +115,7 @@ fn queues_refuse_what_real_ones_cannot_do() {
         (&["input.service=queus"], "did you mean `queues`?"),
     ] {
         let scenario = Scenario::parse_with(SHORT, "", settings);
-        let topology = scenario.and_then(|of| of.topology(&Registry::default()));
+        let topology = scenario.and_then(|scenario| scenario.topology(&Registry::default()));
         let wrong = topology.unwrap_err().to_string();
         assert!(wrong.contains(message), "{wrong}");
     }

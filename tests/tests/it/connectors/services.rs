@@ -35,7 +35,7 @@ fn assert_exactly_once(service: &str, more: &[&str]) {
 fn assert_found(service: &str, bug: PlantedBug, invariant: Invariant) {
     let breaks = |seed| {
         let outcome = run(service, &[], &[bug], seed);
-        outcome.violations().iter().any(|one| one.invariant() == invariant)
+        outcome.violations().iter().any(|violation| violation.invariant() == invariant)
     };
     assert!((0..10).any(breaks), "{bug:?}");
 }

@@ -118,7 +118,7 @@ fn a_broken_job_breaks_the_run_of_its_reader() {
 
 #[test]
 fn the_reader_publishes_while_the_writer_still_reads() {
-    let setup = copy_words("'fault=[]'", &[]).recording(|of| of.rows = RowRecording::First);
+    let setup = copy_words("'fault=[]'", &[]).recording(|record| record.rows = RowRecording::First);
     let middle = Instant::ZERO + setup.input_duration().scale(2, 3);
     let mut run = Run::new(setup);
     run.advance(middle);

@@ -30,8 +30,8 @@ fn case(file: &str, settings: &[&str]) -> Setup {
     let text = read(file).unwrap().into_text(file).unwrap();
     let seed = text.lines().find_map(|line| line.strip_prefix("# seed: ")?.parse().ok());
     let scenario = Scenario::parse_with(&text, file, settings).map(Arc::new);
-    let setup =
-        scenario.and_then(|of| Setup::new(&of, &Registry::default(), &read, seed.unwrap_or(0)));
+    let setup = scenario
+        .and_then(|scenario| Setup::new(&scenario, &Registry::default(), &read, seed.unwrap_or(0)));
     setup.unwrap_or_else(|problem| panic!("{problem}"))
 }
 

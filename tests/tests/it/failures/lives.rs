@@ -28,7 +28,7 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
         }
         stages += trace.tables.len();
         if lives::wrong_tables(trace, &outcome).is_empty() {
-            for table in trace.tables.iter().filter(|of| !of.is_empty()) {
+            for table in trace.tables.iter().filter(|table| !table.is_empty()) {
                 let name = &topology.component(table.component).name;
                 complain(format!("{name}: {:?}", [table.missing.first(), table.surplus.first()]));
             }
@@ -37,7 +37,7 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
             let Some(sink) = topology.find(&rows.sink) else { continue };
             let mut changes = rows.changes.iter().take(20);
             if let Some(change) =
-                changes.find(|of| finder.of_change(sink.id, of, 0).records.is_empty())
+                changes.find(|change| finder.of_change(sink.id, change, 0).records.is_empty())
             {
                 complain(format!("no record leads to {} of {}", change.row, rows.sink));
             }

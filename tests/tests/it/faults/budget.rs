@@ -78,12 +78,12 @@ fn corrupt_log(millis: u64, number: u32) -> [PlannedFault; 2] {
 #[test]
 fn a_quorum_that_is_destroyed_is_proved() {
     let three = scenario("cluster.coordinators = 3");
-    let one = corrupt_log(3_000, 1);
-    let outcome = run(&three, &one);
+    let single = corrupt_log(3_000, 1);
+    let outcome = run(&three, &single);
     assert_holds(&outcome);
     let rotten_logs = outcome.probes.iter().find(|(name, _)| *name == "log-rotten");
     assert!(rotten_logs.is_some_and(|(_, times)| *times > 5), "it is started again and again");
-    let two = [one, corrupt_log(4_000, 2)].concat();
+    let two = [single, corrupt_log(4_000, 2)].concat();
     let outcome = run(&three, &two);
     let Unjudged { why, proofs, .. } = out_of_budget(&outcome);
     assert!(matches!(why, Why::Unfinished { .. }), "{why:?}");

@@ -109,11 +109,11 @@ fn the_power_of_a_rack_or_zone_comes_back() {
         "store.nodes=3",
         "store.replication=2",
     ];
-    for (who, of, seed) in
+    for (who, domain, seed) in
         [("worker-1", "rack", 1), ("worker-2", "rack", 2), ("worker-1", "zone", 3)]
     {
         let action = format!(
-            "power-loss = {{ who = '{who}', of = '{of}', down = '3s', stagger = '200ms' }}"
+            "power-loss = {{ who = '{who}', of = '{domain}', down = '3s', stagger = '200ms' }}"
         );
         assert_holds(&run_with_faults(&settings, seed, |_| vec![(4_000, action.clone())]));
     }

@@ -173,7 +173,9 @@ fn the_sink_between_pre_commit_and_commit() {
         panic!("{what:?}")
     };
     let ended = |what: &&Observation| match **what {
-        Observation::Published { task: of, checkpoint, .. } => (of, checkpoint) == (task, target),
+        Observation::Published { task: publisher, checkpoint, .. } => {
+            (publisher, checkpoint) == (task, target)
+        }
         Observation::CheckpointCompleted { checkpoint, .. } => checkpoint >= target,
         _ => false,
     };

@@ -46,7 +46,8 @@ fn a_position_that_lags_behind_the_state_is_noticed() {
     let mut setup = setup(&scenario("word-count", &["recovery=changelog"]), 1);
     setup.bugs = vec![POSITION_BEHIND_STATE];
     let outcome = setup.run();
-    let found: Vec<Invariant> = outcome.violations().iter().map(|of| of.invariant()).collect();
+    let found: Vec<Invariant> =
+        outcome.violations().iter().map(|violation| violation.invariant()).collect();
     assert!(found.contains(&Invariant::NoDuplicate), "{found:?}");
 }
 

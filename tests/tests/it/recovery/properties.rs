@@ -119,7 +119,7 @@ fn with_one_fault(number: u64) -> (GeneratedJob, Vec<String>, u64) {
         let is_idle = |feature: Feature| {
             interval > 60 && matches!(feature, ("coordinators", "three" | "four"))
         };
-        let job = GeneratedJob::draw_among(seed, &|of| is_undisturbed(of) && !is_idle(of));
+        let job = GeneratedJob::draw_among(seed, &|point| is_undisturbed(point) && !is_idle(point));
         let seconds = [6, 3 * interval + 20, 2 * interval + 40][draw("input", seed, 3) as usize];
         let fault = FAULTS[draw("fault", seed, FAULTS.len() as u64) as usize];
         let fault = fault.replace("FOR", &format!("{}s", 1 + draw("lasts", seed, 25)));
@@ -167,8 +167,8 @@ fn printed_recovery_times(
     let vary = [format!("--vary=checkpoint.interval={interval}s,{shorter}ms"), seeds, out];
     let sweep = command_json("sweep", &file, settings, &vary);
     std::fs::remove_dir_all(&folder).unwrap();
-    let median = |of: &Value| {
-        let summary = &of["measures"]["recovery-time"];
+    let median = |point: &Value| {
+        let summary = &point["measures"]["recovery-time"];
         summary["p50"].as_f64().filter(|_| summary["samples"] == 1)
     };
     let run = run["recovery_time_ns"].as_u64().map(|ns| ns as f64 / 1e9);
@@ -186,7 +186,10 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
         (Timeline::record(faulty), Timeline::record(calm));
     let mut count = |what: &str, by: usize| *counts.entry(what.into()).or_default() += by as u64;
     let mut broken = Vec::new();
-    job.features.iter().filter(|of| of.0 == "recovery").for_each(|of| count(of.1, 1));
+    job.features
+        .iter()
+        .filter(|feature| feature.0 == "recovery")
+        .for_each(|feature| count(feature.1, 1));
 
     let added = seen.longest_gap().as_nanos().saturating_sub(baseline.longest_gap().as_nanos());
     let added = Span::nanos(added);
@@ -204,8 +207,9 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
         }
         RecoveryTime::Unknown(why) => {
             count(&format!("unknown ({why})"), 1);
-            let both_hold =
-                [&outcome, &baseline_outcome].iter().all(|of| of.verdict.name() == "holds");
+            let both_hold = [&outcome, &baseline_outcome]
+                .iter()
+                .all(|outcome| outcome.verdict.name() == "holds");
             let is_true = match why {
                 UnknownRecovery::BaselineSilent => baseline.outputs.is_empty(),
                 UnknownRecovery::BaselineRestarts => baseline.granted.len() > 1,
@@ -223,12 +227,14 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
     if !seen.granted.iter().skip(1).eq(&reported) {
         broken.push(format!("generations {:?}, but restarts {reported:?}", seen.granted));
     }
-    for (generation, at) in seen.restores.iter().filter(|(of, _)| Some(*of) != seen.granted.first())
+    for (generation, at) in
+        seen.restores.iter().filter(|(generation, _)| Some(*generation) != seen.granted.first())
     {
         let restart = outcome.restarts.iter().find(|restart| restart.generation == *generation);
         let restart = restart.filter(|restart| restart.reason != RestartReason::Unexplained);
-        let during = |of: &&RestartFacts| {
-            of.decided() <= *at && (of.interrupted || *at <= of.began + of.downtime())
+        let during = |restart: &&RestartFacts| {
+            restart.decided() <= *at
+                && (restart.interrupted || *at <= restart.began + restart.downtime())
         };
         if restart.filter(during).is_none() {
             broken.push(format!("a restore at {at} in generation {generation} has no restart"));
@@ -245,7 +251,8 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
             broken.push(format!("{expected:?}, but run, compare and sweep print {printed:?}"));
         }
     } else {
-        let [with, without] = [&outcome, &baseline_outcome].map(|of| of.verdict.summary());
+        let [with, without] =
+            [&outcome, &baseline_outcome].map(|outcome| outcome.verdict.summary());
         println!(
             "job {number}, seed {}: {with}; without faults: {without}; {settings:?}",
             job.seed
@@ -293,7 +300,7 @@ fn by_interval(seed: u64) -> Option<Vec<Vec<f64>>> {
     common.push("phases.storm='0%..100%'".to_string());
     // Busy sources make a replay take time.
     let topology = setup(&job, &[])?.topology;
-    let source = &topology.components().iter().find(|of| of.inputs.is_empty())?.name;
+    let source = &topology.components().iter().find(|component| component.inputs.is_empty())?.name;
     common.push(format!("topology.cpu.{source}={}ms", 20 * shortest));
     let time = |interval: u64, moment: u64| {
         let at = 4_000 * shortest + 1_000 * interval * (2 * moment + 1) / (2 * MOMENTS);
@@ -321,7 +328,8 @@ fn the_mean_recovery_time_does_not_fall_when_the_interval_grows() {
         for pair in times.windows(2) {
             let falls: Vec<f64> = pair[0].iter().zip(&pair[1]).map(|(a, b)| a - b).collect();
             let fall = mean(&falls);
-            let squares: Vec<f64> = falls.iter().map(|one| (one - fall) * (one - fall)).collect();
+            let squares: Vec<f64> =
+                falls.iter().map(|sample| (sample - fall) * (sample - fall)).collect();
             let error = (mean(&squares) / (MOMENTS - 1) as f64).sqrt();
             // Student's t for five degrees of freedom, at 97.5%.
             if fall > 2.57 * error + RESOLUTION.as_secs_f64() {

@@ -28,10 +28,9 @@ fn only_the_failed_region_restarts() {
     for (outcome, spared) in [(&region, 18), (&full, 0), (&connected, 3)] {
         assert_holds(outcome);
         assert_eq!(outcome.restarts[0].spared.map_or(0, u16::from), spared);
-        let restored = outcome
-            .control_events
-            .iter()
-            .filter(|(_, of)| matches!(of, Observation::Restored { checkpoint: Some(_), .. }));
+        let restored = outcome.control_events.iter().filter(|(_, event)| {
+            matches!(event, Observation::Restored { checkpoint: Some(_), .. })
+        });
         assert_eq!(restored.count(), usize::from(21 - spared));
     }
     assert!(region.flow.replayed * 5 < full.flow.replayed);
@@ -43,7 +42,12 @@ fn only_the_failed_region_restarts() {
 fn spared_tasks_stay_exactly_once_under_random_faults() {
     let scenario = scenario("swarm-regions", &[]);
     let outcomes = (0..40).map(|seed| setup(&scenario, seed).run()).inspect(assert_holds);
-    assert!(outcomes.filter(|of| of.restarts.iter().any(|of| of.spared.is_some())).count() >= 15);
+    assert!(
+        outcomes
+            .filter(|outcome| outcome.restarts.iter().any(|restart| restart.spared.is_some()))
+            .count()
+            >= 15
+    );
 }
 
 #[test]

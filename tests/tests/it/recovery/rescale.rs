@@ -150,11 +150,12 @@ fn any_retained_checkpoint_is_restored_by_other_numbers_of_tasks() {
         assert!(three.is_sorted_by(|a, b| a.checkpoint() < b.checkpoint()), "oldest first");
         let task_count: usize = three[0].tasks().map(|(_, tasks)| tasks).sum();
         // A task writes a full snapshot periodically and after every restart.
-        let increments = three.iter().any(|one| one.file_count() > task_count);
+        let increments = three.iter().any(|part| part.file_count() > task_count);
         assert_eq!(increments, !state.is_empty(), "increments are files of their own");
         assert_holds(&run.finish());
         let mut read = Vec::new();
-        for (savepoint, count) in three.iter().flat_map(|one| [2, 3, 7].map(|count| (one, count))) {
+        for (savepoint, count) in three.iter().flat_map(|part| [2, 3, 7].map(|count| (part, count)))
+        {
             let (registry, scenario) = (Registry::default(), with_count(count));
             let setup =
                 Setup::from_savepoint(&scenario, &registry, &catalog::file, seed, savepoint);

@@ -116,7 +116,7 @@ fn a_threshold_on_an_unknown_recovery_time_is_missed() {
     let outcome = prepared(query, &["fault=[{ at = '30s', crash = { who = 'worker-1' } }]"]).run();
     let why = UnknownRecovery::BaselineSilent;
     let finding = &outcome.violations()[0].finding;
-    assert!(matches!(finding, Finding::ThresholdUnknown { why: of, .. } if *of == why));
+    assert!(matches!(finding, Finding::ThresholdUnknown { why: found, .. } if *found == why));
 }
 
 /// Both cases once caused false alarms, which left such jobs without a baseline.

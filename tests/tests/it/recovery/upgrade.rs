@@ -78,17 +78,21 @@ fn setup(topology: &str, upgrade: &str, settings: &[&str], seed: u64) -> Setup {
         operation = [{{ at = '20s', upgrade = {{ {upgrade} }} }}]"
     );
     let scenario = Scenario::parse_with(&text, "upgrade.toml", settings).unwrap();
-    setup_with(&Arc::new(scenario), &registry(), seed).recording(|of| of.rows = RowRecording::All)
+    setup_with(&Arc::new(scenario), &registry(), seed)
+        .recording(|record| record.rows = RowRecording::All)
 }
 
 fn effects(outcome: &RunOutcome) -> String {
-    let states = outcome.upgrade.iter().flat_map(|of| &of.states);
-    states.map(|of| format!("{} {}", of.state, of.effect.name())).collect::<Vec<_>>().join(", ")
+    let states = outcome.upgrade.iter().flat_map(|upgrade| &upgrade.states);
+    states
+        .map(|state| format!("{} {}", state.state, state.effect.name()))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn last_count(outcome: &RunOutcome) -> i64 {
     assert_holds(outcome);
-    outcome.rows[0].changes.last().and_then(|of| of.row.values.last()?.as_int()).unwrap()
+    outcome.rows[0].changes.last().and_then(|change| change.row.values.last()?.as_int()).unwrap()
 }
 
 #[test]

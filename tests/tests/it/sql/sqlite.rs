@@ -127,7 +127,7 @@ impl Case {
     fn published(&self, seed: u64, bugs: Vec<PlantedBug>) -> Result<(Verdict, Counts), String> {
         let load = |name: &str| Ok(InputFile::from_text(self.files[name].clone()));
         let setup = Scenario::parse(&self.scenario, "q.toml")
-            .and_then(|of| Setup::new(&Arc::new(of), &Registry::default(), &load, seed))
+            .and_then(|scenario| Setup::new(&Arc::new(scenario), &Registry::default(), &load, seed))
             .map_err(|problem| format!("refused: {problem}"))?;
         let outcome =
             Setup { bugs, ..setup }.recording(|record| record.rows = RowRecording::All).run();

@@ -22,7 +22,7 @@ fn run(backend: &str, incremental: bool, seed: u64) -> RunOutcome {
 #[test]
 fn every_backend_holds() {
     for backend in ["memory", "file", "log", "embedded"] {
-        for incremental in [false, true].into_iter().filter(|it| !it || backend != "memory") {
+        for incremental in [false, true].into_iter().filter(|flag| !flag || backend != "memory") {
             let mut reached = BTreeMap::new();
             for seed in 0..2 {
                 let outcome = run(backend, incremental, seed);

@@ -168,23 +168,26 @@ fn generated_jobs_have_the_same_tables_without_faults() {
         // Generated rows share their keys, so the last write of each depends on the order.
         let choice = &setup.scenario.topology;
         let overwrites = choice.name == "generated"
-            && choice.sinks.values().any(|of| *of == Delivery::Idempotent);
+            && choice.sinks.values().any(|delivery| *delivery == Delivery::Idempotent);
         if !is_exact || is_joined || overwrites || !setup.topology.has_commutative_outputs() {
             continue;
         }
         // An operation can end a submitted job in the middle of its input.
-        let is_operated = setup.submitted.iter().any(|of| !of.setup.plan.operations.is_empty());
+        let is_operated = setup.submitted.iter().any(|job| !job.setup.plan.operations.is_empty());
         let is_whole = |rows: &&SinkRows| !(is_operated && rows.sink.contains('/'));
         let mut calm = setup.clone();
         calm.plan.faults.clear();
         let both = [setup, calm]
             .map(|setup| setup.recording(|record| record.rows = RowRecording::All).run());
-        let is_comparable = |of: &RunOutcome| {
-            of.verdict == Verdict::Holds && of.late.is_empty() && of.plan.operations.is_empty()
+        let is_comparable = |outcome: &RunOutcome| {
+            outcome.verdict == Verdict::Holds
+                && outcome.late.is_empty()
+                && outcome.plan.operations.is_empty()
         };
         if both.iter().all(is_comparable) {
-            let [faulty, calm] = both
-                .map(|of| Vec::from_iter(of.rows.iter().filter(is_whole).map(SinkRows::counts)));
+            let [faulty, calm] = both.map(|outcome| {
+                Vec::from_iter(outcome.rows.iter().filter(is_whole).map(SinkRows::counts))
+            });
             compared += usize::from(calm.iter().any(|table| !table.is_empty()));
             different.extend((faulty != calm).then(|| format!("seed {seed}:\n{}", job.text())));
         }

@@ -16,8 +16,8 @@ fn refresh(ring: &mut Ring, percent: &[u32]) {
 }
 
 fn counts(ring: &Ring) -> Vec<usize> {
-    let of = |target: u16| ring.slots.iter().filter(|slot| **slot == target).count();
-    (0..ring.localities.len() as u16).map(of).collect()
+    let count = |target: u16| ring.slots.iter().filter(|slot| **slot == target).count();
+    (0..ring.localities.len() as u16).map(count).collect()
 }
 
 /// `Arrays.hashCode(int[])` of the slots.
@@ -49,9 +49,9 @@ fn the_ring_is_storms() {
 
 #[test]
 fn one_target_has_one_slot_and_many_have_five_each() {
-    let mut one = ring(&[Worker], 7);
-    assert_eq!((&one.slots[..], hash(&one)), (&[0][..], 31));
-    assert_eq!((0..3).map(|_| one.next()).collect::<Vec<_>>(), [0; 3]);
+    let mut single = ring(&[Worker], 7);
+    assert_eq!((&single.slots[..], hash(&single)), (&[0][..], 31));
+    assert_eq!((0..3).map(|_| single.next()).collect::<Vec<_>>(), [0; 3]);
     assert_eq!(ring(&[Worker; 200], 1).slots.len(), 1000);
     assert_eq!(ring(&[Worker; 201], 1).slots.len(), 1005);
     let many = ring(&[Rack; 300], 11);

@@ -17,11 +17,11 @@ const FAR: &dyn Fn(TaskId) -> Locality = &|_| Locality::Rack;
 
 /// Routes `tuples` tuples and returns the single target of each.
 fn run(router: &mut Router, tuples: usize) -> Vec<u16> {
-    let one = |router: &mut Router| match targets(router, &[Value::Null, Value::Null])[..] {
+    let target = |router: &mut Router| match targets(router, &[Value::Null, Value::Null])[..] {
         [(target, 0)] => target,
         ref other => panic!("one target without a hash, not {other:?}"),
     };
-    (0..tuples).map(|_| one(router)).collect()
+    (0..tuples).map(|_| target(router)).collect()
 }
 
 fn counts(targets: &[u16], tasks: u16) -> Vec<usize> {

@@ -79,17 +79,18 @@ impl Bolt for IntervalJoin {
             let (from, to) = self.bounds[side];
             let interval = input.time.saturating_add(from)..=input.time.saturating_add(to);
             let in_interval =
-                |of: &[Value]| of[0].as_int().is_some_and(|time| interval.contains(&time));
+                |entry: &[Value]| entry[0].as_int().is_some_and(|time| interval.contains(&time));
             let others = cx.cell(&BUFFERS[1 - side]).map_or(&[][..], list_items).chunks(3);
             let partners: Vec<[Value; 2]> = others
-                .filter(|of| in_interval(of))
-                .map(|of| [of[0].clone(), of[1].clone()])
+                .filter(|entry| in_interval(entry))
+                .map(|entry| [entry[0].clone(), entry[1].clone()])
                 .collect();
             if !partners.is_empty() && !cx.bug(bugs::PARTNER_NOT_NOTED) {
                 cx.update(&BUFFERS[1 - side], &mut |cell| {
                     let Value::List(all) = cell else { return };
                     let all = Arc::make_mut(all).chunks_mut(3);
-                    all.filter(|of| in_interval(of)).for_each(|of| of[2] = Value::Bool(true));
+                    all.filter(|entry| in_interval(entry))
+                        .for_each(|entry| entry[2] = Value::Bool(true));
                 });
             }
             let matched = Value::Bool(!partners.is_empty());
@@ -116,7 +117,7 @@ impl Bolt for IntervalJoin {
             };
             let mut expired = Vec::new();
             cx.update(tuples, &mut |cell| expired = drain_while::<3>(cell, is_expired));
-            let is_unmatched = |of: &&[Value]| of[2] == Value::Bool(false);
+            let is_unmatched = |entry: &&[Value]| entry[2] == Value::Bool(false);
             for entry in expired
                 .chunks(3)
                 .filter(is_unmatched)

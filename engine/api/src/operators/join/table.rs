@@ -51,7 +51,7 @@ impl Bolt for TableJoin {
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         for side in self.reader.join.sides(tuple) {
             let input = self.reader.read(tuple, side)?;
-            let mut rows = ROWS.map(|of| cx.get(of).cloned());
+            let mut rows = ROWS.map(|cell| cx.get(cell).cloned());
             let was_joined = self.is_joined(&rows);
             let has_values = list_items(&input.fields).iter().any(|field| *field != Value::Null);
             let is_table = self.is_table_table || side == 1;

@@ -59,23 +59,23 @@ impl Bolt for VersionJoin {
     }
 
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let is_due = |of: &[Value]| of[0] <= Value::Int(timer.at);
+        let is_due = |entry: &[Value]| entry[0] <= Value::Int(timer.at);
         let (mut due, mut version) = (Vec::new(), None);
         cx.update(&BUFFERS[0], &mut |cell| due = drain_while::<2>(cell, is_due));
         let use_newest = cx.bug(bugs::NEWEST_VERSION_JOINED);
         cx.update(&BUFFERS[1], &mut |cell| {
             let last = list_items(cell)
                 .chunks(2)
-                .rfind(|of| use_newest || is_due(of))
+                .rfind(|entry| use_newest || is_due(entry))
                 .map(<[Value]>::to_vec);
             let Some(last) = last else { return };
             // A deleted row needs no version.
             let has_values = list_items(&last[1]).iter().any(|field| *field != Value::Null);
-            drain_while::<2>(cell, |of| is_due(of) && (of[..] != last[..] || !has_values));
+            drain_while::<2>(cell, |entry| is_due(entry) && (entry[..] != last[..] || !has_values));
             version = Some(last).filter(|_| has_values);
         });
         for entry in due.chunks(2) {
-            let version = version.as_ref().map(|of| &of[1]);
+            let version = version.as_ref().map(|version| &version[1]);
             if version.is_some() || self.reader.join.kind.is_outer(0) {
                 let row =
                     self.reader.join.output_row(timer.key, &[timer.at], [Some(&entry[1]), version]);

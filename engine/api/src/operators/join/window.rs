@@ -36,8 +36,8 @@ impl WindowJoin {
             let of_side = list_items(tuples)
                 .iter()
                 .map(list_items)
-                .filter(move |of| of[0] == Value::Int(side));
-            of_side.map(|of| &of[1]).collect::<Vec<&Value>>()
+                .filter(move |entry| entry[0] == Value::Int(side));
+            of_side.map(|entry| &entry[1]).collect::<Vec<&Value>>()
         };
         let (left, right) = (side(0), side(1));
         if self.is_co_group {
@@ -45,19 +45,20 @@ impl WindowJoin {
                 [field] => field.clone(),
                 _ => (*fields).clone(),
             };
-            let to_list =
-                |of: &[&Value]| Value::List(Arc::new(of.iter().map(unwrap_single).collect()));
+            let to_list = |tuples: &[&Value]| {
+                Value::List(Arc::new(tuples.iter().map(unwrap_single).collect()))
+            };
             return cx.emit(&[prefix, &[to_list(&left), to_list(&right)]].concat());
         }
         let mut emit = |both| cx.emit(&join.output_row(prefix, &[], both));
-        for one in &left {
-            right.iter().for_each(|other| emit([Some(*one), Some(*other)]));
+        for tuple in &left {
+            right.iter().for_each(|other| emit([Some(*tuple), Some(*other)]));
         }
         if right.is_empty() && join.kind.is_outer(0) {
-            left.iter().for_each(|one| emit([Some(*one), None]));
+            left.iter().for_each(|tuple| emit([Some(*tuple), None]));
         }
         if left.is_empty() && join.kind.is_outer(1) {
-            right.iter().for_each(|one| emit([None, Some(*one)]));
+            right.iter().for_each(|tuple| emit([None, Some(*tuple)]));
         }
     }
 }

@@ -343,7 +343,7 @@ impl Builder<'_> {
     /// Adds the edges that leave stage `at` without consuming an event. The event that ends a
     /// greedy loop is offered to the next stage even if the loop could take it.
     fn add_proceed_edges(&mut self, state: usize, at: usize, next: usize) {
-        match self.until_copy.filter(|(of, _)| *of == next && self.stages[at].greedy) {
+        match self.until_copy.filter(|(target, _)| *target == next && self.stages[at].greedy) {
             Some((_, copy)) => {
                 self.add_edge(state, Action::Proceed, copy, Guard::Until(at));
                 self.add_edge(state, Action::Proceed, next, Guard::Until(at).not());

@@ -73,7 +73,7 @@ impl PatternBolt {
                 _ => row.clone(),
             };
             let stage = |at: usize| {
-                let events = matched.events.iter().filter(|(of, _)| *of == at);
+                let events = matched.events.iter().filter(|(stage, _)| *stage == at);
                 Value::List(Arc::new(events.map(|(_, row)| event(row)).collect()))
             };
             let time = Value::Int(matched.timed_out.unwrap_or(time));
@@ -162,7 +162,7 @@ impl Bolt for PatternBolt {
         let mut due = Vec::new();
         cx.update(&WAITING, &mut |cell| {
             let Value::List(buffer) = cell else { return };
-            let is_due = |of: &&[Value]| of[0].as_int().is_some_and(|time| time <= now);
+            let is_due = |entry: &&[Value]| entry[0].as_int().is_some_and(|time| time <= now);
             let count = buffer.chunks(2).take_while(is_due).count();
             due = Arc::make_mut(buffer).drain(..2 * count).collect();
             if buffer.is_empty() {

@@ -128,10 +128,11 @@ impl Matcher {
         if self.partial.0.len() == 1 && self.complete.0.is_empty() {
             return Value::Null;
         }
-        let event =
-            |of: &BufferedEvent| [Value::Int(of.number), Value::Int(of.time), of.row.clone()];
+        let event = |event: &BufferedEvent| {
+            [Value::Int(event.number), Value::Int(event.time), event.row.clone()]
+        };
         let events = self.events.iter().flat_map(event).collect();
-        let matches = |of: &MatchHeap| of.0.iter().map(PartialMatch::to_value).collect();
+        let matches = |heap: &MatchHeap| heap.0.iter().map(PartialMatch::to_value).collect();
         let all: [Vec<Value>; 3] = [events, matches(&self.partial), matches(&self.complete)];
         Value::List(Arc::new(all.into_iter().map(|list| Value::List(Arc::new(list))).collect()))
     }
@@ -143,8 +144,9 @@ impl Matcher {
             time: fields[1].as_int().unwrap_or(0),
             row: fields[2].clone(),
         };
-        let matches =
-            |of: &Value| MatchHeap(list_items(of).iter().map(PartialMatch::from_value).collect());
+        let matches = |value: &Value| {
+            MatchHeap(list_items(value).iter().map(PartialMatch::from_value).collect())
+        };
         Matcher {
             partial: matches(partial),
             complete: matches(complete),
@@ -153,7 +155,7 @@ impl Matcher {
     }
 
     fn event(&self, number: i64) -> &BufferedEvent {
-        let at = self.events.binary_search_by_key(&number, |of| of.number);
+        let at = self.events.binary_search_by_key(&number, |event| event.number);
         &self.events[at.expect("events are kept as long as matches hold them")]
     }
 
@@ -190,7 +192,7 @@ impl Matcher {
                 }
             }
             if !stopped {
-                waiting.extend(Some(current).filter(|one| one.path.is_empty()).cloned());
+                waiting.extend(Some(current).filter(|partial| partial.path.is_empty()).cloned());
                 waiting.into_iter().for_each(|next| partial.push(next));
             }
         }
@@ -240,7 +242,7 @@ impl Matcher {
         complete: MatchHeap,
         plan: &CompiledPattern,
     ) -> Vec<MatchResult> {
-        complete.0.into_iter().for_each(|one| self.complete.push(one));
+        complete.0.into_iter().for_each(|partial| self.complete.push(partial));
         let mut results = Vec::new();
         while let Some(first) = self.complete.first() {
             let has_earlier =
@@ -256,8 +258,8 @@ impl Matcher {
                 Skip::None => None,
                 Skip::ToNext => Some(matched.first_event() + 1),
                 Skip::PastLast => path.last().map(|(_, event)| event + 1),
-                Skip::ToFirst(name) => path.find(|(at, _)| is_named(*at, name)).map(|of| of.1),
-                Skip::ToLast(name) => path.rfind(|(at, _)| is_named(*at, name)).map(|of| of.1),
+                Skip::ToFirst(name) => path.find(|(at, _)| is_named(*at, name)).map(|step| step.1),
+                Skip::ToLast(name) => path.rfind(|(at, _)| is_named(*at, name)).map(|step| step.1),
             };
             let survives =
                 |other: &PartialMatch| skip_to.is_none_or(|until| other.first_event() >= until);
@@ -267,8 +269,9 @@ impl Matcher {
         }
         self.partial = partial;
         let all = || self.partial.0.iter().chain(&self.complete.0);
-        let is_referenced =
-            |event: &BufferedEvent| all().any(|one| one.path.iter().any(|of| of.1 == event.number));
+        let is_referenced = |event: &BufferedEvent| {
+            all().any(|partial| partial.path.iter().any(|step| step.1 == event.number))
+        };
         let referenced: Vec<bool> = self.events.iter().map(is_referenced).collect();
         let mut kept = referenced.into_iter();
         self.events.retain(|_| kept.next() == Some(true));

@@ -51,7 +51,7 @@ fn a_match_survives_a_restart_and_then_leaves_nothing_behind() {
     task.execute(0, &["1234".into(), 900.into(), 2.into()]).unwrap();
     task.watermark((0, 0), 10_000).unwrap();
     let found = task.take_emitted();
-    let texts = found.iter().map(|one| format!("{} {:?}", one.stream, one.values));
+    let texts = found.iter().map(|tuple| format!("{} {:?}", tuple.stream, tuple.values));
     let texts: Vec<String> = texts.collect();
     assert_eq!(
         texts,

@@ -19,10 +19,11 @@ pub(super) fn subscribe_to_writes(
     all: &[&ComponentBuilder],
     declared: &[Declarer],
 ) -> Result<Vec<ComponentBuilder>, TopologyError> {
-    if declared.iter().all(|of| of.writes.is_empty()) {
+    if declared.iter().all(|declared| declared.writes.is_empty()) {
         return Ok(Vec::new());
     }
-    let mut components: Vec<ComponentBuilder> = all.iter().map(|of| (*of).clone()).collect();
+    let mut components: Vec<ComponentBuilder> =
+        all.iter().map(|declared| (*declared).clone()).collect();
     for (writer, declarer) in all.iter().zip(declared) {
         for (owner, fields) in &declarer.writes {
             let at = writer.find_owner(owner, fields.len(), "writes", all, declared)?;
@@ -53,8 +54,8 @@ impl ComponentBuilder {
         all: &[&ComponentBuilder],
         declared: &[Declarer],
     ) -> Result<usize, TopologyError> {
-        let Some(at) = all.iter().position(|of| of.name == *name) else {
-            let names: Vec<&str> = all.iter().map(|of| of.name.as_str()).collect();
+        let Some(at) = all.iter().position(|other| other.name == *name) else {
+            let names: Vec<&str> = all.iter().map(|other| other.name.as_str()).collect();
             return Err(self.error(format!(
                 "it {verb} state of `{name}`, which does not exist; the components are {}",
                 names.join(", ")

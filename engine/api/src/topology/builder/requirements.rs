@@ -81,8 +81,10 @@ fn first_missing<'a>(
     inputs: &[&Fields],
 ) -> Option<(usize, &'a SmolStr)> {
     inputs.iter().enumerate().find_map(|(at, fields)| {
-        let mut required =
-            requirements.iter().filter(|of| of.inputs.contains(&at)).flat_map(|of| &of.fields);
+        let mut required = requirements
+            .iter()
+            .filter(|requirement| requirement.inputs.contains(&at))
+            .flat_map(|requirement| &requirement.fields);
         required.find(|name| fields.index_of(name).is_none()).map(|name| (at, name))
     })
 }

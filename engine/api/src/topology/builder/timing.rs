@@ -34,7 +34,7 @@ pub(super) fn wire_watermarks(
     all: &[&ComponentBuilder],
     declared: &mut [Declarer],
 ) -> Result<Vec<(ComponentBuilder, Timing)>, TopologyError> {
-    if declared.iter().all(|of| !of.has_event_timers) {
+    if declared.iter().all(|declared| !declared.has_event_timers) {
         return Ok(Vec::new());
     }
     let index_of = |name: &SmolStr| all.iter().position(|component| component.name == *name);
@@ -46,7 +46,8 @@ pub(super) fn wire_watermarks(
         emitters
     };
     // Mark the bolts with timers, and everything upstream of them.
-    let mut needs_watermarks: Vec<bool> = declared.iter().map(|of| of.has_event_timers).collect();
+    let mut needs_watermarks: Vec<bool> =
+        declared.iter().map(|declared| declared.has_event_timers).collect();
     for _ in all {
         for at in 0..all.len() {
             if needs_watermarks[at] {
@@ -54,7 +55,8 @@ pub(super) fn wire_watermarks(
             }
         }
     }
-    let mut components: Vec<ComponentBuilder> = all.iter().map(|of| (*of).clone()).collect();
+    let mut components: Vec<ComponentBuilder> =
+        all.iter().map(|declared| (*declared).clone()).collect();
     let mut timings = vec![Timing::default(); all.len()];
     for (at, component) in all.iter().enumerate().filter(|(at, _)| needs_watermarks[*at]) {
         let Declarer { operator_cells, .. } = &mut declared[at];

@@ -25,17 +25,20 @@ fn variable_of(expr: &Expr) -> Option<&str> {
 
 impl Env<'_> {
     pub(super) fn matches(&self, input: &Grid, clause: &MatchRecognize) -> Known<Grid> {
-        let labels =
-            Vec::from_iter(input.labels.iter().map(|of| (ANY_TABLE.to_string(), of.1.clone())));
+        let labels = Vec::from_iter(
+            input.labels.iter().map(|label| (ANY_TABLE.to_string(), label.1.clone())),
+        );
         let (env, mut result) = (self.at(&labels, &[]), Grid::default());
         for key in &clause.partition {
             let Some(at) = env.column(key) else { return unknown("this PARTITION BY") };
             result.labels.push((String::new(), labels[at].1.clone()));
         }
-        result.labels.extend(clause.measures.iter().map(|of| (String::new(), of.1.name.clone())));
+        result
+            .labels
+            .extend(clause.measures.iter().map(|measure| (String::new(), measure.1.name.clone())));
         for partition in env.partitions(&input.rows, &clause.partition)? {
             let order = env.sorted(&input.rows, partition, &clause.order, true)?;
-            let rows = Vec::from_iter(order.iter().map(|of| &input.rows[of.1]));
+            let rows = Vec::from_iter(order.iter().map(|entry| &input.rows[entry.1]));
             let (mut start, mut is_open) = (0, false);
             while start < rows.len() {
                 let matched = match env.attempt(&rows[start..], clause)? {
@@ -49,13 +52,14 @@ impl Env<'_> {
                         continue;
                     }
                 };
-                let shown = clause.partition.iter().chain(clause.measures.iter().map(|of| &of.0));
+                let shown =
+                    clause.partition.iter().chain(clause.measures.iter().map(|measure| &measure.0));
                 result.rows.push(Env { matched: Some(&matched), ..env }.values(shown)?);
                 let skip = match &clause.skip {
                     SkipTo::NextRow => Some(1),
                     SkipTo::PastLastRow => Some(matched.len()),
-                    SkipTo::First(to) => matched.iter().position(|of| of.0 == to.name),
-                    SkipTo::Last(to) => matched.iter().rposition(|of| of.0 == to.name),
+                    SkipTo::First(to) => matched.iter().position(|row| row.0 == to.name),
+                    SkipTo::Last(to) => matched.iter().rposition(|row| row.0 == to.name),
                 };
                 start += skip.filter(|rows| *rows > 0).map_or_else(|| unknown("this SKIP"), Ok)?;
             }
@@ -70,24 +74,26 @@ impl Env<'_> {
         clause: &'m MatchRecognize,
     ) -> Known<MatchAttempt<'m>> {
         let (pattern, last) = (&clause.pattern, clause.pattern.len() - 1);
-        let is_fixed = |of: &Variable| of.max == Some(of.min);
+        let is_fixed = |variable: &Variable| variable.max == Some(variable.min);
         if pattern[0].min == 0 || !is_fixed(&pattern[last]) {
             return unknown("quantifiers at the ends of this pattern");
         }
-        let limit = clause.within.as_ref().map_or(Ok(i64::MAX), |of| self.millis(of))?;
+        let limit = clause.within.as_ref().map_or(Ok(i64::MAX), |within| self.millis(within))?;
         let time = |row: &Line| self.at(self.labels, row).millis(&clause.order[0].expr);
         let (mut matched, mut current) = (Matched::new(), 0);
-        let taken = |matched: &Matched<'_>, of: &Variable| {
-            matched.iter().filter(|row| row.0 == of.name.name).count()
+        let taken = |matched: &Matched<'_>, variable: &Variable| {
+            matched.iter().filter(|row| row.0 == variable.name.name).count()
         };
         for row in rows {
             let mut fitting = Vec::new();
             for (at, variable) in pattern.iter().enumerate().skip(current) {
                 let count = taken(&matched, variable);
                 let with = [&matched[..], &[(variable.name.name.as_str(), *row)]].concat();
-                let condition = clause.define.iter().find(|of| of.0.name == variable.name.name);
+                let condition =
+                    clause.define.iter().find(|definition| definition.0.name == variable.name.name);
                 if !(is_fixed(variable) && count == variable.min)
-                    && (Env { matched: Some(&with), ..*self }).holds(condition.map(|of| &of.1))?
+                    && (Env { matched: Some(&with), ..*self })
+                        .holds(condition.map(|definition| &definition.1))?
                 {
                     fitting.push((at, Some(count) == variable.max));
                 }
@@ -111,8 +117,8 @@ impl Env<'_> {
 
     /// Returns the value of a column, of `FIRST`, `LAST` or an aggregate over the rows of a match.
     pub(super) fn navigate(&self, expr: &Expr, matched: &[(&str, &Line)]) -> Option<Known<Datum>> {
-        let is_meant = |of: &&(&str, &Line)| variable_of(expr).is_none_or(|name| name == of.0);
-        let mut rows = Vec::from_iter(matched.iter().filter(is_meant).map(|of| of.1));
+        let is_meant = |row: &&(&str, &Line)| variable_of(expr).is_none_or(|name| name == row.0);
+        let mut rows = Vec::from_iter(matched.iter().filter(is_meant).map(|row| row.1));
         let (is_first, arguments) = match &expr.kind {
             ExprKind::Name(_) => (false, std::slice::from_ref(expr)),
             ExprKind::Call(call) => match call.name.name.to_ascii_uppercase().as_str() {
@@ -128,7 +134,7 @@ impl Env<'_> {
             rows.reverse();
         }
         let Ok(Datum::Int(skipped)) =
-            arguments.get(1).map_or(Ok(Datum::Int(0)), |of| self.value(of))
+            arguments.get(1).map_or(Ok(Datum::Int(0)), |arg| self.value(arg))
         else {
             return None;
         };

@@ -57,14 +57,14 @@ impl Datum {
 }
 
 pub(super) fn require_known(row: &[Datum]) -> Known<()> {
-    row.iter().try_for_each(|of| if let Datum::Other(ty) = of { unknown(ty) } else { Ok(()) })
+    row.iter().try_for_each(|value| if let Datum::Other(ty) = value { unknown(ty) } else { Ok(()) })
 }
 
 /// Gives up on values of different types, which SQL would convert.
 fn require_alike<'v>(values: impl IntoIterator<Item = &'v Datum>) -> Known<()> {
-    let mut types = values.into_iter().filter(|of| **of != Null).map(discriminant);
+    let mut types = values.into_iter().filter(|value| **value != Null).map(discriminant);
     let first = types.next();
-    if types.all(|of| Some(of) == first) { Ok(()) } else { unknown("implicit casts") }
+    if types.all(|ty| Some(ty) == first) { Ok(()) } else { unknown("implicit casts") }
 }
 
 /// Gives up outside of `INT`, where the result depends on the types.
@@ -89,30 +89,33 @@ const EQUAL: [bool; 3] = [false, true, false];
 
 /// `OR` if `decisive` is true, and otherwise `AND`.
 fn connect(decisive: bool, truths: &[Datum]) -> Datum {
-    [Bool(decisive), Null].into_iter().find(|of| truths.contains(of)).unwrap_or(Bool(!decisive))
+    [Bool(decisive), Null]
+        .into_iter()
+        .find(|truth| truths.contains(truth))
+        .unwrap_or(Bool(!decisive))
 }
 
 fn is_among<'v>(value: &Datum, all: impl Iterator<Item = &'v Datum>) -> Known<Datum> {
-    Ok(connect(true, &all.map(|of| compare(value, EQUAL, of)).collect::<Known<Line>>()?))
+    Ok(connect(true, &all.map(|other| compare(value, EQUAL, other)).collect::<Known<Line>>()?))
 }
 
 /// Returns the expressions directly within one, except those of subqueries.
 pub(super) fn operands(expr: &Expr) -> Vec<&Expr> {
     use ExprKind::*;
     match &expr.kind {
-        Not(of)
-        | Negative(of)
-        | IsNull(of)
-        | Is(_, of)
-        | InQuery(of, _)
-        | Field(of, _)
-        | Cast { operand: of, .. } => vec![of],
+        Not(operand)
+        | Negative(operand)
+        | IsNull(operand)
+        | Is(_, operand)
+        | InQuery(operand, _)
+        | Field(operand, _)
+        | Cast { operand, .. } => vec![operand],
         And(all) | Or(all) | Compare(_, all) | Arithmetic(_, all) | IsDistinct(all) => {
             all.iter().collect()
         }
         Between(all) => all.iter().collect(),
         Like(all) | Similar(all) | UserCall(_, all, _) => all.iter().collect(),
-        In(of, all) => [&**of].into_iter().chain(all).collect(),
+        In(operand, all) => [&**operand].into_iter().chain(all).collect(),
         Case { operand, when, otherwise } => {
             let arms = when.iter().flat_map(|(test, result)| [test, result]);
             operand.as_deref().into_iter().chain(arms).chain(otherwise.as_deref()).collect()
@@ -123,7 +126,9 @@ pub(super) fn operands(expr: &Expr) -> Vec<&Expr> {
 }
 
 fn is_aggregate(call: &FunctionCall) -> bool {
-    ["COUNT", "SUM", "MIN", "MAX", "AVG"].iter().any(|of| call.name.name.eq_ignore_ascii_case(of))
+    ["COUNT", "SUM", "MIN", "MAX", "AVG"]
+        .iter()
+        .any(|name| call.name.name.eq_ignore_ascii_case(name))
 }
 
 pub(super) fn has_aggregate(expr: &Expr) -> bool {
@@ -152,7 +157,7 @@ fn function(name: &str, arguments: &[Datum]) -> Known<Datum> {
     let mut all = arguments.iter().cloned();
     Ok(match (name, arguments) {
         ("ARRAY", _) => Array(all.collect()),
-        ("COALESCE" | "IFNULL", _) => all.find(|of| *of != Null).unwrap_or(Null),
+        ("COALESCE" | "IFNULL", _) => all.find(|value| *value != Null).unwrap_or(Null),
         ("NULLIF", [a, b]) => {
             if a == b {
                 Null
@@ -166,9 +171,9 @@ fn function(name: &str, arguments: &[Datum]) -> Known<Datum> {
         ("LEAST", _) => all.min().unwrap_or(Null),
         ("ABS", [Int(number)]) => int(number.checked_abs())?,
         ("CHAR_LENGTH", [Text(text)]) => Int(text.chars().count() as i64),
-        ("CONCAT", [Text(_), ..]) => {
-            Text(all.map(|of| if let Text(text) = of { text } else { String::new() }).collect())
-        }
+        ("CONCAT", [Text(_), ..]) => Text(
+            all.map(|value| if let Text(text) = value { text } else { String::new() }).collect(),
+        ),
         _ => return unknown(format!("this call of {name}")),
     })
 }
@@ -176,8 +181,8 @@ fn function(name: &str, arguments: &[Datum]) -> Known<Datum> {
 fn interval(number: &str, unit: &str) -> Known<Datum> {
     let units = [("SECOND", 1e3), ("MINUTE", 6e4), ("HOUR", 3.6e6), ("DAY", 8.64e7)];
     let length =
-        units.iter().find(|of| unit.trim_end_matches(['S', 's']).eq_ignore_ascii_case(of.0));
-    match length.zip(number.parse::<f64>().ok()).map(|(of, number)| of.1 * number) {
+        units.iter().find(|known| unit.trim_end_matches(['S', 's']).eq_ignore_ascii_case(known.0));
+    match length.zip(number.parse::<f64>().ok()).map(|(unit, number)| unit.1 * number) {
         Some(millis) if millis.fract() == 0.0 => Ok(Interval(millis as i64)),
         _ => unknown("this interval"),
     }
@@ -185,7 +190,7 @@ fn interval(number: &str, unit: &str) -> Known<Datum> {
 
 impl Env<'_> {
     pub(super) fn holds(&self, condition: Option<&Expr>) -> Known<bool> {
-        match condition.map(|of| (of, &of.kind)) {
+        match condition.map(|condition| (condition, &condition.kind)) {
             Some((_, ExprKind::And(both))) => {
                 Ok(self.holds(Some(&both[0]))? && self.holds(Some(&both[1]))?)
             }
@@ -215,7 +220,9 @@ impl Env<'_> {
         let ExprKind::Name(path) = &expr.kind else { return None };
         self.labels.iter().position(|(table, column)| match &path[..] {
             [name] => name.name == *column,
-            [of, name] => name.name == *column && (of.name == *table || table == ANY_TABLE),
+            [qualifier, name] => {
+                name.name == *column && (qualifier.name == *table || table == ANY_TABLE)
+            }
             _ => false,
         })
     }
@@ -229,14 +236,14 @@ impl Env<'_> {
         }
         match &expr.kind {
             ExprKind::Name(path) => {
-                let is_alias = |of: &SelectItem| match of {
+                let is_alias = |item: &SelectItem| match item {
                     SelectItem::Expr(_, Some(alias)) => alias.name == path[0].name,
                     _ => false,
                 };
                 return match (self.column(expr), self.outer) {
                     (Some(at), _) => Ok(self.row[at].clone()),
                     (None, Some(outer))
-                        if !self.select.is_some_and(|of| of.items.iter().any(is_alias)) =>
+                        if !self.select.is_some_and(|select| select.items.iter().any(is_alias)) =>
                     {
                         outer.any_value(expr)
                     }
@@ -330,8 +337,9 @@ impl Env<'_> {
             kept = BTreeSet::from_iter(kept).into_iter().collect();
         }
         let (count, values) = (Int(kept.len() as i64), kept.concat().into_iter());
-        let sum =
-            || values.clone().try_fold(Int(0), |sum, of| calculate(&sum, Arithmetic::Plus, &of));
+        let sum = || {
+            values.clone().try_fold(Int(0), |sum, value| calculate(&sum, Arithmetic::Plus, &value))
+        };
         match call.name.name.to_ascii_uppercase().as_str() {
             "COUNT" => Ok(count),
             "MIN" => Ok(values.min().unwrap_or(Null)),
@@ -349,7 +357,8 @@ impl Env<'_> {
         };
         let mut over = over.clone();
         while let Some(name) = over.base.take() {
-            let Some((_, base)) = select.windows.iter().find(|of| of.0.name == name.name) else {
+            let Some((_, base)) = select.windows.iter().find(|window| window.0.name == name.name)
+            else {
                 return unknown("this window");
             };
             over.partition.extend(base.partition.clone());
@@ -357,8 +366,10 @@ impl Env<'_> {
             (over.base, over.frame) = (base.base.clone(), over.frame.or(base.frame.clone()));
         }
         let (by_rows, start) = over.frame.unwrap_or_default();
-        let partition =
-            self.partitions(rows, &over.partition)?.into_iter().find(|of| of.contains(&own));
+        let partition = self
+            .partitions(rows, &over.partition)?
+            .into_iter()
+            .find(|partition| partition.contains(&own));
         let is_strict = by_rows || !is_aggregate(call);
         let order = self.sorted(rows, partition.unwrap_or_default(), &over.order, is_strict)?;
         let place = order.iter().position(|(_, at)| *at == own).unwrap_or(0);
@@ -366,13 +377,13 @@ impl Env<'_> {
         let end = if by_rows {
             place
         } else {
-            order.iter().rposition(|of| of.0 == *key).unwrap_or(place)
+            order.iter().rposition(|entry| entry.0 == *key).unwrap_or(place)
         };
-        let first = match (start.map(|of| self.value(&of)).transpose()?, &key[..]) {
+        let first = match (start.map(|start| self.value(&start)).transpose()?, &key[..]) {
             (None, _) => 0,
             (Some(Int(back)), _) if by_rows => place.saturating_sub(back as usize),
             (Some(Interval(back)), [Time(now)]) => {
-                order.partition_point(|of| of.0[0] < Time(now - back))
+                order.partition_point(|entry| entry.0[0] < Time(now - back))
             }
             _ => return unknown("this frame"),
         };
@@ -382,8 +393,10 @@ impl Env<'_> {
             ("LAG", [value]) if end == place => {
                 self.at(self.labels, &rows[order[place - 1].1]).value(value)
             }
-            _ => self
-                .aggregate(call, &Vec::from_iter(order[first..=end].iter().map(|of| &rows[of.1]))),
+            _ => self.aggregate(
+                call,
+                &Vec::from_iter(order[first..=end].iter().map(|entry| &rows[entry.1])),
+            ),
         }
     }
 }

@@ -38,7 +38,7 @@ pub(super) fn add_columns(table: &mut CreateTable, query: &Relation) -> Vec<Iden
 
 /// Whether Flink writes values of one type to a column of another without a `CAST`.
 fn is_assignable(from: SqlType, to: SqlType) -> bool {
-    let integer_rank = |ty| [TinyInt, SmallInt, Int, BigInt].iter().position(|of| *of == ty);
+    let integer_rank = |ty| [TinyInt, SmallInt, Int, BigInt].iter().position(|other| *other == ty);
     let is_exact = integer_rank(from).is_some() || matches!(from, Decimal(..));
     match (from, to) {
         (Null, _) | (Char(_), Char(_)) | (Char(_) | Varchar(_), Varchar(_)) => true,
@@ -109,8 +109,8 @@ impl ScriptReader<'_> {
     ) -> Result<usize, Refusal> {
         let table = &self.tables[at];
         let option = |key| table.description.option(key);
-        let is_upsert = option("connector.type").is_some_and(|of| {
-            of == "jdbc" || of != "kafka" && option("update-mode") == Some("upsert")
+        let is_upsert = option("connector.type").is_some_and(|connector| {
+            connector == "jdbc" || connector != "kafka" && option("update-mode") == Some("upsert")
         });
         if !is_upsert || !table.key.is_empty() {
             return Ok(at);
@@ -240,7 +240,7 @@ impl ScriptReader<'_> {
         }
         // A hint without an effect does not make a second sink.
         let target = target.map(|at| {
-            let mut earlier = self.inserts.iter().filter_map(|of| of.target);
+            let mut earlier = self.inserts.iter().filter_map(|insert| insert.target);
             earlier
                 .find(|other| {
                     self.tables[*other].description.is_equivalent(&self.tables[at].description)

@@ -24,7 +24,8 @@ impl ScriptReader<'_> {
                 let joined_columns = [&start.columns[..], &columns].concat();
                 let join_type = JoinType::InnerOrOuter([false; 2]);
                 let join = Step::LookUp { rows, on: None, join_type, width };
-                let values = (1..).zip(&columns).map(|(at, of)| Expression::column(at, of.ty));
+                let values =
+                    (1..).zip(&columns).map(|(at, column)| Expression::column(at, column.ty));
                 let values = Step::Project(values.collect());
                 *relation = start.step(join, joined_columns).step(values, columns);
                 return Ok(());
@@ -40,7 +41,9 @@ impl ScriptReader<'_> {
             },
             _ => 0..relation.inputs.len(),
         };
-        relation.inputs[streamed].iter_mut().try_for_each(|of| self.stream_values(of, location))
+        relation.inputs[streamed]
+            .iter_mut()
+            .try_for_each(|input| self.stream_values(input, location))
     }
 
     /// Declares a table with one generated record, and returns its scan.

@@ -21,7 +21,7 @@ fn variable(input: &Relation, key: &[usize]) -> Vec<usize> {
 }
 
 fn arguments(call: &AggregateCall) -> impl Iterator<Item = &Expression> {
-    call.args.iter().filter(|of| of.as_literal().is_none()).chain(&call.filter)
+    call.args.iter().filter(|arg| arg.as_literal().is_none()).chain(&call.filter)
 }
 
 impl GraphPlanner<'_> {
@@ -39,7 +39,9 @@ impl GraphPlanner<'_> {
                 let rule = format!("SESSION {}", Span::millis(*gap as u64));
                 (&partition[..], StateShape::Plain, Some(rule))
             }
-            Operator::Step(Step::Windows(_, of)) => (&[][..], StateShape::Windows(*of), None),
+            Operator::Step(Step::Windows(_, windows)) => {
+                (&[][..], StateShape::Windows(*windows), None)
+            }
             _ => unreachable!("the relation assigns windows"),
         };
         let key = variable(input, partition);
@@ -73,35 +75,41 @@ impl GraphPlanner<'_> {
     ) -> Flow {
         let Operator::Group { keys, calls, ttl } = &relation.operator else { unreachable!() };
         let (input, settings) = (&relation.inputs[0], &self.insert.settings);
-        let (bolt, clock) = (traced.map_or("", |of| &of.component), ClockWindows::find(relation));
-        let is_windowed = clock.is_some() || traced.is_some_and(|of| of.changes.follows_watermark);
+        let (bolt, clock) =
+            (traced.map_or("", |stage| &stage.component), ClockWindows::find(relation));
+        let is_windowed =
+            clock.is_some() || traced.is_some_and(|stage| stage.changes.follows_watermark);
         let used: Vec<_> =
             (0..calls.len()).filter(|at| needed.contains(&(keys.len() + at))).collect();
         let args: Vec<_> = used.iter().flat_map(|at| arguments(&calls[*at])).collect();
         let mut key = variable(input, keys);
-        let read = args.iter().flat_map(|of| columns_read(of)).chain(key.clone()).collect();
+        let read = args.iter().flat_map(|arg| columns_read(arg)).chain(key.clone()).collect();
         let mut flow = self.plan(input, &read, is_windowed);
         let window = flow.window.take();
         let is_bound = |at: &mut usize| window.is_some() && input.columns[*at].role != Role::Plain;
         let bounds: Vec<usize> = key.extract_if(.., is_bound).collect();
         let mut copied: BTreeSet<_> = key.iter().map(|at| flow.copies[*at]).collect();
-        copied.extend(args.iter().map(|of| flow.copy(of)).chain(window.as_ref().map(|of| of.time)));
+        copied.extend(
+            args.iter().map(|arg| flow.copy(arg)).chain(window.as_ref().map(|window| window.time)),
+        );
         // Without a projection, the key has the order of the input and not that of `GROUP BY`.
         let reads_all = copied.into_iter().eq((0..flow.width).map(Some));
         if reads_all {
             key.sort_by_key(|at| flow.copies[*at]);
         }
         let mut projection = flow.fields(&key);
-        projection.extend(args.iter().map(|of| StateField::of(of, &flow.columns)));
+        projection.extend(args.iter().map(|arg| StateField::of(arg, &flow.columns)));
         if !reads_all || !flow.filters.is_empty() {
             self.add_calc(&mut flow, projection);
         }
-        let shape = window.as_ref().map(|of| of.shape.clone()).unwrap_or_default();
+        let shape = window.as_ref().map(|window| window.shape.clone()).unwrap_or_default();
         let (hops, is_old_syntax) = match shape {
-            StateShape::Windows(of) => (of.size != of.step && !of.is_cumulative, of.in_group_by),
+            StateShape::Windows(windows) => {
+                (windows.size != windows.step && !windows.is_cumulative, windows.in_group_by)
+            }
             _ => (false, false),
         };
-        let is_session = window.as_ref().is_some_and(|of| of.rule.is_some());
+        let is_session = window.as_ref().is_some_and(|window| window.rule.is_some());
         let stores_rows = is_session || clock.is_some();
         let can_split = !settings.is_one_phase && calls.iter().all(AggregateCall::can_merge);
         let (local, name) = match is_windowed {
@@ -140,12 +148,12 @@ impl GraphPlanner<'_> {
             !is_old_syntax && clock.is_none() && calls.iter().all(AggregateCall::merges_slices);
         let layout = &mut new.bolts[0];
         layout.slicing =
-            Slicing::find(relation).map(|of| of.0).filter(|_| self.has_cell(bolt, "slices"));
-        let ours = layout.slicing.as_ref().map_or(keys, |of| &of.partition);
+            Slicing::find(relation).map(|found| found.0).filter(|_| self.has_cell(bolt, "slices"));
+        let ours = layout.slicing.as_ref().map_or(keys, |slicing| &slicing.partition);
         layout.key =
-            ours.iter().map(|at| key.iter().chain(&bounds).position(|of| of == at)).collect();
+            ours.iter().map(|at| key.iter().chain(&bounds).position(|other| other == at)).collect();
         (layout.accumulators, layout.ttl) = (accumulators, ttl.or(layout.ttl));
-        layout.delay = traced.map_or(0, |of| of.delay);
+        layout.delay = traced.map_or(0, |stage| stage.delay);
         if let Some(window) = window.filter(|_| stores_rows) {
             new.rules.extend(window.rule);
             *layout = window.layout;
@@ -159,7 +167,7 @@ impl GraphPlanner<'_> {
         self.add(&mut flow, FlinkOperator { shape, ..new });
         let results = calls.iter().map(|call| StateField::of_call(call, &flow.columns));
         flow.columns = flow.fields(keys).into_iter().chain(results).collect();
-        let column = |at: &usize| keys.iter().position(|of| of == at);
+        let column = |at: &usize| keys.iter().position(|other| other == at);
         let mut fields: Vec<usize> = key.iter().filter_map(column).collect();
         fields.extend(used.iter().map(|at| keys.len() + at));
         fields.extend(ColumnSet::from_iter(bounds).iter().filter_map(column));
@@ -179,7 +187,7 @@ impl GraphPlanner<'_> {
         let width = relation.inputs[0].width();
         let (mut keys, mut others) = ([Vec::new(), Vec::new()], Vec::new());
         for (at, condition) in on.iter().enumerate() {
-            let is_key = as_of.as_ref().is_none_or(|of| of.keys.contains(&at));
+            let is_key = as_of.as_ref().is_none_or(|as_of| as_of.keys.contains(&at));
             match as_equi_join(condition, width).filter(|_| is_key) {
                 Some((left, right, _)) => {
                     keys[0].push(left);
@@ -188,12 +196,15 @@ impl GraphPlanner<'_> {
                 None => others.push(condition),
             }
         }
-        let read: ColumnSet =
-            others.iter().flat_map(|of| columns_read(of)).chain(needed.clone()).collect();
+        let read: ColumnSet = others
+            .iter()
+            .flat_map(|condition| columns_read(condition))
+            .chain(needed.clone())
+            .collect();
         let sides = [0, 1].map(|side| {
             let input = &relation.inputs[side];
             let own = read.iter().filter_map(|at| at.checked_sub(side * width)).collect();
-            let mut own = needed_of(input, &own, as_of.as_ref().map(|of| of.times[side]));
+            let mut own = needed_of(input, &own, as_of.as_ref().map(|as_of| as_of.times[side]));
             let (input, key) = input.clone().with_keys(keys[side].clone());
             own.extend(variable(&input, &key));
             let mut flow = self.plan(&input, &own, false);
@@ -202,11 +213,11 @@ impl GraphPlanner<'_> {
         });
         let [(left, left_stored, left_key), (right, right_stored, right_key)] = &sides;
         // Our plan joins constant rows in the bolt of the other input.
-        let has_constants = relation.inputs.iter().any(|of| of.scanned_tables().is_empty());
+        let has_constants = relation.inputs.iter().any(|input| input.scanned_tables().is_empty());
         let bolt = if has_constants { "" } else { bolt };
-        let is_windowed = relation.inputs.iter().all(|of| has_window(&of.columns))
-            && self.topology.find(bolt).is_some_and(|of| {
-                of.timing.watermark_slot.is_some() && of.timing.timer_slot == Some(2)
+        let is_windowed = relation.inputs.iter().all(|input| has_window(&input.columns))
+            && self.topology.find(bolt).is_some_and(|component| {
+                component.timing.watermark_slot.is_some() && component.timing.timer_slot == Some(2)
             });
         let (name, names) = match as_of {
             Some(_) => ("TemporalJoin", ["left", "right"]),
@@ -229,7 +240,7 @@ impl GraphPlanner<'_> {
         for (side, (flow, stored, key)) in sides.iter().enumerate() {
             let unique = upsert_keys.of(&relation.inputs[side]);
             let is_unique =
-                |by: &[usize]| unique.iter().any(|of| of.iter().all(|at| by.contains(at)));
+                |by: &[usize]| unique.iter().any(|unique| unique.iter().all(|at| by.contains(at)));
             let kinds = match name {
                 "WindowJoin" => ["list"; 2],
                 "Join" if is_unique(key) => ["value", "value with match count"],
@@ -249,15 +260,18 @@ impl GraphPlanner<'_> {
         flow.has_updates = left.has_updates || right.has_updates;
         for (side, (input, ..)) in sides.iter().enumerate() {
             let own = relation.inputs[side].width();
-            let padded = |of: &StateField| of.clone().not_null(of.is_not_null && !outer[1 - side]);
+            let padded =
+                |field: &StateField| field.clone().not_null(field.is_not_null && !outer[1 - side]);
             flow.columns.extend(input.columns[..own].iter().map(padded));
             flow.copies.extend(input.copies[..own].iter().map(|at| Some(flow.width + (*at)?)));
             flow.width += if is_semi && side == 1 { 0 } else { input.width };
         }
-        new.rules.extend(others.iter().map(|of| StateField::of(of, &flow.columns).meaning));
+        new.rules.extend(
+            others.iter().map(|condition| StateField::of(condition, &flow.columns).meaning),
+        );
         new.rules.extend((*join_type == JoinType::Anti).then(|| "NOT EXISTS".to_string()));
         let padded = ["LEFT JOIN", "RIGHT JOIN"].into_iter().zip(outer);
-        new.rules.extend(padded.filter(|of| of.1 && !is_semi).map(|of| of.0.to_string()));
+        new.rules.extend(padded.filter(|side| side.1 && !is_semi).map(|side| side.0.to_string()));
         flow.columns.truncate(relation.width());
         flow.copies.truncate(relation.width());
         self.add(&mut flow, new);
@@ -298,7 +312,8 @@ impl GraphPlanner<'_> {
         // The key has the order of the input.
         let key = Vec::from_iter(ColumnSet::from_iter(variable(input, partition)));
         let mut new = self.keyed(name, bolt, &flow, &stored, &key);
-        new.bolts[0].key = partition.iter().map(|at| key.iter().position(|of| of == at)).collect();
+        new.bolts[0].key =
+            partition.iter().map(|at| key.iter().position(|other| other == at)).collect();
         new.bolts[0].order.clone_from(order);
         (new.states, new.is_recorded) = (vec![saved], name != "WindowRank" && !flow.has_updates);
         if name != "WindowRank" {
@@ -307,7 +322,7 @@ impl GraphPlanner<'_> {
         if new.states[0].name == "data-state" {
             // The comparator is a part of this state's type.
             let directions = order.iter().map(|by| if by.descending { "DESC" } else { "ASC" });
-            let fields = directions.map(|of| StateField::new("", of)).collect();
+            let fields = directions.map(|direction| StateField::new("", direction)).collect();
             new.states.push(state("sorted-map", "sorted map", fields));
         }
         new.rules.insert(format!("top {to}"));
@@ -333,10 +348,10 @@ impl GraphPlanner<'_> {
         };
         let input = &relation.inputs[0];
         let args: Vec<_> = calls.iter().flat_map(arguments).collect();
-        let read = args.iter().flat_map(|of| columns_read(of)).chain(variable(input, partition));
+        let read = args.iter().flat_map(|arg| columns_read(arg)).chain(variable(input, partition));
         let read = needed_of(input, needed, read.chain(order.iter().map(|by| by.column)));
         let mut flow = self.plan(input, &read, false);
-        if args.iter().any(|of| of.as_column().is_none()) {
+        if args.iter().any(|arg| arg.as_column().is_none()) {
             flow.copies.fill(None);
         }
         let mut stored = self.project(&mut flow, &read);
@@ -361,7 +376,7 @@ impl GraphPlanner<'_> {
         flow.set_fields(&stored);
         // A `Calc` computes a sum or an average from a count and a sum.
         use crate::aggregate::Aggregate::{Average, Sum};
-        flow.width += calls.iter().filter(|of| matches!(of.function, Sum | Average)).count();
+        flow.width += calls.iter().filter(|call| matches!(call.function, Sum | Average)).count();
         flow
     }
 
@@ -379,7 +394,9 @@ impl GraphPlanner<'_> {
         };
         // The bolt with the state stands before that of the measures.
         let topology = self.topology;
-        let bolt = topology.find(bolt).map_or("", |of| &topology.component(of.inputs[0].from).name);
+        let bolt = topology
+            .find(bolt)
+            .map_or("", |component| &topology.component(component.inputs[0].from).name);
         let mut new = self.keyed("Match", bolt, &flow, &stored, &pattern.partition);
         if pattern.is_event_time {
             // The shuffle comes before this operator, and the pattern is chained to it.
@@ -401,7 +418,8 @@ impl GraphPlanner<'_> {
                 new.rules.insert(format!("{} AS {condition}", stage.name));
             }
         }
-        new.rules.extend(pattern.within.map(|of| format!("WITHIN {}", Span::millis(of as u64))));
+        new.rules
+            .extend(pattern.within.map(|millis| format!("WITHIN {}", Span::millis(millis as u64))));
         (new.shape, new.is_recorded) = (StateShape::Pattern(variables), true);
         self.add(&mut flow, new);
         flow.columns.clear();

@@ -127,7 +127,7 @@ impl<P: Ord + Clone, R: Encode + Ord + Clone> TableReplica<P, R> {
         let mut stored = self
             .partitions
             .remove(partition)
-            .map_or_else(new, |of| Arc::unwrap_or_clone(of).stored);
+            .map_or_else(new, |partition| Arc::unwrap_or_clone(partition).stored);
         changes.into_iter().for_each(|change| stored.apply(change, self.rules));
         self.partitions.insert(partition.clone(), EncodedPartition::new(stored).into());
     }
@@ -186,7 +186,8 @@ impl<P: Ord + Clone, R: Encode + Ord + Clone> TableReplica<P, R> {
     #[must_use]
     pub fn select(&self, partition: &P) -> Self {
         let stored = self.partitions.get(partition);
-        let partitions = stored.map(|of| (partition.clone(), Arc::clone(of))).into_iter().collect();
+        let partitions =
+            stored.map(|state| (partition.clone(), Arc::clone(state))).into_iter().collect();
         TableReplica { partitions, ..TableReplica::default() }
     }
 
@@ -202,7 +203,7 @@ impl<P: Ord + Clone, R: Encode + Ord + Clone> TableReplica<P, R> {
 
     /// Returns the live data of a partition at second `now`.
     pub fn read(&self, partition: &P, now: i64) -> LivePartition<R> {
-        let Some(stored) = self.partitions.get(partition).map(|of| &of.stored) else {
+        let Some(stored) = self.partitions.get(partition).map(|partition| &partition.stored) else {
             return LivePartition { static_row: None, rows: BTreeMap::new() };
         };
         let live = |(key, row): (&R, &StoredRow)| {
@@ -226,7 +227,10 @@ impl<R: Ord + Clone> StoredPartition<R> {
     fn merged_with(&self, other: &Self, rules: ReplicaRules) -> Self {
         let mut merged = self.clone();
         merged.deleted_until = self.deleted_until.max(other.deleted_until);
-        let ranges = other.range_tombstones.iter().filter(|of| !self.range_tombstones.contains(of));
+        let ranges = other
+            .range_tombstones
+            .iter()
+            .filter(|tombstone| !self.range_tombstones.contains(tombstone));
         merged.range_tombstones.extend(ranges.cloned());
         merged.static_row.merge(&other.static_row, rules);
         for (key, row) in other.rows.iter() {

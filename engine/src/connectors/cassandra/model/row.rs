@@ -89,7 +89,7 @@ impl StoredRow {
     }
 
     pub(super) fn insert(&mut self, written: WriteTime) {
-        let rank = |of: &WriteTime| (of.timestamp, of.expires);
+        let rank = |time: &WriteTime| (time.timestamp, time.expires);
         if self.marker.is_none_or(|made| rank(&made) < rank(&written)) {
             self.marker = Some(written);
         }
@@ -144,11 +144,11 @@ impl StoredRow {
         let mut live = LiveRow::default();
         for (id, column) in self.columns.iter() {
             let deleted = deleted.max(dropped.get(id).copied().unwrap_or(NEVER));
-            let shards = || column.shards.values().filter(|of| of.timestamp > deleted);
-            if let Some(timestamp) = shards().map(|of| of.timestamp).max()
+            let shards = || column.shards.values().filter(|shard| shard.timestamp > deleted);
+            if let Some(timestamp) = shards().map(|shard| shard.timestamp).max()
                 && column.deleted_until == NEVER
             {
-                let number = shards().map(|of| of.value).fold(0, i64::wrapping_add);
+                let number = shards().map(|shard| shard.value).fold(0, i64::wrapping_add);
                 let value = Some(Arc::from(number.to_be_bytes()));
                 let written = WriteTime { timestamp, expires: None };
                 live.cells.insert((*id, Vec::new()), StoredCell { written, value });

@@ -71,9 +71,9 @@ fn in_a_conditional_write_the_deletion_of_a_row_does_not_cover_what_comes_with_i
     let changes = [set(1, "new", at(9)), delete];
     let mut table = TableReplica::new(false);
     table.apply(&P, [set(1, "old", at(1))]);
-    assert!(!table.apply_if(&P, 0, |of| of.rows.is_empty(), changes.clone()));
+    assert!(!table.apply_if(&P, 0, |stored| stored.rows.is_empty(), changes.clone()));
     assert_eq!(read(&table, 1, 0), "old");
-    assert!(table.apply_if(&P, 0, |of| !of.rows.is_empty(), changes.clone()));
+    assert!(table.apply_if(&P, 0, |stored| !stored.rows.is_empty(), changes.clone()));
     assert_eq!(read(&table, 1, 0), "new");
     table.apply(&P, changes);
     assert_eq!(read(&table, 1, 0), "-");

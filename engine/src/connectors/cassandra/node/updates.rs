@@ -150,8 +150,8 @@ impl TableNode {
         let ballot = now.max(above / BALLOTS_PER_MICRO + 1) * BALLOTS_PER_MICRO
             + i64::from(own_index(table, cx));
         let body = TableRequest::Prepare(write.row, ballot);
-        let of = ConditionalWrite { ballot, proposed: None, newest: None, ..write };
-        self.ask_for_votes(of, body, table, cx);
+        let next = ConditionalWrite { ballot, proposed: None, newest: None, ..write };
+        self.ask_for_votes(next, body, table, cx);
     }
 
     fn ask_for_votes(
@@ -167,8 +167,8 @@ impl TableNode {
         for (node, _) in &table.nodes {
             cx.send(*node, call.clone());
         }
-        let of = ConditionalWrite { votes: Replicas::default(), refused: None, ..write };
-        self.conditional.insert(self.last_request, of);
+        let next = ConditionalWrite { votes: Replicas::default(), refused: None, ..write };
+        self.conditional.insert(self.last_request, next);
     }
 
     /// Handles a Paxos prepare, or an accept if `proposal` is set. The reply carries the promise
@@ -182,7 +182,7 @@ impl TableNode {
         cx: &mut Cx,
     ) {
         let latest = self.latest(row.promise());
-        let promised = latest.get(row.promise()).map_or(0, |of| of.written.timestamp);
+        let promised = latest.get(row.promise()).map_or(0, |cell| cell.written.timestamp);
         if ballot < promised {
             let mut rows = LatestRows::default();
             rows.write(row.promise(), cell(promised, None));
@@ -210,7 +210,7 @@ impl TableNode {
         cx: &mut Cx,
     ) {
         let Some(write) = self.conditional.get_mut(&number) else { return };
-        let promised = rows.get(write.row.promise()).map_or(0, |of| of.written.timestamp);
+        let promised = rows.get(write.row.promise()).map_or(0, |cell| cell.written.timestamp);
         if promised != write.ballot {
             write.refused = write.refused.max(Some(promised));
             return;
@@ -253,10 +253,10 @@ impl TableNode {
     /// Drops the conditional writes that timed out, and retries refused ones with random backoff.
     pub(super) fn retry_ballots(&mut self, table: &TableCluster, cx: &mut Cx) {
         let now = cx.now();
-        self.conditional.retain(|_, of| of.deadline > now);
-        let refused = self.conditional.iter().filter_map(|(at, of)| {
-            let promised = of.refused?;
-            (cx.random().trailing_zeros() > of.refusals).then_some((*at, promised))
+        self.conditional.retain(|_, write| write.deadline > now);
+        let refused = self.conditional.iter().filter_map(|(at, write)| {
+            let promised = write.refused?;
+            (cx.random().trailing_zeros() > write.refusals).then_some((*at, promised))
         });
         for (number, promised) in refused.collect::<Vec<_>>() {
             if let Some(write) = self.conditional.remove(&number) {

@@ -78,12 +78,14 @@ pub(super) struct LeaderUpdate {
 
 impl MessageBody for Replication {
     fn size(&self) -> u64 {
-        let size = |of: &LeaderUpdate| {
-            let snapshot =
-                of.snapshot.as_ref().map_or(0, |of| of.encode().len() as u64 + of.value_bytes());
+        let size = |update: &LeaderUpdate| {
+            let snapshot = update
+                .snapshot
+                .as_ref()
+                .map_or(0, |snapshot| snapshot.encode().len() as u64 + snapshot.value_bytes());
             34 + snapshot
-                + 12 * of.epochs.len() as u64
-                + of.batches.iter().map(|of| of.size).sum::<u64>()
+                + 12 * update.epochs.len() as u64
+                + update.batches.iter().map(|batch| batch.size).sum::<u64>()
         };
         8 + match self {
             Replication::FromLeader(updates) => updates.iter().map(size).sum(),
@@ -273,7 +275,8 @@ impl ReplicaManager {
     /// Reports the durable ends of the partitions that `leader` leads.
     fn report_to(&self, leader: usize, logs: &BrokerLogs, cx: &mut Cx) {
         let ends = self.partitions.iter().enumerate().filter_map(|(at, replica)| {
-            let leadership = replica.leadership.filter(|of| usize::from(of.leader) == leader)?;
+            let leadership =
+                replica.leadership.filter(|leadership| usize::from(leadership.leader) == leader)?;
             matches!(replica.role, ReplicaRole::Follower { is_reconciled: true, .. })
                 .then(|| (logs.partition(at), leadership, logs.durable_end(at)))
         });
@@ -323,7 +326,8 @@ impl ReplicaManager {
         let at = logs.index_of(update.partition).expect("all brokers have the same logs");
         // An earlier incarnation may have known a later epoch than the sender does, so the
         // controller must answer first.
-        if self.partitions[at].leadership.is_none_or(|of| update.leadership.epoch < of.epoch) {
+        if self.partitions[at].leadership.is_none_or(|known| update.leadership.epoch < known.epoch)
+        {
             return;
         }
         self.apply_leadership(at, update.leadership, logs, cx);

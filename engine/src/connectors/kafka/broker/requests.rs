@@ -215,7 +215,8 @@ impl RequestLog {
         let is_late = self.is_replicated
             && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE);
         if self.applied < readable.end && !is_late {
-            let committed = logs.entries_from(self.applied).take_while(|of| of.0 < readable.end);
+            let committed =
+                logs.entries_from(self.applied).take_while(|entry| entry.0 < readable.end);
             committed
                 .for_each(|(offset, entry)| self.apply(offset, entry, logs.input(), replies, cx));
             self.state.send_updates(replies, cx);
@@ -305,7 +306,7 @@ impl RequestLog {
                 OffsetsRequest::Commit => request
                     .positions
                     .iter()
-                    .any(|of| of.0 == partition)
+                    .any(|position| position.0 == partition)
                     .then_some((partition, offset)),
                 OffsetsRequest::Before(window) => {
                     let input = &input.partitions[usize::from(partition.0)];

@@ -91,9 +91,9 @@ impl GroupChecker {
                     && last.generation == generation
                     && last.member != member
                 {
-                    let (one, other) = (topology.task_name(last.task), topology.task_name(task));
+                    let (former, other) = (topology.task_name(last.task), topology.task_name(task));
                     return Err(format!(
-                        "assigned {partition} to {one} and to {other} in generation {generation} \
+                        "assigned {partition} to {former} and to {other} in generation {generation} \
                          of their group"
                     ));
                 }

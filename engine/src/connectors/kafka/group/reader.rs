@@ -110,8 +110,9 @@ impl GroupReader {
 
     /// Returns the offset of the first unfinished record of each partition.
     fn finished(&self) -> Vec<(Partition, u64)> {
-        let first = |of: &OwnedPartition| of.unfinished.first().copied().unwrap_or(of.next);
-        self.owned.iter().map(|(partition, of)| (*partition, first(of))).collect()
+        let first =
+            |owned: &OwnedPartition| owned.unfinished.first().copied().unwrap_or(owned.next);
+        self.owned.iter().map(|(partition, owned)| (*partition, first(owned))).collect()
     }
 
     /// Sends the next request that awaits a reply of the coordinator, if one is due.
@@ -126,14 +127,14 @@ impl GroupReader {
         if !self.starting.is_empty() {
             self.send(offsets(OffsetsRequest::Committed, Vec::new()), cx);
         } else if self.held.is_some() {
-            let fetched = self.owned.iter().map(|(partition, of)| (*partition, of.next));
+            let fetched = self.owned.iter().map(|(partition, owned)| (*partition, owned.next));
             self.send(offsets(OffsetsRequest::Commit, fetched.collect()), cx);
         } else if self.is_poll_due {
             let finished = self.finished();
             let has_advanced = finished
                 .iter()
                 .zip(self.owned.values())
-                .any(|((_, offset), of)| *offset > of.committed);
+                .any(|((_, offset), owned)| *offset > owned.committed);
             if has_advanced && cx.host().now() >= self.next_commit_at {
                 self.send(offsets(OffsetsRequest::Commit, finished), cx);
             } else {
@@ -149,17 +150,16 @@ impl GroupReader {
     /// Asks for records if the task waits for them. Failed records come before new ones.
     fn request_records(&mut self, cx: &mut SourceContext) {
         let Some(fetch) = self.waiting.as_ref().filter(|_| self.held.is_none()) else { return };
-        let failed = self
-            .owned
-            .iter()
-            .flat_map(|(partition, of)| of.failed.iter().map(move |offset| (*partition, *offset)));
+        let failed = self.owned.iter().flat_map(|(partition, owned)| {
+            owned.failed.iter().map(move |offset| (*partition, *offset))
+        });
         let (room, mut limit) = (fetch.limit as usize, 1);
         let mut from: Vec<(Partition, u64)> = failed.take(room).collect();
         if from.is_empty() {
             if self.owned.is_empty() {
                 return;
             }
-            from.extend(self.owned.iter().map(|(partition, of)| (*partition, of.next)));
+            from.extend(self.owned.iter().map(|(partition, owned)| (*partition, owned.next)));
             self.turn = (self.turn + 1) % from.len();
             from.rotate_left(self.turn);
             from.truncate(room);
@@ -185,13 +185,13 @@ impl GroupReader {
             }
             room -= 1;
             match records.ranges.last_mut() {
-                Some((of, _, to)) if *of == partition && *to == offset => *to += 1,
+                Some((other, _, to)) if *other == partition && *to == offset => *to += 1,
                 _ => records.ranges.push((partition, offset, offset + 1)),
             }
         }
         records.trimmed.extend(reply.trimmed.iter().copied().filter(|(partition, asked, _)| {
             let owned = self.owned.get(partition);
-            owned.is_some_and(|of| of.next == *asked || of.failed.contains(asked))
+            owned.is_some_and(|owned| owned.next == *asked || owned.failed.contains(asked))
         }));
         let has_records = !records.ranges.is_empty();
         if has_records && self.is_at_most_once {
@@ -205,7 +205,7 @@ impl GroupReader {
     fn on_offsets(&mut self, offsets: &Offsets, cx: &mut SourceContext) {
         if offsets.request != OffsetsRequest::Commit {
             for partition in core::mem::take(&mut self.starting) {
-                let committed = offsets.positions.iter().find(|(of, _)| *of == partition);
+                let committed = offsets.positions.iter().find(|(other, _)| *other == partition);
                 let next = committed.map_or(0, |(_, offset)| *offset);
                 let owned = OwnedPartition { committed: next, next, ..OwnedPartition::default() };
                 self.owned.insert(partition, owned);
@@ -218,7 +218,7 @@ impl GroupReader {
                 owned.committed = *offset;
             }
         }
-        let is_covered = self.owned.values().all(|of| of.committed >= of.next);
+        let is_covered = self.owned.values().all(|owned| owned.committed >= owned.next);
         if let Some(records) = self.held.take_if(|_| is_covered) {
             self.waiting = None;
             cx.deliver(records);
@@ -252,10 +252,10 @@ impl GroupReader {
             let event = InputEvent::PartitionRevoked { task, generation, partition, is_lost };
             cx.host().observe(Observation::Input(event));
             let owned = self.owned.remove(&partition);
-            has_unfinished |= owned.is_some_and(|of| !of.unfinished.is_empty());
+            has_unfinished |= owned.is_some_and(|owned| !owned.unfinished.is_empty());
         }
         if has_unfinished {
-            self.owned.values_mut().for_each(|of| of.failed.clone_from(&of.unfinished));
+            self.owned.values_mut().for_each(|owned| owned.failed.clone_from(&owned.unfinished));
             cx.fail_pending();
             self.abandon_fetch(cx);
         }

@@ -52,10 +52,12 @@ impl Assignor {
         if matches!(self, Assignor::Sticky | Assignor::CooperativeSticky) {
             let mut extra = free.len() % members.len().max(1);
             for (member, kept) in members.iter().zip(&mut assigned) {
-                kept.extend(member.previous.iter().filter(|one| free.contains(one)).cloned());
+                kept.extend(
+                    member.previous.iter().filter(|partition| free.contains(partition)).cloned(),
+                );
                 kept.truncate(quota + extra.min(1));
                 extra -= kept.len().saturating_sub(quota);
-                free.retain(|one| !kept.contains(one));
+                free.retain(|partition| !kept.contains(partition));
             }
         }
         let mut next = 0;
@@ -85,8 +87,10 @@ impl Assignor {
         for (at, partitions) in assigned.iter_mut().enumerate() {
             partitions.sort_unstable();
             if self == Assignor::CooperativeSticky {
-                let owner = |one: &_| members.iter().position(|of| of.previous.contains(one));
-                partitions.retain(|one| owner(one).is_none_or(|owner| owner == at));
+                let owner = |partition: &_| {
+                    members.iter().position(|member| member.previous.contains(partition))
+                };
+                partitions.retain(|partition| owner(partition).is_none_or(|owner| owner == at));
             }
         }
         assigned

@@ -295,8 +295,9 @@ impl Topics {
     pub fn forget_expired(&mut self, now: i64) {
         let cutoff = now.saturating_sub(self.settings.producer_expiration);
         for log in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
-            log.producers
-                .retain(|_, one| one.transaction_start.is_some() || one.timestamp > cutoff);
+            log.producers.retain(|_, producer| {
+                producer.transaction_start.is_some() || producer.timestamp > cutoff
+            });
         }
         self.transactions
             .forget_unused(now.saturating_sub(self.settings.transactional_id_expiration));

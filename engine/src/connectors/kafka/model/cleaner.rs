@@ -33,7 +33,8 @@ impl TopicLog {
         let (from, until) = (self.first_dirty, self.segments[count].base);
         let cleanable = self.segments[..count].iter().zip(&self.segments[1..]);
         let (dirty, clean): (Vec<_>, Vec<_>) = cleanable.partition(|(_, next)| next.base > from);
-        let size = |all: &[(&Arc<LogSegment>, _)]| all.iter().map(|(one, _)| one.size).sum::<u64>();
+        let size =
+            |all: &[(&Arc<LogSegment>, _)]| all.iter().map(|(batch, _)| batch.size).sum::<u64>();
         let ratio = size(&dirty) as f64 / (size(&dirty) + size(&clean)) as f64;
         let cutoff = now.saturating_sub(settings.max_compaction_lag);
         let overdue = dirty.iter().filter_map(|(segment, _)| segment.batches.first());
@@ -88,8 +89,8 @@ impl TopicLog {
         let batches = batches.filter(|batch| batch.base_offset < until && !self.is_aborted(batch));
         let batches = batches.filter(|batch| batch.last_offset >= from);
         let records = batches.flat_map(|batch| batch.records().into_owned());
-        let records = records.filter(|one| one.offset >= from);
-        let keys = records.filter_map(|one| Some((one.record.key?, one.offset)));
+        let records = records.filter(|stored| stored.offset >= from);
+        let keys = records.filter_map(|stored| Some((stored.record.key?, stored.offset)));
         let mut keys: Vec<_> = keys.collect();
         // Sort by key, so that the map is built in linear time.
         keys.sort_unstable();
@@ -138,12 +139,14 @@ impl Cleaner<'_> {
                         last.is_none_or(|last| *last <= stored.offset && self.keeps_newest)
                     })
                 };
-                records.retain(|one| {
-                    !is_aborted && is_latest(one) && (one.record.value.is_some() || !is_expired)
+                records.retain(|stored| {
+                    !is_aborted
+                        && is_latest(stored)
+                        && (stored.record.value.is_some() || !is_expired)
                 });
-                let newest = records.iter().map(|one| one.record.timestamp).max();
+                let newest = records.iter().map(|stored| stored.record.timestamp).max();
                 retained.max_timestamp = newest.unwrap_or(retained.max_timestamp);
-                records.iter().any(|one| one.record.value.is_none())
+                records.iter().any(|stored| stored.record.value.is_none())
             }
         };
         if can_expire && retained.delete_horizon.is_none() {

@@ -195,7 +195,7 @@ impl TopicConsumer {
     /// Unless it `leaves`, the group waits for the end of its session, as for a static member.
     pub fn close(self, topics: &mut Topics, leaves: bool, now: i64) {
         self.auto_commit(topics, now);
-        if let Some(member) = self.member().filter(|of| leaves || of.instance.is_some()) {
+        if let Some(member) = self.member().filter(|member| leaves || member.instance.is_some()) {
             topics.members(&member.group).leave(member, now);
         }
     }
@@ -210,7 +210,9 @@ impl TopicConsumer {
     /// Does the work of the client's background thread, every `heartbeat.interval.ms`: extends the
     /// session, or leaves the group if the last poll was more than `max.poll.interval.ms` ago.
     pub fn heartbeat(&mut self, topics: &mut Topics, now: i64) {
-        let Some(group) = self.group.as_mut().filter(|of| !of.member.id.is_empty()) else { return };
+        let Some(group) = self.group.as_mut().filter(|group| !group.member.id.is_empty()) else {
+            return;
+        };
         let members = topics.members(&group.member.group);
         if now - group.last_poll_at > self.settings.member.max_poll_interval {
             members.leave(&group.member, now);
@@ -241,7 +243,10 @@ impl TopicConsumer {
 
     /// Commits all positions for the group. Fails if the membership is outdated.
     pub fn commit(&self, topics: &mut Topics, now: i64) -> TopicResult {
-        let mut all = self.positions.iter().filter_map(|one| Some((&one.partition, one.offset?)));
+        let mut all = self
+            .positions
+            .iter()
+            .filter_map(|position| Some((&position.partition, position.offset?)));
         all.try_for_each(|(partition, offset)| self.commit_offset(topics, partition, offset, now))
     }
 
@@ -277,7 +282,7 @@ impl TopicConsumer {
             self.auto_commit(topics, now);
         }
         let group = self.member().and_then(|member| topics.group(&member.group));
-        for position in self.positions.iter_mut().filter(|one| one.offset.is_none()) {
+        for position in self.positions.iter_mut().filter(|position| position.offset.is_none()) {
             let group = group.filter(|_| !position.is_out_of_range);
             let committed =
                 group.map_or(Ok(None), |group| group.committed_offset(&position.partition));
@@ -353,23 +358,25 @@ impl TopicConsumer {
                 Err(error) => return group.on_error(error),
             };
         // The consumer protocol names topics by id, so a recreated topic is another one.
-        let is_revoked = |one: &&Position| {
-            let id = topics.topic(&one.partition.topic).ok().map(|topic| topic.id);
-            !assigned.contains(&one.partition)
-                || !is_classic && one.offset.is_some() && one.topic_id != id
+        let is_revoked = |position: &&Position| {
+            let id = topics.topic(&position.partition.topic).ok().map(|topic| topic.id);
+            !assigned.contains(&position.partition)
+                || !is_classic && position.offset.is_some() && position.topic_id != id
         };
-        let revoked = self.positions.iter().filter(is_revoked).map(|one| one.partition.clone());
+        let revoked =
+            self.positions.iter().filter(is_revoked).map(|position| position.partition.clone());
         let revoked = ascending(revoked);
         group.member.generation = generation;
         let is_done = revoked.is_empty() || !is_classic;
         group.state = if is_done { JoinState::Stable } else { JoinState::MustJoin };
-        if !is_classic && owned.iter().any(|one| !assigned.contains(one)) {
+        if !is_classic && owned.iter().any(|partition| !assigned.contains(partition)) {
             self.auto_commit(topics, now);
         }
         self.give_up(AssignmentChange::Revoked, revoked);
         let kept = self.assignment();
-        let added: Vec<_> = assigned.into_iter().filter(|one| !kept.contains(one)).collect();
-        self.positions.extend(added.iter().map(|one| Position::new(one.clone(), None)));
+        let added: Vec<_> =
+            assigned.into_iter().filter(|partition| !kept.contains(partition)).collect();
+        self.positions.extend(added.iter().map(|partition| Position::new(partition.clone(), None)));
         self.changes.extend((!added.is_empty()).then_some((AssignmentChange::Assigned, added)));
     }
 
@@ -390,7 +397,7 @@ impl TopicConsumer {
             self.fetch(topics);
         }
         let (mut polled, limit) = (Vec::new(), self.settings.max_poll_records);
-        while let Some(at) = self.positions.iter().position(|one| one.fetched.is_some())
+        while let Some(at) = self.positions.iter().position(|position| position.fetched.is_some())
             && polled.len() < limit
         {
             let mut position = self.positions.remove(at);
@@ -418,7 +425,7 @@ impl TopicConsumer {
 
     /// Fetches from the partitions that have no buffered records.
     fn fetch(&mut self, topics: &Topics) {
-        for position in self.positions.iter_mut().filter(|one| one.fetched.is_none()) {
+        for position in self.positions.iter_mut().filter(|position| position.fetched.is_none()) {
             let (Some(from), Ok(log)) = (position.offset, topics.log(&position.partition)) else {
                 continue;
             };

@@ -255,7 +255,11 @@ impl TopicLog {
     pub fn range(&self, isolation: Isolation) -> Range<u64> {
         let mut end = self.high_watermark.map_or(self.end, |committed| committed.min(self.end));
         if isolation == Isolation::ReadCommitted {
-            end = self.producers.values().filter_map(|of| of.transaction_start).fold(end, u64::min);
+            end = self
+                .producers
+                .values()
+                .filter_map(|producer| producer.transaction_start)
+                .fold(end, u64::min);
         }
         self.start..end.max(self.start)
     }
@@ -303,7 +307,8 @@ impl TopicLog {
             }
             next = batch.last_offset + 1;
             if isolation == Isolation::ReadUncommitted || !self.is_aborted(batch) {
-                records.extend(batch.records().iter().filter(|one| one.offset >= from).cloned());
+                records
+                    .extend(batch.records().iter().filter(|stored| stored.offset >= from).cloned());
             }
         }
         Ok((records, next))
@@ -312,9 +317,10 @@ impl TopicLog {
     /// Returns the batches that a consumer with `read_committed` receives, without copying them.
     pub(crate) fn committed_batches(&self) -> impl Iterator<Item = &StoredBatch> {
         let Range { start, end } = self.range(Isolation::ReadCommitted);
-        let stable = self.batches_from(start).flatten().take_while(move |of| of.base_offset < end);
-        let has_records = |of: &&StoredBatch| !matches!(of.content, BatchContent::Control(_));
-        stable.map(|of| &**of).filter(has_records).filter(|of| !self.is_aborted(of))
+        let stable =
+            self.batches_from(start).flatten().take_while(move |batch| batch.base_offset < end);
+        let has_records = |batch: &&StoredBatch| !matches!(batch.content, BatchContent::Control(_));
+        stable.map(|batch| &**batch).filter(has_records).filter(|batch| !self.is_aborted(batch))
     }
 
     pub(super) fn is_aborted(&self, batch: &StoredBatch) -> bool {
@@ -333,7 +339,7 @@ impl TopicLog {
         let segment =
             self.segments.iter().find(|segment| segment.largest_timestamp() >= timestamp)?;
         let found =
-            segment.batches.iter().find_map(|one| one.offset_for_time(timestamp, self.start));
+            segment.batches.iter().find_map(|batch| batch.offset_for_time(timestamp, self.start));
         found.filter(|(offset, _)| *offset < self.range(isolation).end)
     }
 

@@ -153,8 +153,8 @@ impl GroupMembers {
     /// Whether all members that use the classic protocol have this assignor.
     fn is_common(&self, assignor: &Assignor) -> bool {
         let all = self.members.values().map(|member| &member.settings);
-        all.filter(|of| of.protocol == GroupProtocol::Classic)
-            .all(|of| of.assignors.contains(assignor))
+        all.filter(|settings| settings.protocol == GroupProtocol::Classic)
+            .all(|settings| settings.assignors.contains(assignor))
     }
 
     /// Handles `JoinGroup`, and returns the member's id. A new static member replaces the one with
@@ -203,12 +203,13 @@ impl GroupMembers {
     /// Begins or continues a rebalance after a change of the members.
     fn rebalance(&mut self, now: i64) {
         let before = core::mem::take(&mut self.protocol);
-        if self.members.values().any(|of| of.settings.protocol == GroupProtocol::Consumer) {
+        if self.members.values().any(|member| member.settings.protocol == GroupProtocol::Consumer) {
             for member in self.members.values_mut() {
                 member.has_joined = false;
                 if before == GroupProtocol::Classic {
                     member.epoch = self.generation;
-                    let held = member.target.iter().map(|one| (one.clone(), self.generation));
+                    let held =
+                        member.target.iter().map(|partition| (partition.clone(), self.generation));
                     member.held = held.collect();
                 }
             }
@@ -218,7 +219,8 @@ impl GroupMembers {
             return self.assign(Assignor::Sticky);
         }
         if !matches!(self.phase, Phase::Preparing { .. }) {
-            let timeout = self.members.values().map(|of| of.settings.max_poll_interval).max();
+            let timeout =
+                self.members.values().map(|member| member.settings.max_poll_interval).max();
             self.phase = Phase::Preparing { deadline: now.saturating_add(timeout.unwrap_or(0)) };
         }
         if self.members.values().all(|member| member.has_joined) {
@@ -240,7 +242,8 @@ impl GroupMembers {
 
     /// Returns the assignor that most members prefer among those that all of them have.
     fn elect_assignor(&self) -> Assignor {
-        let vote = |of: &Member| of.settings.assignors.iter().copied().find(|a| self.is_common(a));
+        let vote =
+            |member: &Member| member.settings.assignors.iter().copied().find(|a| self.is_common(a));
         let votes: Vec<Assignor> = self.members.values().filter_map(vote).collect();
         let count = |assignor: &&Assignor| votes.iter().filter(|vote| vote == assignor).count();
         *votes.iter().max_by_key(count).expect("members without a common assignor are refused")
@@ -248,7 +251,9 @@ impl GroupMembers {
 
     fn assign(&mut self, assignor: Assignor) {
         let mut members: Vec<&mut Member> = self.members.values_mut().collect();
-        members.sort_by_key(|of| (of.settings.instance.is_none(), of.settings.instance.clone()));
+        members.sort_by_key(|member| {
+            (member.settings.instance.is_none(), member.settings.instance.clone())
+        });
         let subscriptions = members.iter().map(|member| Subscription {
             topics: &member.topics,
             previous: match assignor {
@@ -290,11 +295,11 @@ impl GroupMembers {
 
     /// Returns the partitions of a member's target that nobody holds.
     fn free_partitions(&self, member: &Member) -> Vec<TopicPartition> {
-        let is_held = |one: &TopicPartition| match self.assigns_early {
-            true => member.held.contains_key(one),
-            false => self.members.values().any(|m| m.held.contains_key(one)),
+        let is_held = |partition: &TopicPartition| match self.assigns_early {
+            true => member.held.contains_key(partition),
+            false => self.members.values().any(|m| m.held.contains_key(partition)),
         };
-        member.target.iter().filter(|one| !is_held(one)).cloned().collect()
+        member.target.iter().filter(|partition| !is_held(partition)).cloned().collect()
     }
 
     /// Moves a member towards its target: it first gives up partitions, and then gets free ones.
@@ -305,12 +310,12 @@ impl GroupMembers {
     ) -> TopicResult<(u32, Vec<TopicPartition>)> {
         let (generation, free) = (self.generation, self.free_partitions(self.member(sender)?));
         let Member { target, epoch, held, .. } = self.member_mut(sender)?;
-        held.retain(|one, _| target.contains(one) || owned.contains(one));
-        if held.keys().all(|one| target.contains(one)) {
+        held.retain(|partition, _| target.contains(partition) || owned.contains(partition));
+        if held.keys().all(|partition| target.contains(partition)) {
             *epoch = generation;
-            held.extend(free.into_iter().map(|one| (one, generation)));
+            held.extend(free.into_iter().map(|partition| (partition, generation)));
         }
-        Ok((*epoch, held.keys().filter(|one| target.contains(one)).cloned().collect()))
+        Ok((*epoch, held.keys().filter(|partition| target.contains(partition)).cloned().collect()))
     }
 
     /// Extends a member's session. Fails with `RebalanceInProgress` if it must join again.

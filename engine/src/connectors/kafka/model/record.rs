@@ -161,10 +161,13 @@ impl StoredBatch {
         match &self.content {
             BatchContent::Control(Some(_)) => MARKER_BATCH_BYTES,
             BatchContent::Control(None) => BATCH_OVERHEAD,
-            BatchContent::Shared(of) => BATCH_OVERHEAD + of.set.size(of.numbers.clone()),
+            BatchContent::Shared(shared) => {
+                BATCH_OVERHEAD + shared.set.size(shared.numbers.clone())
+            }
             BatchContent::Records(records) => {
                 let first = records.first().map_or(0, |first| first.record.timestamp);
-                let sizes = records.iter().enumerate().map(|(at, one)| one.record.size(first, at));
+                let sizes =
+                    records.iter().enumerate().map(|(at, stored)| stored.record.size(first, at));
                 BATCH_OVERHEAD + sizes.sum::<u64>()
             }
         }

@@ -47,7 +47,7 @@ impl TopicLog {
     pub(crate) fn common_end(&self, leader: &[LeaderEpoch]) -> u64 {
         let mut end = self.end;
         for own in self.epochs.iter().rev() {
-            if let Some(at) = leader.iter().position(|of| of.epoch == own.epoch) {
+            if let Some(at) = leader.iter().position(|other| other.epoch == own.epoch) {
                 return leader.get(at + 1).map_or(end, |next| end.min(next.start));
             }
             end = own.start;

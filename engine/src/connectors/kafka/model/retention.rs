@@ -46,10 +46,13 @@ impl TopicLog {
     /// kept.
     fn delete_while(&mut self, now: i64, mut is_old: impl FnMut(&LogSegment) -> bool) {
         let readable = self.range(Isolation::ReadUncommitted).end;
-        let is_replicated =
-            |one: &LogSegment| one.batches.last().is_none_or(|last| last.last_offset < readable);
+        let is_replicated = |segment: &LogSegment| {
+            segment.batches.last().is_none_or(|last| last.last_offset < readable)
+        };
         let old = self.segments.iter();
-        let old = old.take_while(|one| one.base < self.end && is_replicated(one) && is_old(one));
+        let old = old.take_while(|segment| {
+            segment.base < self.end && is_replicated(segment) && is_old(segment)
+        });
         let count = old.count();
         if count == self.segments.len() {
             self.roll(now);

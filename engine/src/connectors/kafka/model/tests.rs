@@ -179,7 +179,8 @@ fn rebalance(
     for _ in 0..5 {
         members.iter_mut().for_each(|member| member.update(topics, now).expect("it is a member"));
     }
-    let numbers = |all: Vec<TopicPartition>| all.iter().map(|one| one.partition).collect();
+    let numbers =
+        |all: Vec<TopicPartition>| all.iter().map(|assigned| assigned.partition).collect();
     members[0].changes.drain(..).map(|(change, all)| (change, numbers(all))).collect()
 }
 
@@ -216,7 +217,7 @@ fn a_static_member_fences_the_one_with_its_instance_id() {
     let mut topics = topics(&[]);
     let settings = MemberSettings { instance: Some("i".into()), ..MemberSettings::default() };
     let mut members = ["a", "b"].map(|name| member(name, settings.clone()));
-    members.chunks_mut(1).for_each(|one| drop(rebalance(&mut topics, one, NOW)));
+    members.chunks_mut(1).for_each(|member| drop(rebalance(&mut topics, member, NOW)));
     assert_eq!(members[1].assignment(), [partition()]);
     assert_eq!(members[0].update(&mut topics, NOW), Err(TopicError::FencedInstanceId));
 }

@@ -186,7 +186,9 @@ impl Transactions {
 
     /// Forgets the ids without an open transaction that have not been used after `cutoff`.
     pub(super) fn forget_unused(&mut self, cutoff: i64) {
-        self.ids.retain(|_, of| of.state == TransactionState::Ongoing || of.changed_at > cutoff);
+        self.ids.retain(|_, transaction| {
+            transaction.state == TransactionState::Ongoing || transaction.changed_at > cutoff
+        });
     }
 
     /// State and epoch of a transactional id.

@@ -130,25 +130,25 @@ impl RecordSet for TaskTransaction {
 /// Returns the committed batches of a partition that are not deleted, without markers.
 fn batches<'a>(
     topics: &'a Topics,
-    of: &TopicPartition,
+    partition: &TopicPartition,
 ) -> impl Iterator<Item = &'a StoredBatch> + use<'a> {
-    let log = topics.log(of).ok().into_iter();
+    let log = topics.log(partition).ok().into_iter();
     log.flat_map(|log| log.committed_batches())
 }
 
 /// Deletes the first `count` batches of a partition. Returns the offset after them, if any.
-fn purge(topics: &mut Topics, of: &TopicPartition, count: u64) -> Option<u64> {
-    let end = batches(topics, of).nth(count.checked_sub(1)? as usize)?.last_offset + 1;
-    topics.delete_records(of, Some(end)).ok()
+fn purge(topics: &mut Topics, partition: &TopicPartition, count: u64) -> Option<u64> {
+    let end = batches(topics, partition).nth(count.checked_sub(1)? as usize)?.last_offset + 1;
+    topics.delete_records(partition, Some(end)).ok()
 }
 
 /// Creates the topic of a partition, unless it exists.
-fn create(topics: &mut Topics, of: &TopicPartition, now: i64) {
-    if topics.topic(&of.topic).is_err() {
+fn create(topics: &mut Topics, partition: &TopicPartition, now: i64) {
+    if topics.topic(&partition.topic).is_err() {
         let (retention, segment_bytes, max_batch_bytes) = (-1, SEGMENT_BYTES, u64::MAX);
         let settings =
             TopicSettings { retention, segment_bytes, max_batch_bytes, ..TopicSettings::default() };
-        topics.create(&of.topic, 1, settings, now).expect("it does not exist");
+        topics.create(&partition.topic, 1, settings, now).expect("it does not exist");
     }
 }
 

@@ -100,7 +100,7 @@ impl StateChange {
                     records_of(batches, cluster),
                 ),
                 delivery if delivery.is_keyed() => {
-                    let bytes = batches.iter().map(|of| of.data.batch.values_size()).sum();
+                    let bytes = batches.iter().map(|batch| batch.data.batch.values_size()).sum();
                     StateChange::Upsert(
                         batches.iter().flat_map(rows_of).collect(),
                         bytes,
@@ -123,10 +123,11 @@ impl StateChange {
 
     /// Returns the number of a sink's records, and the size of their values in bytes.
     pub(crate) fn records(&self) -> (u64, u64) {
-        let of = |records: &TransactionRecords| (records.outputs.len() as u64, records.value_bytes);
+        let counts =
+            |records: &TransactionRecords| (records.outputs.len() as u64, records.value_bytes);
         match self {
-            StateChange::Write(.., records) | StateChange::Append(records) => of(records),
-            StateChange::Task(transaction) => of(&transaction.records),
+            StateChange::Write(.., records) | StateChange::Append(records) => counts(records),
+            StateChange::Task(transaction) => counts(&transaction.records),
             StateChange::Upsert(rows, bytes, _) => (rows.len() as u64, *bytes),
             StateChange::Sums(_, records) => (records.len() as u64, 0),
             _ => (0, 0),

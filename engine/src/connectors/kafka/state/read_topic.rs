@@ -159,7 +159,7 @@ impl ReadTopic {
         lost: &[LostTransaction],
         now: i64,
     ) {
-        self.lost.extend(lost.iter().map(|of| (of.id, of.records)));
+        self.lost.extend(lost.iter().map(|transaction| (transaction.id, transaction.records)));
         for id in ids.iter().filter(|id| !self.lost.contains_key(*id)) {
             self.commits.entry(*id).or_insert(now);
         }
@@ -217,7 +217,10 @@ impl ReadTopic {
     }
 
     pub(crate) fn has_records(&self, fetch: &Fetch) -> bool {
-        fetch.from.iter().any(|(of, from)| *from < self.readable(of.0.into()).len() as u64)
+        fetch
+            .from
+            .iter()
+            .any(|(partition, from)| *from < self.readable(partition.0.into()).len() as u64)
     }
 
     /// Returns the reply to a fetch, with at most `limit` records of each partition.
@@ -231,7 +234,11 @@ impl ReadTopic {
         }
         // A replay of failed records names a partition several times.
         for (partition, part) in (0..).map(Partition).zip(&mut parts) {
-            let offsets = fetch.from.iter().filter(|of| of.0 == partition).map(|of| of.1);
+            let offsets = fetch
+                .from
+                .iter()
+                .filter(|position| position.0 == partition)
+                .map(|position| position.1);
             let Some((first, last)) = offsets.clone().min().zip(offsets.max()) else { continue };
             let Some(rest) = self.readable(partition.0.into()).get(first as usize..) else {
                 continue;
@@ -256,8 +263,12 @@ impl ReadTopic {
             Some(late) => (late.records.clone(), Some(all)),
             None => (all, None),
         };
-        let lost =
-            self.lost.iter().filter(|(id, _)| is_own(id)).map(|(_, of)| u64::from(*of)).sum();
+        let lost = self
+            .lost
+            .iter()
+            .filter(|(id, _)| is_own(id))
+            .map(|(_, records)| u64::from(*records))
+            .sum();
         let aborted = self.counts.aborted.saturating_sub(lost);
         Some(TopicContents {
             records,

@@ -59,7 +59,7 @@ enum TransactionOutcome {
 
 #[derive(Clone, Debug)]
 struct HostedTransaction {
-    of: SinkTransaction,
+    transaction: SinkTransaction,
     producer: TopicProducer,
     partition: TopicPartition,
 }
@@ -234,7 +234,9 @@ impl SinkTopics {
                 && next > position
             {
                 position = next;
-                latest.extend(records.into_iter().map(|of| (of.record.key, of.record.value)));
+                latest.extend(
+                    records.into_iter().map(|stored| (stored.record.key, stored.record.value)),
+                );
             }
             let values = latest.into_values().flatten();
             rows.extend(values.map(|value| UpsertedRow::decode(&value).expect("a sink wrote it")));
@@ -258,10 +260,10 @@ impl SinkTopics {
         let mut producer = new_producer(name(id), self.transaction_timeout);
         producer.init(topics, now).and_then(|()| producer.begin()).expect("the producer is new");
         let (parts, outcome) = (Vec::new(), TransactionOutcome::Open);
-        let of =
+        let transaction =
             SinkTransaction { id, began_at: now, checkpoint: None, parts, records: 0, outcome };
         let partition = self.partition_of(id.task, topics);
-        self.transactions.push(HostedTransaction { of, producer, partition });
+        self.transactions.push(HostedTransaction { transaction, producer, partition });
         self.transactions.len() - 1
     }
 
@@ -275,24 +277,24 @@ impl SinkTopics {
         topics: &mut Topics,
         now: i64,
     ) -> Option<&SinkTransaction> {
-        let known = self.transactions.iter().rposition(|hosted| hosted.of.id == id);
+        let known = self.transactions.iter().rposition(|hosted| hosted.transaction.id == id);
         let at = known.unwrap_or_else(|| self.begin(id, topics, now));
-        let HostedTransaction { of, producer, partition } = &mut self.transactions[at];
-        assert!(of.checkpoint.is_none(), "a pre-committed transaction takes no records");
+        let HostedTransaction { transaction, producer, partition } = &mut self.transactions[at];
+        assert!(transaction.checkpoint.is_none(), "a pre-committed transaction takes no records");
         if !records.outputs.is_empty() {
             let batch = shared(records, records.outputs.len(), now);
             let offset = producer.send_shared(topics, partition, batch, now).ok()?;
             if let Some(read) = &mut self.read {
                 read.write(producer, Some(id), &records.texts, topics, now);
             }
-            of.records += records.outputs.len() as u32;
-            of.parts.push((offset, Arc::clone(records)));
+            transaction.records += records.outputs.len() as u32;
+            transaction.parts.push((offset, Arc::clone(records)));
         }
-        if of.outcome != TransactionOutcome::Open {
+        if transaction.outcome != TransactionOutcome::Open {
             return None;
         }
-        of.checkpoint = checkpoint;
-        Some(of)
+        transaction.checkpoint = checkpoint;
+        Some(transaction)
     }
 
     /// Commits transactions, and returns those that the model refuses. They are remembered, because
@@ -304,14 +306,16 @@ impl SinkTopics {
         now: i64,
     ) -> Vec<LostTransaction> {
         let mut lost = Vec::new();
-        for HostedTransaction { of, producer, .. } in &mut self.transactions {
-            let is_due = ids.contains(&of.id) && of.outcome != TransactionOutcome::Committed;
-            let Some(checkpoint) = of.checkpoint.filter(|_| is_due) else { continue };
-            if of.outcome == TransactionOutcome::Open {
+        for HostedTransaction { transaction, producer, .. } in &mut self.transactions {
+            let is_due = ids.contains(&transaction.id)
+                && transaction.outcome != TransactionOutcome::Committed;
+            let Some(checkpoint) = transaction.checkpoint.filter(|_| is_due) else { continue };
+            if transaction.outcome == TransactionOutcome::Open {
                 producer.commit(topics).expect("the model has not aborted it");
-                of.outcome = TransactionOutcome::Committed;
+                transaction.outcome = TransactionOutcome::Committed;
             } else {
-                let (id, records, age) = (of.id, of.records, of.age(now));
+                let (id, records, age) =
+                    (transaction.id, transaction.records, transaction.age(now));
                 lost.push(LostTransaction { id, checkpoint, records, age });
             }
         }
@@ -321,8 +325,10 @@ impl SinkTopics {
 
     /// Whether one of these transactions waits for its commit.
     pub(super) fn is_any_open(&self, ids: &[TransactionalId]) -> bool {
-        let mut all = self.transactions.iter().map(|hosted| &hosted.of);
-        all.any(|of| of.outcome == TransactionOutcome::Open && ids.contains(&of.id))
+        let mut all = self.transactions.iter().map(|hosted| &hosted.transaction);
+        all.any(|transaction| {
+            transaction.outcome == TransactionOutcome::Open && ids.contains(&transaction.id)
+        })
     }
 
     /// Aborts the open transactions of a task's older generations, as Flink does: a new producer
@@ -336,8 +342,8 @@ impl SinkTopics {
         now: i64,
         reporter: &mut Reporter,
     ) {
-        self.transactions.retain(|HostedTransaction { of, .. }| {
-            let SinkTransaction { id, checkpoint, records, outcome, .. } = *of;
+        self.transactions.retain(|HostedTransaction { transaction, .. }| {
+            let SinkTransaction { id, checkpoint, records, outcome, .. } = *transaction;
             let is_older = id.task == task && id.generation < than && !kept.contains(&id);
             if is_older && outcome == TransactionOutcome::Open {
                 topics.init_producer(Some(&name(id)), self.transaction_timeout, now);
@@ -353,29 +359,30 @@ impl SinkTopics {
 
     /// Returns the time in milliseconds at which the next open transaction has timed out.
     pub(super) fn next_expiry(&self) -> Option<i64> {
-        let oldest = self
-            .transactions
-            .iter()
-            .find(|one| one.of.outcome == TransactionOutcome::Open && one.of.records > 0);
-        Some(oldest?.of.began_at.saturating_add(self.transaction_timeout).saturating_add(1))
+        let oldest = self.transactions.iter().find(|hosted| {
+            hosted.transaction.outcome == TransactionOutcome::Open && hosted.transaction.records > 0
+        });
+        Some(
+            oldest?.transaction.began_at.saturating_add(self.transaction_timeout).saturating_add(1),
+        )
     }
 
     /// Lets the model abort the transactions that have timed out, which fences their writers.
     /// Otherwise a paused writer could resume with only the remaining records (KAFKA-6119).
     pub(super) fn expire(&mut self, topics: &mut Topics, now: i64, reporter: &mut Reporter) {
         topics.abort_expired_transactions(now);
-        self.transactions.retain_mut(|HostedTransaction { of, .. }| {
+        self.transactions.retain_mut(|HostedTransaction { transaction, .. }| {
             let is_aborted = || {
-                let state = topics.transaction(&name(of.id));
+                let state = topics.transaction(&name(transaction.id));
                 matches!(state, Ok((TransactionState::Complete(Marker::Abort), _)))
             };
-            if of.outcome != TransactionOutcome::Open || !is_aborted() {
+            if transaction.outcome != TransactionOutcome::Open || !is_aborted() {
                 return true;
             }
-            (of.outcome, of.parts) = (TransactionOutcome::Expired, Vec::new());
+            (transaction.outcome, transaction.parts) = (TransactionOutcome::Expired, Vec::new());
             reporter.probe(Probe::TransactionExpired);
-            reporter.observe(of.expiry(now));
-            of.checkpoint.is_some() || !reporter.cx.bug(bugs::EXPIRED_UNFENCED)
+            reporter.observe(transaction.expiry(now));
+            transaction.checkpoint.is_some() || !reporter.cx.bug(bugs::EXPIRED_UNFENCED)
         });
     }
 
@@ -384,51 +391,56 @@ impl SinkTopics {
         topics.write_markers(now);
         let is_readable = |hosted: &mut HostedTransaction| {
             let log = || topics.log(&hosted.partition).expect("no topic is deleted");
-            hosted.of.outcome == TransactionOutcome::Committed
+            hosted.transaction.outcome == TransactionOutcome::Committed
                 && hosted
-                    .of
+                    .transaction
                     .parts
                     .last()
                     .is_none_or(|last| last.0 < log().range(Isolation::ReadCommitted).end)
         };
-        self.transactions.extract_if(.., is_readable).map(|hosted| hosted.of).collect()
+        self.transactions.extract_if(.., is_readable).map(|hosted| hosted.transaction).collect()
     }
 
     /// Reports the transactions that wait for their commit, and those that have timed out.
     pub(super) fn report_all(&self, now: i64, cx: &mut Cx) {
-        for HostedTransaction { of, .. } in &self.transactions {
-            match of.outcome {
-                TransactionOutcome::Open | TransactionOutcome::Committed => of.report_staged(cx),
-                TransactionOutcome::Expired => cx.observe(of.expiry(now)),
+        for HostedTransaction { transaction, .. } in &self.transactions {
+            match transaction.outcome {
+                TransactionOutcome::Open | TransactionOutcome::Committed => {
+                    transaction.report_staged(cx)
+                }
+                TransactionOutcome::Expired => cx.observe(transaction.expiry(now)),
             }
         }
     }
 
     pub(super) fn transactions(&self) -> Vec<SinkTransaction> {
-        self.transactions.iter().map(|hosted| hosted.of.clone()).collect()
+        self.transactions.iter().map(|hosted| hosted.transaction.clone()).collect()
     }
 
     /// Repeats the transactions of a snapshot in an empty model. Their batches keep their order,
     /// which decides when a committed transaction is readable.
     pub(super) fn restore(&mut self, saved: &[SinkTransaction], topics: &mut Topics) {
         let mut batches = Vec::new();
-        for of in saved {
-            self.begin(of.id, topics, of.began_at);
-            batches.extend(of.parts.iter().map(|(offset, part)| (*offset, part, of)));
+        for transaction in saved {
+            self.begin(transaction.id, topics, transaction.began_at);
+            batches.extend(
+                transaction.parts.iter().map(|(offset, part)| (*offset, part, transaction)),
+            );
         }
         batches.sort_by_key(|(offset, ..)| *offset);
         for (_, part, of) in batches {
             self.write(of.id, None, part, topics, of.began_at).expect("it has just begun");
         }
-        for (HostedTransaction { of, producer, .. }, saved) in
+        for (HostedTransaction { transaction, producer, .. }, saved) in
             self.transactions.iter_mut().zip(saved)
         {
-            *of = SinkTransaction { parts: core::mem::take(&mut of.parts), ..*saved };
-            match of.outcome {
+            *transaction =
+                SinkTransaction { parts: core::mem::take(&mut transaction.parts), ..*saved };
+            match transaction.outcome {
                 TransactionOutcome::Open => {}
                 TransactionOutcome::Committed => producer.commit(topics).expect("it is open"),
                 TransactionOutcome::Expired => {
-                    _ = topics.init_producer(Some(&name(of.id)), 0, of.began_at)
+                    _ = topics.init_producer(Some(&name(transaction.id)), 0, transaction.began_at)
                 }
             }
         }

@@ -98,7 +98,10 @@ fn load(table: &TableWorkload<'_>, all: &mut Vec<Transaction>) -> Result<TableSc
             let names = names.join(", ");
             return Err(format!("`{text}` has {width} values; write one for each of {names}"));
         }
-        match all[first..].last_mut().filter(|of| of.changes[0].transaction == change.transaction) {
+        match all[first..]
+            .last_mut()
+            .filter(|batch| batch.changes[0].transaction == change.transaction)
+        {
             Some(open) => {
                 open.arrival = *arrival;
                 open.changes.push(change);
@@ -329,7 +332,7 @@ impl ChangeCapture {
                 return Connection::Down(after(down));
             }
             Some(DebeziumFault::CutKeyChange) => {
-                match events.iter().position(|of| of.new_key().is_some()) {
+                match events.iter().position(|event| event.new_key().is_some()) {
                     Some(delete) => {
                         events.truncate(delete + 1);
                         Connection::Down(now)

@@ -83,7 +83,9 @@ impl DebeziumSettings {
 
 /// Whether a spout reads a partition from a service.
 pub fn is_read_from(topology: &Topology, service: ServiceId, partition: Partition) -> bool {
-    topology.spouts().any(|of| of.service == Some(service) && of.partitions.contains(&partition.0))
+    topology
+        .spouts()
+        .any(|spout| spout.service == Some(service) && spout.partitions.contains(&partition.0))
 }
 
 /// Appends the published events to the records of their partitions.
@@ -312,7 +314,7 @@ impl ServiceProcess for CaptureProcess {
                         request: ConsoleRequest::LoseChanges(fault),
                     }),
             } => self.requests.push((number, fault)),
-            Event::Closed { conn, .. } => self.waiting.retain(|(of, ..)| *of != conn),
+            Event::Closed { conn, .. } => self.waiting.retain(|(other, ..)| *other != conn),
             Event::Timer { token: COMMIT_TIMER, .. } => self.is_timer_set = false,
             _ => {}
         }

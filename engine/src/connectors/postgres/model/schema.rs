@@ -55,8 +55,9 @@ impl DatabaseSchema {
     /// above `table`.
     fn published_as(&self, publication: &Publication, table: TableId) -> Option<(usize, TableId)> {
         let ancestry = self.ancestry(table);
-        let is_included =
-            |id: &TableId| self.tables.get(id).is_some_and(|of| publication.includes(*id, of));
+        let is_included = |id: &TableId| {
+            self.tables.get(id).is_some_and(|schema| publication.includes(*id, schema))
+        };
         let highest = ancestry.iter().rposition(is_included)?;
         match publication.via_root {
             true => Some((highest, ancestry[highest])),
@@ -72,10 +73,14 @@ impl DatabaseSchema {
         table: TableId,
     ) -> Option<PublishedRelation<'_>> {
         let publications = names.iter().filter_map(|name| self.publications.get(name));
-        let targets: Vec<_> =
-            publications.filter_map(|of| Some((self.published_as(of, table)?, of))).collect();
+        let targets: Vec<_> = publications
+            .filter_map(|publication| Some((self.published_as(publication, table)?, publication)))
+            .collect();
         let (highest, as_table) = targets.iter().map(|(shown, _)| *shown).max()?;
-        let winners = targets.iter().filter(|((level, _), _)| *level == highest).map(|(_, of)| *of);
+        let winners = targets
+            .iter()
+            .filter(|((level, _), _)| *level == highest)
+            .map(|(_, publication)| *publication);
         Some(PublishedRelation { as_table, publications: winners.collect() })
     }
 

@@ -153,7 +153,8 @@ impl Statement<'_> {
         new: Option<(RowId, Arc<DatabaseRow>)>,
         unchanged_toast: Vec<usize>,
     ) {
-        let row = |of: &Option<(RowId, Arc<DatabaseRow>)>| of.as_ref().map(|(_, row)| row.clone());
+        let row =
+            |row: &Option<(RowId, Arc<DatabaseRow>)>| row.as_ref().map(|(_, row)| row.clone());
         self.unchecked_rows.push_back(ChangedRow { table, old: row(&old), new: row(&new) });
         if !self.schema.tables[&table].is_unlogged {
             self.database.log_change(
@@ -279,7 +280,9 @@ impl Statement<'_> {
         }
         for table in &truncated {
             let versions = self.database.heap(*table)?.versions();
-            let mut writers = versions.flat_map(|(_, of)| [of.written_by, of.deleted_by]).flatten();
+            let mut writers = versions
+                .flat_map(|(_, version)| [version.written_by, version.deleted_by])
+                .flatten();
             if let Some(other) = writers.find(|other| *other != self.transaction) {
                 return Err(DatabaseError::Locked(other));
             }

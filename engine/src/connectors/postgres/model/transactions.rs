@@ -255,7 +255,7 @@ impl Database {
         name: &str,
     ) -> Result<(), DatabaseError> {
         let open = self.open.get_mut(&transaction).ok_or(DatabaseError::Unknown)?;
-        let index = open.savepoints.iter().rposition(|(of, _)| of == name);
+        let index = open.savepoints.iter().rposition(|(other, _)| other == name);
         let at = index.ok_or(DatabaseError::Unknown)?;
         open.savepoints.truncate(at + 1);
         open.has_failed = false;
@@ -274,7 +274,7 @@ impl Database {
         name: &str,
     ) -> Result<(), DatabaseError> {
         let open = self.writable(transaction)?;
-        let at = open.savepoints.iter().rposition(|(of, _)| of == name);
+        let at = open.savepoints.iter().rposition(|(other, _)| other == name);
         open.savepoints.truncate(at.ok_or(DatabaseError::Unknown)?);
         Ok(())
     }

@@ -110,7 +110,8 @@ impl InputQueue {
     pub(super) fn settle(&mut self, conn: ConnId, settlement: &Settlement, cx: &mut Cx) {
         let Some(TaskConsumer { id, unacked, .. }) = self.consumer(conn) else { return };
         let (Settlement::Acknowledge(records) | Settlement::Requeue(records)) = settlement;
-        let mut held: Vec<_> = records.iter().filter_map(|of| unacked.remove_entry(of)).collect();
+        let mut held: Vec<_> =
+            records.iter().filter_map(|root| unacked.remove_entry(root)).collect();
         let acknowledges = matches!(settlement, Settlement::Acknowledge(_));
         if let Some(last) = held.iter().map(|(_, tag)| *tag).max().filter(|_| acknowledges)
             && unacked.values().any(|tag| *tag < last)
@@ -141,7 +142,9 @@ impl InputQueue {
         cx: &mut Cx,
     ) {
         let gone: Vec<_> = self.consumers.extract_if(.., |consumer| is_gone(consumer)).collect();
-        for TaskConsumer { id, unacked, .. } in gone.iter().filter(|of| !of.unacked.is_empty()) {
+        for TaskConsumer { id, unacked, .. } in
+            gone.iter().filter(|consumer| !consumer.unacked.is_empty())
+        {
             if cx.bug(bugs::HELD_RECORDS_DROPPED) {
                 let tags: Vec<DeliveryTag> = unacked.values().copied().collect();
                 self.queue.acknowledge(*id, &tags, cx.elapsed());
@@ -254,7 +257,11 @@ impl InputQueue {
         };
         for root in records {
             match ranges.last_mut() {
-                Some((of, _, end)) if (*of, *end) == (root.partition(), root.offset()) => *end += 1,
+                Some((partition, _, end))
+                    if (*partition, *end) == (root.partition(), root.offset()) =>
+                {
+                    *end += 1
+                }
                 _ => ranges.push((root.partition(), root.offset(), root.offset() + 1)),
             }
         }

@@ -59,7 +59,7 @@ impl<H> Consumers<H> {
             return false;
         }
         let has_lower_priority = |other: &ConsumerId| {
-            self.all.iter().any(|of| of.id == *other && of.priority < priority)
+            self.all.iter().any(|consumer| consumer.id == *other && consumer.priority < priority)
         };
         let at = self.rotation.iter().position(has_lower_priority).unwrap_or(self.rotation.len());
         self.rotation.insert(at, id);
@@ -111,7 +111,8 @@ impl<H> Consumers<H> {
 
     /// Grants credit for more messages. Returns true if the consumer was blocked until now.
     pub(super) fn grant_credit(&mut self, id: ConsumerId, messages: u32) -> bool {
-        let Some(consumer) = self.find(id).filter(|of| !of.cancelled && messages > 0) else {
+        let Some(consumer) = self.find(id).filter(|consumer| !consumer.cancelled && messages > 0)
+        else {
             return false;
         };
         if let Some(credit) = &mut consumer.credit {
@@ -145,7 +146,8 @@ impl<H> Consumers<H> {
     fn deactivate(&mut self, removed: ConsumerId) {
         self.rotation.retain(|id| *id != removed);
         if self.active == Some(removed) {
-            let mut by_arrival = self.all.iter().filter(|of| !of.cancelled).map(|of| of.id);
+            let mut by_arrival =
+                self.all.iter().filter(|consumer| !consumer.cancelled).map(|consumer| consumer.id);
             self.active = match self.kind {
                 QueueKind::Classic => self.rotation.first().copied(),
                 QueueKind::Quorum => by_arrival.next(),

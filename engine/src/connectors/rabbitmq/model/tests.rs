@@ -23,10 +23,10 @@ fn filled(settings: QueueSettings, messages: u32) -> Queue<u32> {
 /// a dead letter.
 fn event_trace(queue: &mut Queue<u32>) -> String {
     let texts = queue.take_events().into_iter().map(|event| match event {
-        QueueEvent::Delivered(id, _, of) => {
+        QueueEvent::Delivered(id, _, delivery) => {
             let consumer = if id == A { "a" } else { "b" };
-            let mark = if of.requeues > 0 { "'" } else { "" };
-            alloc::format!("{consumer}{}{mark}", of.message)
+            let mark = if delivery.requeues > 0 { "'" } else { "" };
+            alloc::format!("{consumer}{}{mark}", delivery.message)
         }
         QueueEvent::DeadLettered(message, _) => alloc::format!("-{message}"),
         QueueEvent::BugReached(bug) => bug.name().into(),

@@ -31,12 +31,12 @@ impl DoneOffsets {
 impl DoneRecords {
     pub(crate) fn contains(&self, component: ComponentId, root: Root) -> bool {
         let offsets = self.0.get(&(component, root.partition()));
-        offsets.is_some_and(|of| of.contains(root.offset()))
+        offsets.is_some_and(|offsets| offsets.contains(root.offset()))
     }
 
     /// Returns the offset of the oldest record that is not done, in each partition of a spout.
     pub(crate) fn oldest(&self, component: ComponentId) -> Vec<(Partition, u64)> {
-        let own = self.0.iter().filter(|((of, _), _)| *of == component);
+        let own = self.0.iter().filter(|((owner, _), _)| *owner == component);
         own.map(|((_, partition), done)| (*partition, done.lowest)).collect()
     }
 

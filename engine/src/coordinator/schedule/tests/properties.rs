@@ -96,9 +96,9 @@ fn any_request() -> impl Strategy<Value = OwnedRequest> {
             let mut slots: Vec<NodeId> =
                 slots.into_iter().map(|(machine, port)| NodeId::new(machine, port)).collect();
             let executors = executors(&components);
-            let place = |(one, (at, _)): (&Executor, &(usize, u32))| {
+            let place = |(executor, (at, _)): (&Executor, &(usize, u32))| {
                 let worker = slots[at % slots.len()];
-                one.tasks().map(move |_| worker).collect::<Vec<_>>()
+                executor.tasks().map(move |_| worker).collect::<Vec<_>>()
             };
             let current: Vec<NodeId> = executors.iter().zip(&draws).flat_map(place).collect();
             let loads = draws.iter().map(|(_, load)| *load).take(executors.len()).collect();

@@ -109,8 +109,9 @@ fn ack(registry: &mut CheckpointRegistry, task: u16) -> AcknowledgeResult {
 }
 
 fn complete(registry: &mut CheckpointRegistry, checkpoint: u32) -> CompletedCheckpoint {
-    let mut one = |task| registry.acknowledge(ack_of(CheckpointId(checkpoint), task), &[], false);
-    match [one(1), one(2), one(3)] {
+    let mut acknowledge =
+        |task| registry.acknowledge(ack_of(CheckpointId(checkpoint), task), &[], false);
+    match [acknowledge(1), acknowledge(2), acknowledge(3)] {
         [
             AcknowledgeResult::Accepted,
             AcknowledgeResult::Accepted,
@@ -376,10 +377,11 @@ fn a_part_may_share_files_that_are_needed_anyway() {
         registry.restart(at(0));
         begin(&mut registry, &THREE, 5, 2);
         begin(&mut registry, &THREE, 6, 4);
-        let of = |checkpoint, part| CheckpointAck { part, ..ack_of(CheckpointId(checkpoint), 1) };
-        registry.acknowledge(of(5, part_with(1, &[5])), &retained, false);
+        let ack_with =
+            |checkpoint, part| CheckpointAck { part, ..ack_of(CheckpointId(checkpoint), 1) };
+        registry.acknowledge(ack_with(5, part_with(1, &[5])), &retained, false);
         assert_eq!(
-            registry.acknowledge(of(6, part_with(1, files)), &retained, false),
+            registry.acknowledge(ack_with(6, part_with(1, files)), &retained, false),
             expected,
             "{why}"
         );
@@ -483,8 +485,8 @@ fn a_planted_bug_keeps_the_older_of_two_increments() {
             let assignment = Assignment { generation, attempt, ..assignment() };
             registry.begin(CheckpointId(id), &assignment, Some(base.clone()), at(10));
             let mut part = (*part_with(1, &[1, id])).clone();
-            if let FileId::Snapshot { attempt: of, .. } = &mut part.files[1].id {
-                *of = attempt;
+            if let FileId::Snapshot { attempt: written_by, .. } = &mut part.files[1].id {
+                *written_by = attempt;
             }
             let (checkpoint, part) = (CheckpointId(id), Arc::new(part));
             let ack = CheckpointAck { checkpoint, generation, attempt, part };

@@ -99,7 +99,7 @@ impl RowLookups {
         }
         assert_eq!(self.queue.len(), self.queued_keys.len(), "a key is queued once");
         let mut needs_retry = false;
-        for (key, lookup) in self.active.iter_mut().filter(|(_, of)| of.store.is_none()) {
+        for (key, lookup) in self.active.iter_mut().filter(|(_, lookup)| lookup.store.is_none()) {
             lookup.send(self.task, key, env);
             needs_retry |= lookup.store.is_none() && lookup.failed_replicas.count() > 0;
         }

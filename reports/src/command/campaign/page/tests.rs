@@ -104,8 +104,9 @@ fn a_campaign_that_holds_is_short() {
     (holds.runs, holds.holds, holds.disturbed, holds.wanted) = (60, 60, 58, 100_000);
     holds.planted.insert("shared-counter".to_string(), PlantedBugCounts { reached: 10, caught: 0 });
     let many = [&holds; 22];
-    let page =
-        |of: &[&Tally], stopped| summary(of, stopped, exit_status(of, Share(0)), Terminal::NONE);
+    let page = |tallies: &[&Tally], stopped| {
+        summary(tallies, stopped, exit_status(tallies, Share(0)), Terminal::NONE)
+    };
     insta::assert_snapshot!(page(&many, Some("stopped by the time limit")), @"
     holds: 1,320 runs of 22 scenarios, 96.7% of them with faults
     1,320 of 2,200,000 seeds, stopped by the time limit

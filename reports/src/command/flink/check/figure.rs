@@ -15,10 +15,11 @@ pub(super) fn plot(script: &str, sizes: &[OperatorSize], load: Load) -> Option<P
         let points =
             days.filter_map(|day| Some((day, load.bytes_after(size, day * DAY)?))).collect();
         let (look, growth) = (SeriesStyle::nth(layers.len()), &size.growth);
-        let label = match sizes.iter().filter(|of| of.growth.operator == growth.operator).count() {
-            1 => growth.operator.to_string(),
-            _ => format!("{} ({})", growth.operator, growth.component),
-        };
+        let label =
+            match sizes.iter().filter(|size| size.growth.operator == growth.operator).count() {
+                1 => growth.operator.to_string(),
+                _ => format!("{} ({})", growth.operator, growth.component),
+            };
         layers.push(Layer::Line { points, look: SeriesStyle::line(look.colour, look.dash), label });
         total += month;
     }

@@ -93,7 +93,7 @@ fn state(report: &CheckReport, terminal: Terminal) -> String {
     ]);
     for state in &report.state {
         let sizes = [state.sample_bytes, state.day_bytes, state.month_bytes]
-            .map(|size| size.map_or("unknown".into(), |of| quantity(of as f64, Unit::Bytes)));
+            .map(|size| size.map_or("unknown".into(), |bytes| quantity(bytes as f64, Unit::Bytes)));
         table.row(
             [state.line.to_string(), state.operator.into()]
                 .into_iter()

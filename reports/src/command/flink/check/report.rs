@@ -154,7 +154,7 @@ fn story(finding: &CheckFinding) -> Vec<(String, String)> {
             (number == 0 && !step.records.is_empty(), "the job starts"),
             (step.crashes, "the job writes its output, and fails before the next checkpoint"),
             (
-                before.is_some_and(|of| of.crashes),
+                before.is_some_and(|before| before.crashes),
                 "the job restarts, and reads all since its checkpoint",
             ),
             (
@@ -180,12 +180,14 @@ fn story(finding: &CheckFinding) -> Vec<(String, String)> {
 fn case_file(parsed: &ScenarioScript, finding: &CheckFinding) -> Json {
     let mut case = json!({ "script": parsed.text(), "order": "per-key", "inputs": {} });
     let (steps, sources) = (&finding.steps, parsed.script().sources());
-    let records =
-        steps.iter().enumerate().flat_map(|(at, of)| of.records.iter().map(move |one| (at, one)));
+    let records = steps
+        .iter()
+        .enumerate()
+        .flat_map(|(at, step)| step.records.iter().map(move |record| (at, record)));
     for (step, StepRecord { table, record, .. }) in
         records.chain((steps.len()..).zip(&finding.closing))
     {
-        let Some(table) = sources.iter().find(|of| of.name == *table) else { continue };
+        let Some(table) = sources.iter().find(|source| source.name == *table) else { continue };
         let (mut key, mut value) = (text_of(record.key()), text_of(record.value()));
         if table.connector == TableConnector::Jdbc
             && let Ok(Json::Object(mut row)) = serde_json::from_str(&record.text)
@@ -196,16 +198,18 @@ fn case_file(parsed: &ScenarioScript, finding: &CheckFinding) -> Json {
             key = (!row.is_empty()).then(|| json!(row).to_string());
         }
         // Kafka 4 refuses a timestamp that is more than an hour ahead of its clock.
-        let is_read =
-            table.columns.iter().any(|of| matches!(of.origin, ColumnOrigin::Metadata { .. }))
-                || table.options.iter().any(|of| of.key.ends_with("timestamp-millis"));
+        let is_read = table
+            .columns
+            .iter()
+            .any(|column| matches!(column.origin, ColumnOrigin::Metadata { .. }))
+            || table.options.iter().any(|option| option.key.ends_with("timestamp-millis"));
         let timestamp = if is_read { record.timestamp() } else { step as i64 + RECORD_TIME };
         let mut entry = json!({ "step": step, "timestamp": timestamp, "key": key, "value": value });
         if !record.headers().is_empty() {
             entry["headers"] = record
                 .headers()
                 .iter()
-                .map(|(name, of)| json!([name, text_of(Some(of))]))
+                .map(|(name, value)| json!([name, text_of(Some(value))]))
                 .collect();
         }
         match &mut case["inputs"][&table.place] {
@@ -254,8 +258,8 @@ impl ReportedHazard {
             allowed: allowed.iter().any(|name| name == hazard),
             line: cause.map(|cause| parsed.line(&cause.location)),
             cause: cause
-                .map_or("no known hazard fits, so this may be a defect of Stormglass", |of| {
-                    &of.message
+                .map_or("no known hazard fits, so this may be a defect of Stormglass", |cause| {
+                    &cause.message
                 })
                 .to_string(),
             input: story(finding),
@@ -331,7 +335,7 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
     }
     notes.sort_by_key(|(label, _)| *label);
     let assumed: BTreeSet<&str> =
-        sinks.iter().flat_map(|of| &of.assumed).map(|of| assumption(*of)).collect();
+        sinks.iter().flat_map(|sink| &sink.assumed).map(|assumed| assumption(*assumed)).collect();
     let mut assumed = Vec::from_iter(
         (!assumed.is_empty()).then(|| Vec::from_iter(assumed).join("; ") + " (--try all)"),
     );
@@ -359,14 +363,15 @@ fn warnings(parsed: &ScenarioScript, sinks: &[SinkCheck], allowed: &[String]) ->
     let (mut warnings, file) = (Vec::new(), &parsed.file);
     for FlinkDefect { sink, location, release, issue, message } in parsed.script().flink_defects() {
         let (line, issue) =
-            (parsed.line(&location), issue.map_or(String::new(), |of| format!(" ({of})")));
+            (parsed.line(&location), issue.map_or(String::new(), |issue| format!(" ({issue})")));
         warnings.push(format!(
             "{file}:{line}: {message}. This known defect of Flink{issue}, recorded on {release}, \
              affects `{sink}`."
         ));
     }
     let is_open = |kind: HazardKind| allowed.iter().all(|name| name != kind.name());
-    for hazard in sinks.iter().flat_map(|sink| &sink.unshown).filter(|of| is_open(of.kind)) {
+    for hazard in sinks.iter().flat_map(|sink| &sink.unshown).filter(|hazard| is_open(hazard.kind))
+    {
         let (line, name) = (parsed.line(&hazard.location), hazard.kind.name());
         warnings.push(format!(
             "{file}:{line}: {}. The plan allows this hazard ({name}), but no small case showed it.",
@@ -394,22 +399,22 @@ impl CheckReport {
     ) -> CheckReport {
         let findings = sinks.iter().flat_map(|sink| &sink.findings);
         let findings: Vec<_> =
-            findings.map(|of| ReportedHazard::new(parsed, of, allowed)).collect();
+            findings.map(|finding| ReportedHazard::new(parsed, finding, allowed)).collect();
         let warnings = warnings(parsed, sinks, allowed);
         let fails = sinks.iter().any(|sink| !sink.failures.is_empty());
         let list = |is_listed: &dyn Fn(&ReportedHazard) -> bool| {
             let named = findings
                 .iter()
-                .filter(|of| is_listed(of))
-                .map(|of| format!("{} in {}", of.hazard, of.sink));
+                .filter(|finding| is_listed(finding))
+                .map(|finding| format!("{} in {}", finding.hazard, finding.sink));
             Some(named.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty())
         };
         let cases = |sink: &SinkCheck| sink.tried.iter().map(|(_, cases)| cases).sum::<u64>();
         let (verdict, exit, mut summary) = if let Some(hazards) =
-            list(&|of| !of.allowed && of.hazard != UNEXPLAINED)
+            list(&|finding| !finding.allowed && finding.hazard != UNEXPLAINED)
         {
             ("hazard", ExitStatus::Broken, hazards)
-        } else if list(&|of| !of.allowed).is_some() {
+        } else if list(&|finding| !finding.allowed).is_some() {
             (
                 "not judged",
                 ExitStatus::CouldNotJudge,
@@ -421,7 +426,10 @@ impl CheckReport {
                 ExitStatus::CouldNotJudge,
                 format!("no case had rows in {sink} that could be compared"),
             )
-        } else if sinks.iter().any(|sink| sink.failures.iter().any(|of| of.2 > cases(sink))) {
+        } else if sinks
+            .iter()
+            .any(|sink| sink.failures.iter().any(|failure| failure.2 > cases(sink)))
+        {
             ("not judged", ExitStatus::CouldNotJudge, "too few cases ran to their end".to_string())
         } else {
             let other = if findings.is_empty() { "" } else { "other " };
@@ -433,9 +441,12 @@ impl CheckReport {
                 summary,
             )
         };
-        summary.extend(list(&|of| of.allowed).map(|hazards| format!("; allowed: {hazards}")));
-        for sink in
-            sinks.iter().filter(|of| cases(of) > 0 && of.tried.contains(&(CheckTrial::Changes, 0)))
+        summary.extend(
+            list(&|finding| finding.allowed).map(|hazards| format!("; allowed: {hazards}")),
+        );
+        for sink in sinks
+            .iter()
+            .filter(|sink| cases(sink) > 0 && sink.tried.contains(&(CheckTrial::Changes, 0)))
         {
             summary += &format!("; {} was compared only between runs", sink.sink);
         }

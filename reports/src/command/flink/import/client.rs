@@ -37,11 +37,12 @@ impl<'a> RestClient<'a> {
         }
         // An address from the browser ends with the page of the web interface.
         let address = address.split('#').next().unwrap_or_default().trim_end_matches('/');
-        let uri = address
-            .parse::<Uri>()
-            .ok()
-            .filter(|of| matches!(of.scheme_str(), Some("http" | "https")) && of.query().is_none());
-        let Some(authority) = uri.as_ref().and_then(Uri::authority).map(|of| of.as_str()) else {
+        let uri = address.parse::<Uri>().ok().filter(|uri| {
+            matches!(uri.scheme_str(), Some("http" | "https")) && uri.query().is_none()
+        });
+        let Some(authority) =
+            uri.as_ref().and_then(Uri::authority).map(|authority| authority.as_str())
+        else {
             return Err(Diagnostic::new("", "the job manager is neither a file nor an address")
                 .help("write e.g. http://localhost:8081, without a query"));
         };
@@ -52,9 +53,13 @@ impl<'a> RestClient<'a> {
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
         if let Some(path) = ca_cert {
             let certificates: Vec<_> = parse_pem(files::read(path)?.as_bytes())
-                .filter_map(
-                    |item| if let Ok(PemItem::Certificate(of)) = item { Some(of) } else { None },
-                )
+                .filter_map(|item| {
+                    if let Ok(PemItem::Certificate(certificate)) = item {
+                        Some(certificate)
+                    } else {
+                        None
+                    }
+                })
                 .collect();
             if certificates.is_empty() {
                 return Err(Diagnostic::new(
@@ -113,7 +118,7 @@ impl JobManager for RestClient<'_> {
         let mut reply = self
             .headers
             .iter()
-            .fold(request, |of, (name, value)| of.header(name, value))
+            .fold(request, |request, (name, value)| request.header(name, value))
             .call()
             .map_err(failed)?;
         let refused = |help| Err(problem(format!("the answer is HTTP {}", reply.status()), help));

@@ -97,7 +97,7 @@ impl ImportPage<'_> {
                     [row.name.into(), row.tasks.to_string()],
                     cells(row.busy, share),
                     cells(row.busiest_task, share),
-                    cells(row.records_per_s, |of| quantity(of, Unit::Number)),
+                    cells(row.records_per_s, |rate| quantity(rate, Unit::Number)),
                 ]
                 .concat(),
             );
@@ -111,20 +111,20 @@ impl ImportPage<'_> {
         entries.extend(self.candidate.worst.err().map(|why| {
             ("after a kill", format!("the job does not recover: {}", no_recovery(why)))
         }));
-        entries.extend(self.candidate.outages.map(|of| {
+        entries.extend(self.candidate.outages.map(|outages| {
             let [resumed, mean, worst] =
-                [of.resumed, of.mean, of.worst.recovery].map(format_duration);
+                [outages.resumed, outages.mean, outages.worst.recovery].map(format_duration);
             (
                 "after a kill",
                 format!(
                     "simulated at a scale of 1:{}, tasks run again after {resumed} and have \
                      caught up after {mean} on average, {worst} at worst",
-                    crate::text::words::count(of.typical.scale)
+                    crate::text::words::count(outages.typical.scale)
                 ),
             )
         }));
         if !self.failures.is_empty() {
-            let lost = self.failures.iter().filter(|of| of.is_worker_loss).count();
+            let lost = self.failures.iter().filter(|failure| failure.is_worker_loss).count();
             entries.push((
                 "history",
                 format!(
@@ -148,7 +148,7 @@ impl ImportPage<'_> {
         let mut next = format!(
             "  stormglass advise {scenario} --mtbf 2d --max-recovery 5min --max-latency 2min\n"
         );
-        if self.failures.iter().any(|of| of.restart.is_some()) {
+        if self.failures.iter().any(|failure| failure.restart.is_some()) {
             next += &format!("  stormglass calibrate {scenario} --measured {failures}\n");
         }
         format!("{title}\n\n{}\n{entries}\nNext\n{next}", table.render(0, terminal))

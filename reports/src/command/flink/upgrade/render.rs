@@ -8,8 +8,8 @@ use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, w
 use crate::text::words::plural;
 
 fn states(all: &[StateReport], terminal: Terminal) -> String {
-    let name = |of: &StateReport| format!("{}, line {}", printable(&of.operator), of.line);
-    let width = all.iter().map(|of| columns(&name(of))).max().unwrap_or(0);
+    let name = |state: &StateReport| format!("{}, line {}", printable(&state.operator), state.line);
+    let width = all.iter().map(|state| columns(&name(state))).max().unwrap_or(0);
     let (left, mut out) = (width + 14, String::new());
     for state in all {
         for effect in &state.effects {
@@ -37,7 +37,9 @@ fn rows(difference: &SinkDifference, terminal: Terminal) -> String {
         let mut label = format!("{} {label}", sample.count);
         for row in &sample.first {
             table.row(
-                [std::mem::take(&mut label)].into_iter().chain(row.iter().map(|of| printable(of))),
+                [std::mem::take(&mut label)]
+                    .into_iter()
+                    .chain(row.iter().map(|cell| printable(cell))),
             );
         }
     }
@@ -67,7 +69,8 @@ pub(super) fn page(report: &UpgradeReport, terminal: Terminal) -> String {
         out += &start(other, terminal);
         out += &heading("Operators (an id follows from position and [chain])");
         for (label, chains) in ["old", "new"].iter().zip(&report.chains) {
-            let chains: Vec<_> = chains.iter().map(|of| format!("[{}]", of.join(" > "))).collect();
+            let chains: Vec<_> =
+                chains.iter().map(|chain| format!("[{}]", chain.join(" > "))).collect();
             out += &labelled(label, &chains.join(" "), 2, 5, terminal);
         }
     }

@@ -93,7 +93,7 @@ fn differences(
     expected: &SinkChanges,
 ) -> Vec<SinkDifference> {
     let outputs = script.script().outputs().into_iter();
-    let sinks: BTreeMap<_, _> = outputs.map(|of| (of.sink, of.columns)).collect();
+    let sinks: BTreeMap<_, _> = outputs.map(|output| (output.sink, output.columns)).collect();
     let all = sinks.into_iter().map(|(sink, columns)| SinkDifference {
         sink: sink.into(),
         is_final_table: false,
@@ -101,7 +101,7 @@ fn differences(
         unexpected: surplus(sink, got, expected),
         missing: surplus(sink, expected, got),
     });
-    all.filter(|of| of.unexpected.count + of.missing.count > 0).collect()
+    all.filter(|difference| difference.unexpected.count + difference.missing.count > 0).collect()
 }
 
 fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
@@ -158,10 +158,13 @@ fn state_report(
     files: [&str; 2],
     scripts: [&ScenarioScript; 2],
 ) -> StateReport {
-    let report =
-        |of: StateEffect, why| EffectReport { effect: of.name(), harmful: of.is_harmful(), why };
+    let report = |effect: StateEffect, why| EffectReport {
+        effect: effect.name(),
+        harmful: effect.is_harmful(),
+        why,
+    };
     let mut effects: Vec<_> =
-        state.effects.iter().map(|(of, cause)| report(*of, why(*of, cause))).collect();
+        state.effects.iter().map(|(effect, cause)| report(*effect, why(*effect, cause))).collect();
     effects.extend(effects.is_empty().then(|| report(StateEffect::Kept, String::new())));
     let (side, table) = (usize::from(state.is_new), state.table.as_deref().unwrap_or_default());
     StateReport {
@@ -196,19 +199,25 @@ impl StartReport {
         let against = |expected| Some(differences(scripts[1], attempt.outputs.as_ref()?, expected));
         let mut sinks = against(&findings.uninterrupted).unwrap_or_default();
         let tables = differences(scripts[1], &attempt.tables[0], &attempt.tables[1]);
-        sinks.extend(tables.into_iter().map(|of| SinkDifference { is_final_table: true, ..of }));
+        sinks.extend(
+            tables
+                .into_iter()
+                .map(|difference| SinkDifference { is_final_table: true, ..difference }),
+        );
         let restarted = findings.restarted.as_ref().and_then(against);
-        let unexplained = sinks.iter().find(|of| {
-            let is_as_restart =
-                restarted.as_ref().is_some_and(|all| all.iter().all(|one| one.sink != of.sink));
-            !attempt.affected_sinks.contains(&of.sink) && (of.is_final_table || !is_as_restart)
+        let unexplained = sinks.iter().find(|difference| {
+            let is_as_restart = restarted
+                .as_ref()
+                .is_some_and(|all| all.iter().all(|other| other.sink != difference.sink));
+            !attempt.affected_sinks.contains(&difference.sink)
+                && (difference.is_final_table || !is_as_restart)
         });
         let states = attempt.states.iter().chain(&attempt.sinks);
         let effects: BTreeSet<_> =
-            states.clone().flat_map(|of| &of.effects).map(|of| of.0).collect();
-        let harms = effects.iter().rev().filter(|of| of.is_harmful());
-        let is_wrong = harms.clone().any(|of| !allowed.contains(of));
-        let harms = Vec::from_iter(harms.map(|of| of.name())).join(", ");
+            states.clone().flat_map(|state| &state.effects).map(|effect| effect.0).collect();
+        let harms = effects.iter().rev().filter(|effect| effect.is_harmful());
+        let is_wrong = harms.clone().any(|effect| !allowed.contains(effect));
+        let harms = Vec::from_iter(harms.map(|effect| effect.name())).join(", ");
         let has_no_rows = findings.uninterrupted.values().all(Vec::is_empty) && sinks.is_empty();
         let refused = |sentence: &str| ("refused", ExitStatus::Broken, sentence.to_string());
         let restores = |sentence: &str| ("restores", ExitStatus::Holds, sentence.to_string());
@@ -239,8 +248,8 @@ impl StartReport {
             None if let Some(name) = &findings.moved_table => unknown(&format!(
                 "`{name}` has another address: the state fits only the same contents"
             )),
-            None if let Some(of) = unexplained => {
-                unknown(&format!("rows of `{}` differ for an unknown reason", of.sink))
+            None if let Some(difference) = unexplained => {
+                unknown(&format!("rows of `{}` differ for an unknown reason", difference.sink))
             }
             None if !harms.is_empty() => restores(&format!("state is {harms}, which is allowed")),
             None if has_no_rows && findings.is_changed => {
@@ -260,7 +269,7 @@ impl StartReport {
             verdict,
             sentence,
             phase: attempt.refusal().map(RefusalPhase::name),
-            states: states.map(|of| state_report(of, files, scripts)).collect(),
+            states: states.map(|state| state_report(state, files, scripts)).collect(),
             sinks,
             exit,
         }
@@ -287,19 +296,20 @@ fn notes(
         let names = findings.unrecorded.join(", ");
         notes.push(format!("Assumed, never recorded in an upgrade of a real Flink: {names}."));
     }
-    if findings.attempts.iter().any(|of| of.has_inexact_rows) {
+    if findings.attempts.iter().any(|attempt| attempt.has_inexact_rows) {
         notes.push("Flink's wrong rows can differ from these: it stores other values.".into());
     }
     let scripts = scripts.map(ScenarioScript::script);
-    if scripts.iter().any(|of| of.outputs().windows(2).any(|of| of[0].statement != of[1].statement))
-    {
+    if scripts.iter().any(|script| {
+        script.outputs().windows(2).any(|pair| pair[0].statement != pair[1].statement)
+    }) {
         notes.push("All INSERTs of a script count as one job, as in a statement set.".into());
     }
-    let all = scripts.iter().flat_map(|of| of.notes());
-    let shown = all.filter(|of| of.kind != ScriptNoteKind::PassedOver);
+    let all = scripts.iter().flat_map(|script| script.notes());
+    let shown = all.filter(|note| note.kind != ScriptNoteKind::PassedOver);
     // The limits of simulated clusters do not apply to Flink's graph.
-    let shown = shown.filter(|of| !of.text.contains("` is cut to "));
-    notes.extend(shown.map(|of| of.text.clone()).collect::<BTreeSet<_>>());
+    let shown = shown.filter(|note| !note.text.contains("` is cut to "));
+    notes.extend(shown.map(|note| note.text.clone()).collect::<BTreeSet<_>>());
     if !findings.passed_over.is_empty() {
         notes.push(format!("Settings without effect here: {}.", findings.passed_over.join(", ")));
     }
@@ -318,7 +328,7 @@ impl UpgradeReport {
             Ok(all) => all
                 .attempts
                 .iter()
-                .map(|of| StartReport::new(of, allowed, all, files, scripts))
+                .map(|attempt| StartReport::new(attempt, allowed, all, files, scripts))
                 .collect(),
             Err(obstacle) => vec![StartReport::not_judged(match obstacle {
                 UpgradeObstacle::Batch => "a batch job has no savepoints".into(),
@@ -335,8 +345,8 @@ impl UpgradeReport {
             records_before: input.stop,
             records_after: input.records.len() - input.stop,
             starts,
-            chains: findings.as_ref().map(|of| of.chains.clone()).unwrap_or_default(),
-            notes: findings.as_ref().map_or(Vec::new(), |of| notes(of, files, scripts)),
+            chains: findings.as_ref().map(|findings| findings.chains.clone()).unwrap_or_default(),
+            notes: findings.as_ref().map_or(Vec::new(), |findings| notes(findings, files, scripts)),
         }
     }
 }

@@ -16,8 +16,10 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
     let Advice { today, advised, .. } = page.advice;
     let panel = |label: &str, series: &[Series], goal: Option<Span>| {
         let lines = series.iter().zip([Dash::Solid, Dash::Long]).map(|((label, value), dash)| {
-            let points =
-                curve.iter().map(|of| (of.interval(), value(of))).filter(|(_, y)| y.is_finite());
+            let points = curve
+                .iter()
+                .map(|settings| (settings.interval(), value(settings)))
+                .filter(|(_, y)| y.is_finite());
             Layer::Line {
                 points: points.collect(),
                 look: SeriesStyle::line(Colour::Blue, dash),
@@ -31,10 +33,10 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
             look: muted,
             label: "goal".into(),
         }));
-        for (number, of) in [(1, today), (2, advised)] {
-            let y = series[0].1(of);
+        for (number, settings) in [(1, today), (2, advised)] {
+            let y = series[0].1(settings);
             layers.extend(y.is_finite().then(|| Layer::Marks {
-                points: vec![(of.interval(), y, y, y)],
+                points: vec![(settings.interval(), y, y, y)],
                 look: SeriesStyle::nth(number),
                 label: String::new(),
             }));
@@ -50,8 +52,8 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
         Panel { title: String::new(), x, y, layers }
     };
     let recovery: [Series; 2] = [
-        ("worst", |of| of.times()[0]),
-        ("mean", |of| of.outages.map_or(f64::INFINITY, |all| all.mean)),
+        ("worst", |settings| settings.times()[0]),
+        ("mean", |settings| settings.outages.map_or(f64::INFINITY, |all| all.mean)),
     ];
     Plot {
         title: page.title(),
@@ -62,7 +64,7 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
         ],
         panels: vec![
             panel("recovery time", &recovery, page.goals.max_recovery),
-            panel("latency", &[("", |of| of.times()[1])], page.goals.max_latency),
+            panel("latency", &[("", |settings| settings.times()[1])], page.goals.max_latency),
         ],
         columns: 2,
         notes: vec![format!("Stormglass {}.", env!("CARGO_PKG_VERSION"))],

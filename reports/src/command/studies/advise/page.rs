@@ -79,8 +79,11 @@ impl AdvicePage<'_> {
                 missed.filter(|(ratio, _)| *ratio > 1.0).map(|(_, goal)| goal.into()).collect();
             return format!("No settings were found that meet {}", words::join_with_and(&missed));
         }
-        let kept = tried.iter().filter(|of| of.is_kept && !matches!(of.lever, Lever::Machines(..)));
-        let mut changes: Vec<String> = kept.map(|of| change(of.lever, &of.result)).collect();
+        let kept = tried
+            .iter()
+            .filter(|trial| trial.is_kept && !matches!(trial.lever, Lever::Machines(..)));
+        let mut changes: Vec<String> =
+            kept.map(|trial| change(trial.lever, &trial.result)).collect();
         changes.extend((machines(today) != machines(advised)).then(|| machines(advised)));
         let with = if changes.is_empty() {
             String::new()
@@ -94,9 +97,9 @@ impl AdvicePage<'_> {
         let scenario = &self.advice.today.scenario;
         format!(
             "{} of state, {} records/s, {} every {}",
-            words::bytes(scenario.topology.vertices.values().map(|of| of.state.0).sum()),
+            words::bytes(scenario.topology.vertices.values().map(|vertex| vertex.state.0).sum()),
             quantity(
-                scenario.topic_places().map(|of| of.settings.rate.as_per_second()).sum(),
+                scenario.topic_places().map(|topic| topic.settings.rate.as_per_second()).sum(),
                 Unit::Number
             ),
             if self.loss == WorkerLoss::Process { "a killed worker" } else { "a lost machine" },
@@ -122,34 +125,38 @@ impl AdvicePage<'_> {
             ]);
         };
         let known = |seconds: Option<f64>| format_duration(seconds.unwrap_or(f64::INFINITY));
-        row("checkpoint interval", None, &|of| format_duration(of.interval()));
-        row("checkpoints", None, &|of| {
-            let is_incremental =
-                of.scenario.state.incremental || of.scenario.state.backend == StateBackend::Remote;
-            let is_unaligned = of.scenario.barriers.alignment == Alignment::Unaligned;
+        row("checkpoint interval", None, &|settings| format_duration(settings.interval()));
+        row("checkpoints", None, &|settings| {
+            let is_incremental = settings.scenario.state.incremental
+                || settings.scenario.state.backend == StateBackend::Remote;
+            let is_unaligned = settings.scenario.barriers.alignment == Alignment::Unaligned;
             format!(
                 "{}{}",
                 if is_incremental { "incremental" } else { "full" },
                 if is_unaligned { ", unaligned" } else { "" }
             )
         });
-        row("heartbeat timeout", None, &|of| {
-            format_duration(of.scenario.cluster.heartbeat_timeout.as_secs_f64())
+        row("heartbeat timeout", None, &|settings| {
+            format_duration(settings.scenario.cluster.heartbeat_timeout.as_secs_f64())
         });
-        row("workers + spare", None, &|of| {
-            format!("{} + {}", working(of), of.scenario.cluster.spares)
+        row("workers + spare", None, &|settings| {
+            format!("{} + {}", working(settings), settings.scenario.cluster.spares)
         });
-        row("load of the busiest task", None, &|of| {
-            quantity(bottleneck(&of.scenario).1, Unit::Share)
+        row("load of the busiest task", None, &|settings| {
+            quantity(bottleneck(&settings.scenario).1, Unit::Share)
         });
-        row("checkpoint duration", None, &|of| format_duration(of.times()[2]));
-        row("latency", self.goals.max_latency, &|of| {
-            known(Some(of.times()[1]).filter(|_| bottleneck(&of.scenario).1 < 1.0))
+        row("checkpoint duration", None, &|settings| format_duration(settings.times()[2]));
+        row("latency", self.goals.max_latency, &|settings| {
+            known(Some(settings.times()[1]).filter(|_| bottleneck(&settings.scenario).1 < 1.0))
         });
-        row("downtime, mean", None, &|of| known(of.outages.map(|all| all.resumed)));
-        row("recovery time, median", None, &|of| known(of.outages.map(|all| all.typical.recovery)));
-        row("recovery time, worst", self.goals.max_recovery, &|of| format_duration(of.times()[0]));
-        row("time lost per day", None, &|of| known(of.lost_per_day(self.goals.mtbf)));
+        row("downtime, mean", None, &|settings| known(settings.outages.map(|all| all.resumed)));
+        row("recovery time, median", None, &|settings| {
+            known(settings.outages.map(|all| all.typical.recovery))
+        });
+        row("recovery time, worst", self.goals.max_recovery, &|settings| {
+            format_duration(settings.times()[0])
+        });
+        row("time lost per day", None, &|settings| known(settings.lost_per_day(self.goals.mtbf)));
         table
     }
 
@@ -159,23 +166,24 @@ impl AdvicePage<'_> {
         let mut table = Table::new(
             &[&[("tried in turn", Align::Left)], &numbers[..], &[("", Align::Left)]].concat(),
         );
-        let mut row = |label: String, of: &TriedSettings, is_kept: bool| {
-            let times = [of.interval()].into_iter().chain(of.times()).map(format_duration);
+        let mut row = |label: String, settings: &TriedSettings, is_kept: bool| {
+            let times =
+                [settings.interval()].into_iter().chain(settings.times()).map(format_duration);
             table.row(
                 [label].into_iter().chain(times).chain([if is_kept { "kept" } else { "" }.into()]),
             );
         };
         row(machines(&self.advice.reference), &self.advice.reference, false);
-        self.advice
-            .tried
-            .iter()
-            .for_each(|of| row(change(of.lever, &of.result), &of.result, of.is_kept));
+        self.advice.tried.iter().for_each(|trial| {
+            row(change(trial.lever, &trial.result), &trial.result, trial.is_kept)
+        });
         table
     }
 
     /// Says which numbers have to change, if the goals are missed.
     fn remedies(&self) -> Option<String> {
-        let nearest = Some(&self.advice.advised).filter(|of| !self.goals.are_met(of))?;
+        let nearest =
+            Some(&self.advice.advised).filter(|settings| !self.goals.are_met(settings))?;
         let (vertex, load) = bottleneck(&nearest.scenario);
         let worst = match nearest.worst {
             Ok(worst) => worst,
@@ -209,15 +217,15 @@ impl AdvicePage<'_> {
             .advice
             .tried
             .iter()
-            .any(|of| of.lever == Lever::Bandwidth && self.goals.are_met(&of.result));
+            .any(|trial| trial.lever == Lever::Bandwidth && self.goals.are_met(&trial.result));
         let larger = self
             .advice
             .tried
             .iter()
-            .filter(|of| {
-                matches!(of.lever, Lever::Machines(..))
+            .filter(|trial| {
+                matches!(trial.lever, Lever::Machines(..))
                     && slow > 1.0
-                    && of.result.times()[0] < worst.recovery
+                    && trial.result.times()[0] < worst.recovery
             })
             .min_by(|a, b| a.result.times()[0].total_cmp(&b.result.times()[0]));
         let sentences = [
@@ -238,11 +246,11 @@ impl AdvicePage<'_> {
                      so this is time in buffers (`flow.flush`) and tasks."
                 ),
             }),
-            larger.map(|of| {
+            larger.map(|trial| {
                 format!(
                     "With {}, the worst recovery takes {}.",
-                    machines(&of.result),
-                    format_duration(of.result.times()[0])
+                    machines(&trial.result),
+                    format_duration(trial.result.times()[0])
                 )
             }),
             is_enough.then(|| "Twice the bandwidth would meet the goals.".to_string()),
@@ -261,8 +269,8 @@ impl AdvicePage<'_> {
                 .err()
                 .map(|why| format!("Today the job does not recover: {}.", no_recovery(why))),
         );
-        for (label, of) in [("today's", today), ("the new", advised)] {
-            let age = of
+        for (label, settings) in [("today's", today), ("the new", advised)] {
+            let age = settings
                 .transaction_age()
                 .filter(|age| *age > limit.as_secs_f64() / 2.0)
                 .map(format_duration);
@@ -306,7 +314,11 @@ impl AdvicePage<'_> {
         );
         warn(
             new.state.incremental
-                && new.topology.vertices.values().any(|of| of.state.0 > 0 && of.changes.is_none()),
+                && new
+                    .topology
+                    .vertices
+                    .values()
+                    .any(|vertex| vertex.state.0 > 0 && vertex.changes.is_none()),
             format!("Each record is assumed to change {CHANGED_BYTES} bytes of state (`changes`)."),
         );
         warn(
@@ -329,7 +341,9 @@ impl AdvicePage<'_> {
             ),
         );
         warn(
-            advised.outages.is_some_and(|of| of.mean > self.goals.mtbf.as_secs_f64() / 2.0),
+            advised
+                .outages
+                .is_some_and(|outages| outages.mean > self.goals.mtbf.as_secs_f64() / 2.0),
             "The next failure often comes before the job has recovered (--mtbf); that is not \
              simulated."
                 .into(),
@@ -339,7 +353,7 @@ impl AdvicePage<'_> {
 
     fn method(&self) -> String {
         let advised = &self.advice.advised;
-        let scale = advised.worst.map_or(advised.scenario.effective_scale(), |of| of.scale);
+        let scale = advised.worst.map_or(advised.scenario.effective_scale(), |worst| worst.scale);
         let job = if self.is_measured {
             "Vertices with the rates, costs and state of one run of the job, without its services. "
         } else {
@@ -364,8 +378,9 @@ impl AdvicePage<'_> {
     pub(super) fn config_lines(&self) -> String {
         let Advice { today, advised, .. } = self.advice;
         let old = flink_options(&today.scenario);
-        let changed =
-            flink_options(&advised.scenario).into_iter().filter(|of| !old[1..].contains(of));
+        let changed = flink_options(&advised.scenario)
+            .into_iter()
+            .filter(|option| !old[1..].contains(option));
         let mut text =
             "# For config.yaml. Settings in the job's code or SQL take precedence.\n".to_string();
         text.extend(changed.map(|(option, value)| format!("{option}: {value}\n")));
@@ -375,9 +390,11 @@ impl AdvicePage<'_> {
                 .scenario
                 .vertex_flows()
                 .into_iter()
-                .filter(|(_, of)| of.tasks != tasks(advised));
+                .filter(|(_, flow)| flow.tasks != tasks(advised));
             text.extend(
-                others.map(|(name, of)| format!("# {name}: {}\n", plural(of.tasks.into(), "task"))),
+                others.map(|(name, flow)| {
+                    format!("# {name}: {}\n", plural(flow.tasks.into(), "task"))
+                }),
             );
         }
         if advised.scenario.cluster.spares > today.scenario.cluster.spares {
@@ -394,14 +411,14 @@ fn working(candidate: &TriedSettings) -> u64 {
 
 /// Returns the parallelism of the widest vertex.
 fn tasks(candidate: &TriedSettings) -> u16 {
-    candidate.scenario.vertex_flows().values().map(|of| of.tasks).max().unwrap_or(0)
+    candidate.scenario.vertex_flows().values().map(|flow| flow.tasks).max().unwrap_or(0)
 }
 
-fn machines(of: &TriedSettings) -> String {
-    let spares = Some(of.scenario.cluster.spares)
+fn machines(settings: &TriedSettings) -> String {
+    let spares = Some(settings.scenario.cluster.spares)
         .filter(|spares| *spares > 0)
         .map_or(String::new(), |spares| format!(" + {spares} spare"));
-    format!("parallelism {} on {}{spares}", tasks(of), plural(working(of), "worker"))
+    format!("parallelism {} on {}{spares}", tasks(settings), plural(working(settings), "worker"))
 }
 
 fn change(lever: Lever, result: &TriedSettings) -> String {

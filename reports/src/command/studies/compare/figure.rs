@@ -73,10 +73,15 @@ pub(super) fn plot(results: &Results) -> Plot {
 
 fn panel(results: &Results, names: &[String], metric: &ComparisonMetric) -> Panel {
     let summaries = (0..names.len()).map(|variant| results.summary(metric, variant));
-    let x = Axis::covering("", metric.measure.unit(), false, summaries.clone().map(|of| of.p95));
-    let bars = summaries.zip(names).enumerate().map(|(variant, (of, name))| Layer::NamedBar {
+    let x = Axis::covering(
+        "",
+        metric.measure.unit(),
+        false,
+        summaries.clone().map(|summary| summary.p95),
+    );
+    let bars = summaries.zip(names).enumerate().map(|(variant, (summary, name))| Layer::NamedBar {
         name: name.clone(),
-        value: (of.samples > 0).then_some((of.p50, of.p5, of.p95)),
+        value: (summary.samples > 0).then_some((summary.p50, summary.p5, summary.p95)),
         look: SeriesStyle::nth(variant),
     });
     Panel { title: capitalize(metric.label), y: x.clone(), x, layers: bars.collect() }
@@ -85,7 +90,7 @@ fn panel(results: &Results, names: &[String], metric: &ComparisonMetric) -> Pane
 /// Returns a title that names the variants that break their guarantee or, if none does, the best
 /// variants in recovery time and latency.
 pub(super) fn title(results: &Results) -> String {
-    let broken = results.verdicts.iter().enumerate().filter(|(_, of)| of.broken > 0);
+    let broken = results.verdicts.iter().enumerate().filter(|(_, verdict)| verdict.broken > 0);
     let broken: Vec<String> = broken
         .map(|(variant, verdicts)| {
             let (label, runs) = (results.label(variant), plural(verdicts.runs, "run"));
@@ -104,7 +109,7 @@ pub(super) fn title(results: &Results) -> String {
     // Show the guarantees if they differ, because a variant may be faster only by guaranteeing
     // less.
     let same_guarantee =
-        results.verdicts.iter().all(|of| of.guarantee == results.verdicts[0].guarantee);
+        results.verdicts.iter().all(|verdict| verdict.guarantee == results.verdicts[0].guarantee);
     let display_name =
         |variant: usize| match (results.label(variant), results.verdicts[variant].guarantee) {
             (label, _) if same_guarantee => label.to_string(),
@@ -112,7 +117,8 @@ pub(super) fn title(results: &Results) -> String {
         };
     let best = HEADLINE_METRICS.iter().filter_map(|(name, phrase)| {
         let metric = COMPARISON_METRICS.iter().find(|aspect| aspect.name == *name)?;
-        let best = (0..results.verdicts.len()).find(|one| is_best(results, metric, *one))?;
+        let best =
+            (0..results.verdicts.len()).find(|variant| is_best(results, metric, *variant))?;
         let value = results.summary(metric, best).p50;
         if value == 0.0 && metric.measure.phases().is_some() {
             return Some((display_name(best), "faults delay no output".to_string()));
@@ -121,9 +127,11 @@ pub(super) fn title(results: &Results) -> String {
         Some((display_name(best), format!("{phrase} ({value})")))
     });
     match &best.collect::<Vec<_>>()[..] {
-        [(one, says), (other, also)] if one == other => format!("With {one} {says} and {also}"),
-        [(one, says), (other, also)] => format!("With {one} {says}, with {other} {also}"),
-        [(one, says), ..] => format!("With {one} {says}"),
+        [(first, says), (other, also)] if first == other => {
+            format!("With {first} {says} and {also}")
+        }
+        [(first, says), (other, also)] => format!("With {first} {says}, with {other} {also}"),
+        [(first, says), ..] => format!("With {first} {says}"),
         [] if results.verdicts[0].runs < MIN_PAIRS => {
             format!("Fewer than {MIN_PAIRS} seeds do not tell the variants apart")
         }

@@ -37,7 +37,7 @@ pub(super) fn page(results: &Results, terminal: Terminal) -> String {
         out += &labelled(label, &text, 0, LABEL_WIDTH, terminal);
     }
     // Replay commands are not wrapped, so that they can be copied.
-    for example in results.verdicts.iter().filter_map(|of| of.first_broken.as_ref()) {
+    for example in results.verdicts.iter().filter_map(|verdict| verdict.first_broken.as_ref()) {
         let label = terminal.styled(Style::Dim, &format!("{:LABEL_WIDTH$}", "replay"));
         out += &format!("{label}{}\n", example.replay);
     }
@@ -53,7 +53,7 @@ pub(super) fn html(results: &Results, plot: &Plot) -> String {
         results
             .verdicts
             .iter()
-            .filter_map(|of| Some(("replay", of.first_broken.as_ref()?.replay.clone()))),
+            .filter_map(|verdict| Some(("replay", verdict.first_broken.as_ref()?.replay.clone()))),
     );
     let document = Document {
         title: plot.title.clone(),
@@ -116,16 +116,18 @@ fn table(results: &Results, headings: &[String]) -> Table {
         let rest = extra_columns.iter().map(|_| (String::new(), Style::Plain));
         table.styled_row([label].into_iter().chain(results.verdicts.iter().map(cells)).chain(rest));
     };
-    row("guarantee", &|of| (of.guarantee.to_string(), Style::Plain));
-    row("holds", &|of| {
-        let style = if of.broken > 0 { Style::Red } else { Style::Green };
-        (format_fraction(of.holds, of.runs - of.not_judged), style)
+    row("guarantee", &|verdict| (verdict.guarantee.to_string(), Style::Plain));
+    row("holds", &|verdict| {
+        let style = if verdict.broken > 0 { Style::Red } else { Style::Green };
+        (format_fraction(verdict.holds, verdict.runs - verdict.not_judged), style)
     });
-    if results.verdicts.iter().any(|of| of.not_judged > 0) {
-        row("not judged", &|of| (format_fraction(of.not_judged, of.runs), Style::Yellow));
+    if results.verdicts.iter().any(|verdict| verdict.not_judged > 0) {
+        row("not judged", &|verdict| {
+            (format_fraction(verdict.not_judged, verdict.runs), Style::Yellow)
+        });
     }
-    row("faults with effect", &|of| {
-        (format_fraction(of.effective_faults, of.faults), Style::Plain)
+    row("faults with effect", &|verdict| {
+        (format_fraction(verdict.effective_faults, verdict.faults), Style::Plain)
     });
     for aspect in &COMPARISON_METRICS {
         let unit = aspect.measure.unit();
@@ -211,7 +213,8 @@ fn significant_differences(results: &Results) -> String {
         return format!("unknown: that takes at least {} seeds", figure::MIN_PAIRS);
     }
     let significant_aspects = |matches: &dyn Fn(f64) -> bool| {
-        let found = differences().filter(|(_, of)| of.is_significant() && matches(of.median));
+        let found = differences()
+            .filter(|(_, difference)| difference.is_significant() && matches(difference.median));
         let labels: Vec<&str> = found.map(|(aspect, _)| aspect.label).collect();
         Some(labels.join(", ")).filter(|labels| !labels.is_empty())
     };

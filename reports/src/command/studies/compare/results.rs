@@ -183,7 +183,7 @@ impl Results {
             verdicts.runs == 0
                 || verdicts.not_judged * 1_000_000 > verdicts.runs * u64::from(max_unjudged.0)
         };
-        if self.verdicts.iter().any(|of| of.broken > 0) {
+        if self.verdicts.iter().any(|verdict| verdict.broken > 0) {
             ExitStatus::Broken
         } else if self.verdicts.iter().any(is_unjudged) {
             ExitStatus::CouldNotJudge

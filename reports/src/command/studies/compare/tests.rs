@@ -21,9 +21,9 @@ fn labels(words: &[&str]) -> Vec<String> {
 
 #[test]
 fn variants_have_names() {
-    let one = ["word-count", "--against", "checkpoint.interval=10s"];
+    let single = ["word-count", "--against", "checkpoint.interval=10s"];
     assert_eq!(
-        labels(&one),
+        labels(&single),
         ["checkpoint.interval", "checkpoint.interval=2s", "checkpoint.interval=10s"]
     );
     let two = ["--set=input.rate=5k/s", "--against=cluster.workers=3", "--against=fault.1.at=25%"];

@@ -115,7 +115,8 @@ fn setting_variants(
         let settings = keys.iter().map(|key| format!("{key}={}", value(key)));
         settings.collect::<Vec<_>>().join(" + ")
     };
-    let variants = [scenario, &other].map(|one| Variant::new(&label(one), one.clone(), scenario));
+    let variants =
+        [scenario, &other].map(|variant| Variant::new(&label(variant), variant.clone(), scenario));
     let dimension = if let [key] = &Vec::from_iter(keys)[..] { key } else { "settings" };
     Ok((dimension.to_string(), variants.to_vec()))
 }

@@ -55,7 +55,7 @@ impl Manifest {
 
     /// Whether the plot needs the recovery time.
     pub(super) fn needs_recovery_time(&self) -> bool {
-        super::show::measures(&self.drawing).iter().any(|of| of.phases().is_some())
+        super::show::measures(&self.drawing).iter().any(|measure| measure.phases().is_some())
     }
 
     /// Returns the parsed seed range of each cell.
@@ -104,7 +104,7 @@ impl Manifest {
             .or_else(|| mismatch("it varies", &axes(self), &axes(other)))
             .or_else(|| mismatch("its seeds are", &self.seeds, &other.seeds))
             .or_else(|| {
-                let settings = |of: &Manifest| match &of.scenario.settings[..] {
+                let settings = |manifest: &Manifest| match &manifest.scenario.settings[..] {
                     [] => "nothing".to_string(),
                     settings => settings.join(", "),
                 };

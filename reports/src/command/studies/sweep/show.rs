@@ -199,7 +199,8 @@ fn figure_json(
     work: Option<&work::MeasuredWork>,
 ) -> String {
     let points = swept.points.iter().enumerate().map(|(cell, point)| {
-        let summaries = Measure::ALL.iter().map(|of| (of.name(), point.summary(*of)));
+        let summaries =
+            Measure::ALL.iter().map(|measure| (measure.name(), point.summary(*measure)));
         PointJson {
             at: swept.grid.labels(cell),
             runs: point.runs.len(),

@@ -87,10 +87,10 @@ fn the_same_sweep_gives_the_same_bytes() {
         sweep.run(&Registry::default(), &load, jobs, &|_| true, on_row).unwrap();
         show::render_files(&manifest, &asked.scenario, &group_rows(&asked.grid, rows)).files
     };
-    let one = files(1);
-    assert_eq!(one, files(3));
+    let single = files(1);
+    assert_eq!(single, files(3));
     let text = |name: &str| {
-        let (_, bytes) = one.iter().find(|(of, _)| *of == name).unwrap();
+        let (_, bytes) = single.iter().find(|(file, _)| *file == name).unwrap();
         String::from_utf8(bytes.clone()).unwrap()
     };
     let header = |name: &str| text(name).lines().next().unwrap().replace(',', "\n");

@@ -122,7 +122,7 @@ pub(super) fn cascades(
 /// Returns the templates of all faults of one process, its machine and its links.
 fn templates_for(window: &FaultWindow<'_>, process: &Target) -> Vec<FaultTemplate> {
     let applies = |target: &Target| match (target, process) {
-        (Target::Any(role), Target::Any(of) | Target::Member(of, _)) => role == of,
+        (Target::Any(role), Target::Any(other) | Target::Member(other, _)) => role == other,
         (Target::Any(Role::Service), Target::Service(..)) => true,
         // Faults of the leader apply to any coordinator.
         (Target::Leader, place) => place.is_coordinator(),

@@ -155,7 +155,9 @@ impl Handover<'_> {
     /// Draws an outage of `target`, or of any process of `role` if there is no target.
     fn outage(&self, role: Role, target: Option<&Target>, rng: &KeyedRng) -> Option<FaultTemplate> {
         let fits = |template: &&FaultTemplate| {
-            target.map_or(template.target.role() == Some(role), |it| template.applies_to(role, it))
+            target.map_or(template.target.role() == Some(role), |target| {
+                template.applies_to(role, target)
+            })
         };
         let kinds = self.outages.iter().map(|kind| kind.iter().filter(fits).collect::<Vec<_>>());
         let kinds: Vec<_> = kinds.filter(|kind| !kind.is_empty()).collect();

@@ -52,11 +52,11 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
             for_each.machines(Action::WipeAndRejoin { down: millis(300, 4_000) })
         }
         ActionKind::PowerLoss => {
-            let with_domain = |of| {
+            let with_domain = |domain| {
                 let (down, stagger) = (millis(300, 4_000), millis(1, 400));
-                for_each.machines(Action::PowerLoss { of, down, stagger })
+                for_each.machines(Action::PowerLoss { of: domain, down, stagger })
             };
-            PowerDomain::ALL.iter().flat_map(|of| with_domain(*of)).collect()
+            PowerDomain::ALL.iter().flat_map(|domain| with_domain(*domain)).collect()
         }
         ActionKind::RollingRestart => {
             let roles = [Role::Worker, Role::Store, Role::Coordinator].map(Target::Any);
@@ -137,11 +137,11 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
         ActionKind::Tamper => {
             let (nth, position) = (Between { min: 1, max: 50 }, Between::ANY);
             let worker = || Target::Any(Role::Worker);
-            let one = |how: &Tampering| FaultTemplate {
+            let template = |how: &Tampering| FaultTemplate {
                 action: Action::Tamper { to: worker(), how: *how, nth, position },
                 target: worker(),
             };
-            Tampering::ALL.iter().map(one).collect()
+            Tampering::ALL.iter().map(template).collect()
         }
         ActionKind::SlowDisk => for_each
             .machines(Action::SlowDisk { factor: (5..=300).into(), lasting: millis(300, 6_000) }),
@@ -178,8 +178,8 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
         ActionKind::SetClock => for_each.machines(Action::SetClock { by: step_range(60) }),
         ActionKind::FreezeClock => {
             let lasting = millis(100, 6_000);
-            let one = |then| for_each.machines(Action::FreezeClock { lasting, then });
-            Thaw::ALL.iter().flat_map(|then| one(*then)).collect()
+            let template = |then| for_each.machines(Action::FreezeClock { lasting, then });
+            Thaw::ALL.iter().flat_map(|then| template(*then)).collect()
         }
         // A clock must not run backwards.
         ActionKind::SmearClock => for_each
@@ -222,11 +222,11 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
             all
         }
         ActionKind::RefuseMemory => {
-            let one = |at: &Site| FaultTemplate {
+            let template = |at: &Site| FaultTemplate {
                 action: Action::RefuseMemory { at: *at, count: (1..=3).into() },
                 target: Target::Any(allocating_role(*at)),
             };
-            Site::ALL.iter().map(one).collect()
+            Site::ALL.iter().map(template).collect()
         }
     }
 }

@@ -141,7 +141,11 @@ fn can_occur(phase: Phase, scenario: &Scenario) -> bool {
 
 /// Whether the scenario has an operation of this name.
 fn has_operation(name: &str, scenario: &Scenario) -> bool {
-    scenario.operations.iter().map(|spec| &spec.operation).any(|one: &Operation| one.name() == name)
+    scenario
+        .operations
+        .iter()
+        .map(|spec| &spec.operation)
+        .any(|operation: &Operation| operation.name() == name)
 }
 
 /// Returns the events that can occur in a scenario.

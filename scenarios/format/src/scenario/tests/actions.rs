@@ -3,7 +3,8 @@ use super::*;
 #[test]
 fn schema_and_reference_say_the_same_of_every_action() {
     let schema = scenario_schema(&Registry::default());
-    let description = |of: &serde_json::Value| of["description"].as_str().map(str::to_string);
+    let description =
+        |schema: &serde_json::Value| schema["description"].as_str().map(str::to_string);
     let faults = &schema["properties"]["fault"]["items"]["properties"];
     for &kind in ActionKind::ALL {
         let entry = kind.entry();

@@ -73,14 +73,14 @@ fn unusual(share: &str, settings: &[&str]) -> Scenario {
 fn every_unusual_value_is_drawn_by_some_seed() {
     let mut missing = std::collections::BTreeSet::new();
     for DrawSpec { name, one_of } in DrawSpec::unusual() {
-        missing.extend(one_of.into_iter().map(|one| (name.clone(), one.label)));
+        missing.extend(one_of.into_iter().map(|alternative| (name.clone(), alternative.label)));
     }
     let scenario = unusual("50%", &[]);
     for seed in 0..60 {
         let drawn = scenario.drawn(seed);
         assert!((8..28).contains(&drawn.drew.len()), "{:?}", drawn.drew);
         assert_eq!(drawn.drawn(seed + 1), drawn, "what is drawn stays");
-        drawn.drew.into_iter().for_each(|one| _ = missing.remove(&one));
+        drawn.drew.into_iter().for_each(|choice| _ = missing.remove(&choice));
     }
     assert!(missing.is_empty(), "{missing:?}");
 }

@@ -64,7 +64,8 @@ fn the_schema_knows_the_settings_of_registered_topologies() {
     let shipped = schema(Registry::default());
     let with_custom = schema(Registry::default().with_settings("wide", wide));
     let custom = with_custom.as_array().unwrap().iter();
-    let mine: Vec<_> = custom.filter(|of| !shipped.as_array().unwrap().contains(of)).collect();
+    let mine: Vec<_> =
+        custom.filter(|entry| !shipped.as_array().unwrap().contains(entry)).collect();
     insta::assert_snapshot!(serde_json::to_string_pretty(&mine).unwrap());
 }
 

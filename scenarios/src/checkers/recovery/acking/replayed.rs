@@ -49,7 +49,7 @@ impl ReplayTracker {
         let log = &self.log.partitions[usize::from(partition.0)];
         let Some(last) = committed.checked_sub(1).and_then(|at| log.arrival(at)) else { return 0 };
         let is_in_window =
-            |at: &u64| log.arrival(*at).is_some_and(|of| last.since(of) < self.window);
+            |at: &u64| log.arrival(*at).is_some_and(|arrival| last.since(arrival) < self.window);
         (0..committed).rev().take_while(is_in_window).last().unwrap_or(committed)
     }
 

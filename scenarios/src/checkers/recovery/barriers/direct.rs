@@ -114,10 +114,11 @@ impl DirectSinkChecker {
         let written = vec![VecDeque::new(); dataflow.component_of.len()];
         let exactly_once = scenario.guarantee == Guarantee::ExactlyOnce;
         let topology = &dataflow.topology;
-        let publishers = topology.sinks().filter(|of| queue_broker_of(topology, of).is_some());
-        let has_timer = |of: &Component| {
-            let can_idle = of.timing.source.is_some_and(|(.., strategy)| strategy.idle.is_some());
-            of.timing.has_processing_timers || can_idle && run.log.is_unbounded
+        let publishers = topology.sinks().filter(|sink| queue_broker_of(topology, sink).is_some());
+        let has_timer = |component: &Component| {
+            let can_idle =
+                component.timing.source.is_some_and(|(.., strategy)| strategy.idle.is_some());
+            component.timing.has_processing_timers || can_idle && run.log.is_unbounded
         };
         DirectSinkChecker {
             written,
@@ -230,7 +231,8 @@ impl DirectSinkChecker {
                 let known = self.rows.insert((component, key), row);
                 self.recovered.insert((component, key));
                 // A write can become durable just before a crash, without a report.
-                if self.restarted.contains(&event.node) && known.is_none_or(|of| row.is_after(&of))
+                if self.restarted.contains(&event.node)
+                    && known.is_none_or(|known| row.is_after(&known))
                 {
                     self.rolled_back.entry((component, key, print)).or_insert(None);
                 }
@@ -259,7 +261,8 @@ impl DirectSinkChecker {
                 });
                 // A deletion can become durable just before a crash, without a report.
                 let forgotten = missing.find_map(|(key, row)| {
-                    let deletion = self.deletions.get(key).filter(|of| of.is_after(row));
+                    let deletion =
+                        self.deletions.get(key).filter(|deletion| deletion.is_after(row));
                     let Some(deletion) = deletion else { return Some(*key) };
                     *row = *deletion;
                     self.rolled_back.entry((key.0, key.1, row.fingerprint)).or_insert(None);
@@ -425,16 +428,18 @@ impl DirectSinkChecker {
         let upstream: Vec<&Component> =
             dataflow.upstream(topology.component(ComponentId(sink))).collect();
         // Tables and the state of other components can depend on any spout.
-        let reads_others =
-            upstream.iter().any(|of| of.table != TableAccess::None || !of.reads.is_empty());
+        let reads_others = upstream
+            .iter()
+            .any(|component| component.table != TableAccess::None || !component.reads.is_empty());
         topology.spouts().any(|spout| {
             let removed = &removed[usize::from(spout.id.0)];
             let before = self.removed_before.get(&(row.generation, spout.id)).copied();
-            let is_affected = |of: &Component| {
-                if of.has_state() || of.timing.timer_slot.is_some() {
-                    of.id == spout.id || dataflow.upstream(of).any(|from| from.id == spout.id)
+            let is_affected = |component: &Component| {
+                if component.has_state() || component.timing.timer_slot.is_some() {
+                    component.id == spout.id
+                        || dataflow.upstream(component).any(|from| from.id == spout.id)
                 } else {
-                    of.id == spout.id && root.is_none_or(|root| removed.contains(&root))
+                    component.id == spout.id && root.is_none_or(|root| removed.contains(&root))
                 }
             };
             removed.len() > before.unwrap_or(0)

@@ -213,9 +213,11 @@ impl ExpiryChecker {
 
     /// Returns the number of outputs of completed checkpoints that were destroyed with a log.
     pub(crate) fn destroyed_outputs(&self) -> u64 {
-        let destroyed =
-            self.expired.iter().filter(|of| of.is_lost && of.cause == ExpiryCause::Destroyed);
-        destroyed.map(|of| of.outputs.len() as u64).sum()
+        let destroyed = self
+            .expired
+            .iter()
+            .filter(|expired| expired.is_lost && expired.cause == ExpiryCause::Destroyed);
+        destroyed.map(|expired| expired.outputs.len() as u64).sum()
     }
 
     /// Marks expired transactions that a completed checkpoint covers as lost, so that other checks
@@ -241,10 +243,12 @@ impl ExpiryChecker {
     /// Returns a lost transaction without a commit request, if the scenario assumes short outages.
     /// The run must continue until the length of its outage is known.
     pub(crate) fn awaiting_commit(&self) -> Option<TransactionKey> {
-        let is_awaiting = |of: &&ExpiredTransaction| {
-            self.assumes_short_outages && of.is_timeout_loss() && of.commit_requested.is_none()
+        let is_awaiting = |expired: &&ExpiredTransaction| {
+            self.assumes_short_outages
+                && expired.is_timeout_loss()
+                && expired.commit_requested.is_none()
         };
-        self.expired.iter().find(is_awaiting).map(|of| of.key)
+        self.expired.iter().find(is_awaiting).map(|expired| expired.key)
     }
 
     /// Reports lost outputs at the end of the run, unless outages beyond the assumption explain
@@ -256,12 +260,14 @@ impl ExpiryChecker {
         };
         let is_lost = |expired: &&ExpiredTransaction| expired.is_timeout_loss();
         let outputs: u64 =
-            self.expired.iter().filter(is_lost).map(|of| of.outputs.len() as u64).sum();
+            self.expired.iter().filter(is_lost).map(|expired| expired.outputs.len() as u64).sum();
         // Without a commit request, an outage is no excuse.
         let is_excused = |expired: &&ExpiredTransaction| {
             assumed && expired.commit_requested.is_some() && outage(expired) >= timeout
         };
-        let Some(longest) = self.expired.iter().filter(is_lost).max_by_key(|of| outage(of)) else {
+        let Some(longest) =
+            self.expired.iter().filter(is_lost).max_by_key(|expired| outage(expired))
+        else {
             return;
         };
         let round_to_millis = |span: Span| Span::millis(span.as_nanos() / 1_000_000);
@@ -274,7 +280,7 @@ impl ExpiryChecker {
             self.expired.iter().filter(is_lost).map(open_time).collect();
         let longest_open = open_times.and_then(|all| all.into_iter().max());
         let enough = longest_open.map(|open| Span::secs(open.as_nanos() / 1_000_000_000 + 1));
-        match self.expired.iter().filter(is_lost).find(|of| !is_excused(of)) {
+        match self.expired.iter().filter(is_lost).find(|expired| !is_excused(expired)) {
             Some(first) => {
                 let ((task, _, checkpoint), outage) = (first.key, round_to_millis(outage(first)));
                 let finding =

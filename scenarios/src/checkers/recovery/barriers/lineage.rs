@@ -172,8 +172,8 @@ impl Lineage {
                 let ended = chunks().filter(|_| task_history.has_unused_streams).flatten();
                 ends.extend(
                     ended
-                        .filter(|of| of.unused_streams != 0)
-                        .map(|of| (of.root, of.unused_streams)),
+                        .filter(|end| end.unused_streams != 0)
+                        .map(|end| (end.root, end.unused_streams)),
                 );
             }
             if !tracks_children {
@@ -355,10 +355,10 @@ fn exempt_filtered(
     // A component has few distinct sets of unused streams, so cache the result for each.
     let mut by_streams: Vec<(u16, Vec<usize>)> = Vec::new();
     for (root, unused) in ends {
-        if !by_streams.iter().any(|(of, _)| of == unused) {
+        if !by_streams.iter().any(|(streams, _)| streams == unused) {
             by_streams.push((*unused, dataflow.reachable_only_over(component, *unused)));
         }
-        let exempt = by_streams.iter().find(|(of, _)| of == unused).into_iter();
+        let exempt = by_streams.iter().find(|(streams, _)| streams == unused).into_iter();
         for at in exempt.flat_map(|(_, excused)| excused) {
             effects[*at].exempt.insert(*root);
         }

@@ -65,8 +65,8 @@ impl RestoreChecker {
     }
     /// The newest completed checkpoint that is not known to be unreadable.
     pub(crate) fn last_completed(&self) -> Option<CheckpointId> {
-        let readable = |one: &&CompletedEntry| !self.unreadable.contains(&one.checkpoint);
-        self.completed.iter().rev().find(readable).map(|one| one.checkpoint)
+        let readable = |entry: &&CompletedEntry| !self.unreadable.contains(&entry.checkpoint);
+        self.completed.iter().rev().find(readable).map(|entry| entry.checkpoint)
     }
 
     /// Handles a checkpoint that was declared unreadable. Returns false if it was not the newest,

@@ -51,7 +51,11 @@ impl RetainedStates {
             may_destroy: run.may_destroy,
             data_destroyed: false,
             may_duplicate,
-            reads_queue: run.dataflow.topology.spouts().any(|of| of.source.kind != SourceKind::Log),
+            reads_queue: run
+                .dataflow
+                .topology
+                .spouts()
+                .any(|spout| spout.source.kind != SourceKind::Log),
             retains_several: max_retained > 1
                 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
             states: Retention::new(max_retained),

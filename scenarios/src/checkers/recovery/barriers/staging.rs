@@ -32,7 +32,7 @@ impl Staging {
     /// Adds outputs to a transaction.
     #[inline]
     pub(crate) fn stage(&mut self, key: TransactionKey, new_outputs: Vec<SinkOutput>) {
-        match self.uncommitted.iter_mut().rev().find(|(of, _)| *of == key) {
+        match self.uncommitted.iter_mut().rev().find(|(other, _)| *other == key) {
             Some((_, outputs)) => outputs.extend(new_outputs),
             None => self.uncommitted.push((key, new_outputs)),
         }
@@ -41,19 +41,21 @@ impl Staging {
     /// Keeps only the last `records` outputs of a transaction. Earlier ones were staged at a
     /// receiver that crashed, and have been staged again.
     pub(crate) fn seal(&mut self, key: TransactionKey, records: u32) {
-        if let Some((_, outputs)) = self.uncommitted.iter_mut().rev().find(|(of, _)| *of == key) {
+        if let Some((_, outputs)) =
+            self.uncommitted.iter_mut().rev().find(|(other, _)| *other == key)
+        {
             let surplus = outputs.len().saturating_sub(records as usize);
             outputs.drain(..surplus);
         }
     }
 
     pub(crate) fn abort(&mut self, key: TransactionKey) {
-        self.uncommitted.retain(|(of, _)| *of != key);
+        self.uncommitted.retain(|(other, _)| *other != key);
     }
 
     /// Removes a transaction and returns its outputs.
     pub(crate) fn take(&mut self, key: TransactionKey) -> Vec<SinkOutput> {
-        let at = self.uncommitted.iter().position(|(of, _)| *of == key);
+        let at = self.uncommitted.iter().position(|(other, _)| *other == key);
         at.map(|at| self.uncommitted.swap_remove(at).1).unwrap_or_default()
     }
 
@@ -78,10 +80,10 @@ impl Staging {
             };
         }
         if self.visible.contains(&(key, commit)) {
-            self.uncommitted.retain(|(of, _)| *of != key);
+            self.uncommitted.retain(|(other, _)| *other != key);
             return PublishResult::AlreadyVisible;
         }
-        let at = self.uncommitted.iter().position(|(of, _)| *of == key);
+        let at = self.uncommitted.iter().position(|(other, _)| *other == key);
         let staged = at.map_or(0, |at| self.uncommitted[at].1.len());
         if staged != records as usize {
             return PublishResult::CountMismatch(staged);

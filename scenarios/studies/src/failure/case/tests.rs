@@ -46,7 +46,7 @@ fn a_changed_input_file_is_named() {
         }
     };
     let text = catalog::file("flights.csv")
-        .and_then(|of| of.into_text("flights.csv"))
+        .and_then(|content| content.into_text("flights.csv"))
         .expect("it is shipped");
     let line = |number| text.lines().nth(number).expect("it is long");
     // Lines beyond the record limit may change.

@@ -162,12 +162,12 @@ impl CausalGraph<'_> {
             .outcome
             .control_events
             .iter()
-            .find(|(_, of)| matches!(of, Observation::Running { .. }));
+            .find(|(_, event)| matches!(event, Observation::Running { .. }));
         let first = self
             .outcome
             .faults
             .iter()
-            .filter_map(|of| of.at)
+            .filter_map(|fault| fault.at)
             .chain(rows.iter().map(|row| row.at))
             .fold(violation.at, Ord::min);
         let started = running.map(|(stamp, _)| stamp.time).filter(|at| !all && *at <= first);

@@ -62,22 +62,25 @@ pub fn traced(setup: Setup) -> Setup {
 
 /// Repeats a run whose trace is full, and keeps the steps of its wrong, late and first rows, too.
 pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
-    let Some((trace, full_at)) = outcome.trace.as_deref().and_then(|of| Some((of, of.full_at?)))
+    let Some((trace, full_at)) =
+        outcome.trace.as_deref().and_then(|trace| Some((trace, trace.full_at?)))
     else {
         return;
     };
     let mut focus = setup.focus.clone();
     focus.records.extend(outcome.late.iter().map(|late| late.root));
     for named in outcome.violations().iter().map(Named::of) {
-        focus.records.extend(named.records.iter().chain(named.tuples.iter().map(|of| &of.0)));
+        focus.records.extend(named.records.iter().chain(named.tuples.iter().map(|tuple| &tuple.0)));
         focus.values.extend(named.fingerprints);
     }
-    let first = outcome.rows.iter().flat_map(|of| of.changes.iter().take(TRACED_ROWS));
-    focus.values.extend(first.filter(|of| of.at > full_at).map(|of| fingerprint(&of.row.values)));
+    let first = outcome.rows.iter().flat_map(|rows| rows.changes.iter().take(TRACED_ROWS));
+    focus.values.extend(
+        first.filter(|change| change.at > full_at).map(|change| fingerprint(&change.row.values)),
+    );
     for table in wrong_tables(trace, outcome) {
         focus.values.extend(table.surplus.iter().map(|row| fingerprint(row)));
         // No step emits a missing row, but its key is among its values.
-        let text = |of: &Value| of.as_str().map_or_else(|| of.to_string(), str::to_string);
+        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_string);
         focus.keys.extend(table.missing.iter().skip(table.surplus.len()).flatten().map(text));
     }
     if focus != setup.focus {
@@ -91,7 +94,7 @@ pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
 pub fn run_focused(mut setup: Setup) -> RunOutcome {
     let outcome = traced(setup.clone()).run();
     let known = setup.focus.records.len();
-    setup.focus.records.extend(outcome.trace.iter().flat_map(|of| &of.missed));
+    setup.focus.records.extend(outcome.trace.iter().flat_map(|trace| &trace.missed));
     if setup.focus.records.len() == known {
         return outcome;
     }
@@ -103,7 +106,7 @@ pub fn run_focused(mut setup: Setup) -> RunOutcome {
 pub fn wrong_tables(trace: &Trace, outcome: &RunOutcome) -> Vec<TableDifference> {
     let from_file = |violation: &Violation| {
         let Finding::RowsDiffer { sink, difference, .. } = &violation.finding else { return None };
-        let rows = outcome.rows.iter().find(|of| of.sink == sink.0)?;
+        let rows = outcome.rows.iter().find(|rows| rows.sink == sink.0)?;
         let published = BTreeMap::from_iter(
             rows.counts()
                 .into_iter()
@@ -114,15 +117,15 @@ pub fn wrong_tables(trace: &Trace, outcome: &RunOutcome) -> Vec<TableDifference>
                 published.get(json).cloned().unwrap_or_else(|| (parse_row(json, &rows.fields), 0));
             (values, [found + sign * *times as i64, found])
         };
-        let missing = difference.missing.iter().map(|of| row(of, 1));
+        let missing = difference.missing.iter().map(|text| row(text, 1));
         let surplus =
-            difference.unexpected.iter().chain(&difference.repeated).map(|of| row(of, -1));
+            difference.unexpected.iter().chain(&difference.repeated).map(|text| row(text, -1));
         Some(TableDifference::new(trace.topology.find(&sink.0)?.id, missing.chain(surplus)))
     };
-    let compared = trace.tables.iter().filter(|of| !of.is_empty());
+    let compared = trace.tables.iter().filter(|table| !table.is_empty());
     // Bolts can differ for good reasons, such as expired state, that the sink does not show.
     let has_wrong_sink =
-        compared.clone().any(|of| trace.topology.sinks().any(|sink| sink.id == of.component));
+        compared.clone().any(|table| trace.topology.sinks().any(|sink| sink.id == table.component));
     compared
         .filter(|_| has_wrong_sink)
         .cloned()
@@ -165,8 +168,8 @@ impl Named {
         };
         for (name, fact) in &facts {
             match fact {
-                Fact::Number(of) if shows_values(template, name) => {
-                    _ = named.fingerprints.insert(*of)
+                Fact::Number(number) if shows_values(template, name) => {
+                    _ = named.fingerprints.insert(*number)
                 }
                 other => named.add(other),
             }
@@ -175,7 +178,9 @@ impl Named {
             Finding::RecordsWithoutEffect { ref first, .. } => {
                 named.records.extend(first.iter().take(2))
             }
-            Finding::Panicked { executing, .. } => named.records.extend(executing.map(|of| of.1)),
+            Finding::Panicked { executing, .. } => {
+                named.records.extend(executing.map(|entry| entry.1))
+            }
             Finding::OffsetDiffers { partition, found, expected, .. } => {
                 _ = named
                     .records
@@ -210,7 +215,7 @@ impl Named {
         match fact {
             Fact::Record(root) => _ = self.records.insert(*root),
             Fact::Tuple(root, child) => _ = self.tuples.insert((*root, *child)),
-            Fact::Values(of) => _ = self.fingerprints.insert(*of),
+            Fact::Values(fingerprint) => _ = self.fingerprints.insert(*fingerprint),
             Fact::Phrase(parts) => parts.iter().for_each(|part| self.add(part)),
             _ => {}
         }
@@ -283,7 +288,7 @@ impl<'a> LifeFinder<'a> {
     pub fn of_keys(&self, focus: &Focus) -> Lives {
         let trace = self.lineage.trace;
         let is_wanted = |steps: &&[usize]| {
-            trace.step(steps[0]).is_some_and(|of| focus.has_key_of(&trace.topology, of))
+            trace.step(steps[0]).is_some_and(|step| focus.has_key_of(&trace.topology, step))
         };
         let own = self.lineage.keys().filter(is_wanted).flatten().copied();
         self.lives(BTreeSet::new(), self.lineage.tuples_around(own.collect()), false, None)
@@ -296,7 +301,7 @@ impl<'a> LifeFinder<'a> {
         let mut writes = self.lineage.writes_of(sink, &change.row.values);
         let is_sum = writes.is_empty() || self.lineage.is_aggregating(sink);
         if is_sum {
-            let key = change.row.values.split_last().map_or(&[][..], |of| of.1);
+            let key = change.row.values.split_last().map_or(&[][..], |split| split.1);
             writes = self.lineage.steps_of_key(sink, key);
         }
         writes.retain(|at| trace.entries[*at].at <= change.at);
@@ -307,8 +312,8 @@ impl<'a> LifeFinder<'a> {
                 .nth(copy)
                 .or(writes.last())
                 .and_then(|at| trace.step(*at))
-                .map(|of| of.input);
-            writes.retain(|at| trace.step(*at).map(|of| of.input) == input);
+                .map(|step| step.input);
+            writes.retain(|at| trace.step(*at).map(|step| step.input) == input);
         }
         let (entries, has_more) = self.lineage.ancestors(&writes, MAX_RECORDS);
         self.lives(BTreeSet::new(), entries, has_more, None)
@@ -364,7 +369,7 @@ impl<'a> LifeFinder<'a> {
                 let values = step
                     .emitted
                     .iter()
-                    .flat_map(|of| shown_values(&trace.topology, component, &of.1));
+                    .flat_map(|tuple| shown_values(&trace.topology, component, &tuple.1));
                 BTreeSet::from_iter(values)
                     .into_iter()
                     .for_each(|value| all.entry(value).or_default().push(index));
@@ -374,14 +379,14 @@ impl<'a> LifeFinder<'a> {
         // Equal numbers alone are chance, if no tuple has any of the row's strings.
         let mut strings = row
             .iter()
-            .filter(|of| of.as_str().is_some_and(|text| text.contains(char::is_alphabetic)))
+            .filter(|value| value.as_str().is_some_and(|text| text.contains(char::is_alphabetic)))
             .peekable();
-        if strings.peek().is_some() && strings.all(|of| !by_value.contains_key(of)) {
+        if strings.peek().is_some() && strings.all(|value| !by_value.contains_key(value)) {
             return Vec::new();
         }
         let mut scores = BTreeMap::<usize, usize>::new();
         for steps in
-            row.iter().filter_map(|value| by_value.get(value)).filter(|of| of.len() < COMMON)
+            row.iter().filter_map(|value| by_value.get(value)).filter(|steps| steps.len() < COMMON)
         {
             steps
                 .iter()
@@ -393,18 +398,18 @@ impl<'a> LifeFinder<'a> {
                 && step
                     .emitted
                     .iter()
-                    .any(|of| shown_values(&trace.topology, by, &of.1).ends_with(row))
+                    .any(|tuple| shown_values(&trace.topology, by, &tuple.1).ends_with(row))
         };
         scores
             .iter_mut()
             .filter(|(at, _)| trace.step(**at).is_some_and(emits_it))
-            .for_each(|of| *of.1 = usize::MAX);
+            .for_each(|score| *score.1 = usize::MAX);
         let best = scores.values().max().copied();
         scores
             .into_iter()
             .rev()
-            .filter(|of| Some(of.1) == best)
-            .map(|of| of.0)
+            .filter(|score| Some(score.1) == best)
+            .map(|score| score.0)
             .take(MAX_RECORDS)
             .collect()
     }
@@ -425,25 +430,25 @@ impl<'a> LifeFinder<'a> {
             for tuple in tuples {
                 let own = Vec::from_iter(
                     earlier()
-                        .filter(|(_, of)| {
-                            of.input == tuple && matches!(of.kind, StepKind::Tuple { .. })
+                        .filter(|(_, other)| {
+                            other.input == tuple && matches!(other.kind, StepKind::Tuple { .. })
                         })
-                        .map(|of| of.0),
+                        .map(|entry| entry.0),
                 );
                 records.extend(own.is_empty().then_some(tuple.0));
                 results.extend(own);
             }
-            for of in &fingerprints {
+            for wanted in &fingerprints {
                 let has_key = |step: &TaskStep| {
-                    step.key.is_some() && step.key.as_ref() == trace.values.get(of)
+                    step.key.is_some() && step.key.as_ref() == trace.values.get(wanted)
                 };
                 results.extend(
                     earlier()
                         .filter(|(_, step)| is_subject(step) && has_key(step))
                         .take(FEW)
-                        .map(|of| of.0),
+                        .map(|entry| entry.0),
                 );
-                let observed = lineage.observations(Concern::Key(*of)).iter().rev();
+                let observed = lineage.observations(Concern::Key(*wanted)).iter().rev();
                 context
                     .extend(observed.filter(|at| trace.entries[**at].at <= violation.at).take(FEW));
             }
@@ -454,11 +459,13 @@ impl<'a> LifeFinder<'a> {
                     trace.topology.groups().group_of(java::deep_hash_code(key.iter()))
                 };
                 let mut keys = BTreeSet::new();
-                let own = earlier().filter(|(_, of)| {
-                    is_subject(of) && of.key.as_ref().map(group_of) == Some(group)
+                let own = earlier().filter(|(_, other)| {
+                    is_subject(other) && other.key.as_ref().map(group_of) == Some(group)
                 });
                 results.extend(
-                    own.filter(|(_, of)| keys.insert(of.key.clone())).take(FEW).map(|of| of.0),
+                    own.filter(|(_, other)| keys.insert(other.key.clone()))
+                        .take(FEW)
+                        .map(|entry| entry.0),
                 );
             }
             for table in wrong_tables(trace, self.outcome).iter().take(1) {
@@ -479,18 +486,23 @@ impl<'a> LifeFinder<'a> {
                 );
             }
         } else if is_unknown && !is_guess {
-            let own = earlier().filter(|(_, of)| is_subject(of));
+            let own = earlier().filter(|(_, other)| is_subject(other));
             results.extend(
-                own.filter(|(_, of)| matches!(of.kind, StepKind::Read | StepKind::Tuple { .. }))
-                    .take(1)
-                    .map(|of| of.0),
+                own.filter(|(_, other)| {
+                    matches!(other.kind, StepKind::Read | StepKind::Tuple { .. })
+                })
+                .take(1)
+                .map(|entry| entry.0),
             );
         }
         let (mut steps, has_more) = self.around(&results);
         steps.extend(lineage.descendants(records.iter().copied()).into_iter().chain(context));
         let mut lives = self.lives(records, steps, has_more || is_partial, Some(violation.at));
         lives.is_guess = (is_guess || is_unknown) && trace.log.len() > FEW as u64;
-        let diverged = trace.divergence.as_ref().and_then(|of| Some(trace.entries[of.found?].at));
+        let diverged = trace
+            .divergence
+            .as_ref()
+            .and_then(|divergence| Some(trace.entries[divergence.found?].at));
         lives.events.retain(|(at, event)| {
             Some(*at) <= diverged.max(Some(violation.at)) || matches!(event, LifeEvent::Arrived(_))
         });
@@ -507,45 +519,45 @@ impl<'a> LifeFinder<'a> {
         let until = divergence.found.or(divergence.previous).unwrap_or(0).max(
             trace
                 .steps()
-                .rfind(|(_, of)| {
-                    (of.generation, of.input.0) == (step.generation, step.input.0)
-                        && matches!(of.kind, StepKind::Mark(_))
+                .rfind(|(_, other)| {
+                    (other.generation, other.input.0) == (step.generation, step.input.0)
+                        && matches!(other.kind, StepKind::Mark(_))
                         && found.is_none()
                 })
-                .map_or(0, |of| of.0),
+                .map_or(0, |entry| entry.0),
         );
         let earlier = || trace.steps().rev().filter(|(at, _)| *at <= until);
-        let key = divergence.differing_key(trace).map(|of| of.0).or(step.key.as_deref());
-        let is_data = |of: &TaskStep| {
-            matches!(of.kind, StepKind::Read | StepKind::Tuple { .. } | StepKind::Timer { .. })
+        let key = divergence.differing_key(trace).map(|entry| entry.0).or(step.key.as_deref());
+        let is_data = |other: &TaskStep| {
+            matches!(other.kind, StepKind::Read | StepKind::Tuple { .. } | StepKind::Timer { .. })
         };
-        let own = earlier().filter(|(_, of)| {
-            of.task == step.task
-                && is_data(of)
-                && key.is_none_or(|key| of.key.as_deref() == Some(key))
+        let own = earlier().filter(|(_, other)| {
+            other.task == step.task
+                && is_data(other)
+                && key.is_none_or(|key| other.key.as_deref() == Some(key))
         });
-        let results = own.take(2).map(|of| of.0).chain(divergence.found).collect();
-        let is_about_time = found.is_none_or(|of| of.watermark != step.watermark)
+        let results = own.take(2).map(|entry| entry.0).chain(divergence.found).collect();
+        let is_about_time = found.is_none_or(|found| found.watermark != step.watermark)
             || matches!(
                 step.kind,
                 StepKind::Timer { .. } | StepKind::Advance { .. } | StepKind::Mark(_)
             );
         let senders =
-            component.inputs.iter().flat_map(|of| trace.topology.component(of.from).tasks());
+            component.inputs.iter().flat_map(|input| trace.topology.component(input.from).tasks());
         let tasks: BTreeSet<TaskId> =
             senders.chain([step.task]).filter(|_| is_about_time).collect();
         let marks = |task| {
             earlier()
-                .filter(move |(_, of)| {
-                    of.task == task
-                        && match of.kind {
+                .filter(move |(_, other)| {
+                    other.task == task
+                        && match other.kind {
                             StepKind::Advance { .. } => task == step.task,
                             StepKind::Mark(_) => true,
                             _ => false,
                         }
                 })
                 .take(2)
-                .map(|of| of.0)
+                .map(|entry| entry.0)
         };
         (results, tasks.into_iter().flat_map(marks).collect())
     }
@@ -576,21 +588,26 @@ impl<'a> LifeFinder<'a> {
         let is_cut_off = entries
             .iter()
             .any(|at| lineage.is_cut_off(*at) || trace.step(*at).is_some_and(is_unsaved));
-        let restart =
-            self.outcome.restarts.iter().map(|of| of.decided()).find(|at| is_cut_off && *at > from);
+        let restart = self
+            .outcome
+            .restarts
+            .iter()
+            .map(|restart| restart.decided())
+            .find(|at| is_cut_off && *at > from);
         let span = from..=until.max(violated.or(restart).unwrap_or(until));
         let nodes = BTreeSet::from_iter(entries.iter().map(|at| trace.entries[*at].node));
         let tasks =
             BTreeSet::from_iter(entries.iter().filter_map(|at| Some(trace.step(*at)?.task)));
         let has_failed_before =
-            |at| self.outcome.restarts.first().is_some_and(|of| of.decided() <= at);
+            |at| self.outcome.restarts.first().is_some_and(|restart| restart.decided() <= at);
         let control = tasks
             .into_iter()
             .map(Concern::Restores)
             .chain([Concern::Job])
-            .flat_map(|of| lineage.observations(of));
-        for (index, entry) in
-            control.map(|at| (*at, &trace.entries[*at])).filter(|(_, of)| span.contains(&of.at))
+            .flat_map(|concern| lineage.observations(concern));
+        for (index, entry) in control
+            .map(|at| (*at, &trace.entries[*at]))
+            .filter(|(_, entry)| span.contains(&entry.at))
         {
             let TraceEvent::Observed(observation) = entry.event else { continue };
             let has_touched = match observation {
@@ -609,7 +626,7 @@ impl<'a> LifeFinder<'a> {
                             .outcome
                             .faults
                             .iter()
-                            .any(|of| of.at.is_some_and(|at| at <= entry.at))
+                            .any(|fault| fault.at.is_some_and(|at| at <= entry.at))
                 }
             };
             events.extend(has_touched.then(|| timed(index)));
@@ -618,11 +635,12 @@ impl<'a> LifeFinder<'a> {
             |node: &&_| !matches!(self.layout.role_of(**node), Some((Role::Coordinator, _)));
         let names =
             BTreeSet::from_iter(nodes.iter().filter(is_own).map(|node| self.layout.name(*node)));
-        let restarts = self.outcome.restarts.iter().filter(|of| span.contains(&of.decided()));
-        let causes = BTreeSet::from_iter(restarts.filter_map(|of| of.fault));
+        let restarts =
+            self.outcome.restarts.iter().filter(|restart| span.contains(&restart.decided()));
+        let causes = BTreeSet::from_iter(restarts.filter_map(|restart| restart.fault));
         let tells_all = violated.is_some() && self.outcome.faults.len() <= FEW;
         for (index, fault) in
-            self.outcome.faults.iter().enumerate().filter(|(_, of)| of.took_effect)
+            self.outcome.faults.iter().enumerate().filter(|(_, fault)| fault.took_effect)
         {
             let Some(at) = fault.at else { continue };
             if tells_all

@@ -74,7 +74,7 @@ fn the_critical_fault_is_the_one_without_which_it_holds() {
     let mut runs = 0;
     let faults = test_faults(&setup, &outcome, invariant, || runs += 1);
     assert_eq!(runs, 6);
-    assert_eq!(faults.iter().map(|one| one.fault).collect::<Vec<_>>(), [1, 2]);
+    assert_eq!(faults.iter().map(|needed| needed.fault).collect::<Vec<_>>(), [1, 2]);
     assert!(!faults[0].is_needed() && faults[1].is_needed());
     assert_eq!(faults[1].without, RerunResult::Passes);
     assert_eq!(run_without_faults(&setup, invariant), RerunResult::Passes);

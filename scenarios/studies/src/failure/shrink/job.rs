@@ -42,7 +42,8 @@ impl Shrinker<'_> {
     /// Tries to remove each part, from the last to the first, because parts use earlier ones.
     pub(super) fn shrink_job(&mut self) {
         for (path, separator) in PARTS {
-            let smaller = |of: &Candidate, at| without(of.text.get(path)?, separator, at);
+            let smaller =
+                |candidate: &Candidate, at| without(candidate.text.get(path)?, separator, at);
             let parts = (0..).take_while(|at| smaller(&self.search.best, *at).is_some()).count();
             for at in (0..parts).rev() {
                 let Some(value) =
@@ -63,7 +64,8 @@ impl Shrinker<'_> {
     /// Returns a key that is refused because it names a removed part.
     fn refused_key(&self, candidate: &Candidate) -> Option<String> {
         let scenario = self.search.failure.scenario(candidate);
-        let problem = scenario.and_then(|of| of.topology(self.search.failure.registry)).err()?;
+        let problem =
+            scenario.and_then(|scenario| scenario.topology(self.search.failure.registry)).err()?;
         let line = problem.location.filter(|_| problem.source == self.search.failure.source)?.line;
         let path = candidate.text.paths().into_iter().nth(line - 1)?;
         let named =

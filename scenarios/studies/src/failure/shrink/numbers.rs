@@ -201,7 +201,8 @@ impl Shrinker<'_> {
     /// Returns the topics of the best candidate, in the order of their partitions in the input log.
     pub(super) fn topics(&self) -> Vec<Topic> {
         let Ok(setup) = self.search.failure.setup(&self.search.best) else { return Vec::new() };
-        let others = setup.scenario.topics.iter().map(|(name, of)| (format!("topics.{name}"), of));
+        let others =
+            setup.scenario.topics.iter().map(|(name, topic)| (format!("topics.{name}"), topic));
         let all = [("input".to_string(), &setup.scenario.input)].into_iter().chain(others);
         let log = setup.read_input();
         let mut logs = log.partitions.iter();
@@ -279,7 +280,7 @@ fn clamp(target: &mut Target, members: &dyn Fn(Role) -> u32) {
             *target = Target::Any(*role);
         }
         Target::Member(role, number) => *number = (*number).min(members(*role).max(1)),
-        Target::SupervisorOf(of) => clamp(of, members),
+        Target::SupervisorOf(inner) => clamp(inner, members),
         _ => {}
     }
 }

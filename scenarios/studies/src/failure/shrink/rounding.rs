@@ -35,7 +35,7 @@ impl Shrinker<'_> {
         faults.clone().for_each(|fault| self.round_quantities(&|at| at == fault));
         self.round_times(&|_| true);
         let count = faults.len() + self.search.best.plan.operations.len();
-        (0..count).for_each(|one| self.round_times(&|at| at == one));
+        (0..count).for_each(|index| self.round_times(&|at| at == index));
         self.sort_faults();
     }
 

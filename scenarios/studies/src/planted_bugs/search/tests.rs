@@ -4,11 +4,11 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Span;
 
+use super::{BugProgress, BugTrial, CpuTimes, SearchHooks, SeedRow, search};
 use crate::campaign::Next;
 use crate::planted_bugs;
-use crate::planted_bugs::canaries::{SearchVerdict, self};
+use crate::planted_bugs::canaries::{self, SearchVerdict};
 use crate::planted_bugs::worlds::{CorpusKind, SearchCorpus};
-use super::{BugProgress, BugTrial, CpuTimes, SearchHooks, SeedRow, search};
 
 /// The search skips seeds whose clean run does not reach a bug. That must be sound for every bug,
 /// including those in Raft, which has no access to a context.

@@ -5,8 +5,11 @@ use super::*;
 #[test]
 fn samples_are_told_in_a_few_numbers() {
     assert_eq!(Summary::of(&[]), Summary::default());
-    let one = Summary::of(&[3.0]);
-    assert_eq!((one.samples, one.mean, one.error, one.p5, one.p95), (1, 3.0, 0.0, 3.0, 3.0));
+    let single = Summary::of(&[3.0]);
+    assert_eq!(
+        (single.samples, single.mean, single.error, single.p5, single.p95),
+        (1, 3.0, 0.0, 3.0, 3.0)
+    );
     let all = Summary::of(&[4.0, 0.0, 3.0, 1.0, 2.0]);
     assert_eq!(
         (all.mean, all.min, all.p5, all.p50, all.p95, all.max),

@@ -23,7 +23,7 @@ fn in_dialect(text: &str, dialect: usize) -> String {
             '«' => open.push(0),
             '¦' => *open.last_mut().expect("a bracket is open") = 1,
             '»' => drop(open.pop()),
-            _ if open.iter().all(|of| *of == dialect) => result.push(letter),
+            _ if open.iter().all(|other| *other == dialect) => result.push(letter),
             _ => {}
         }
     }
@@ -261,12 +261,12 @@ impl Generator<'_> {
 
     /// Generates an equality between two sides, mostly on their first integer columns.
     fn equality(&mut self, left: &[Typed], right: &[Typed]) -> String {
-        let has = |side: &[Typed], ty| without_time(side).iter().any(|(_, of)| *of == ty);
+        let has = |side: &[Typed], ty| without_time(side).iter().any(|(_, other)| *other == ty);
         let types = [Int, Text, Double].into_iter().filter(|ty| has(left, *ty) && has(right, *ty));
         let types: Vec<Type> = types.collect();
         let Some(first) = types.first() else { return "TRUE".into() };
         let ty = if self.rng.percent(70) { *first } else { self.rng.pick(&types) };
-        let mut column = |side: &[Typed]| match side.iter().find(|(_, of)| *of == ty) {
+        let mut column = |side: &[Typed]| match side.iter().find(|(_, other)| *other == ty) {
             Some((name, _)) if self.rng.percent(60) => name.clone(),
             _ => self.column(side, ty),
         };
@@ -388,8 +388,8 @@ impl Generator<'_> {
         }
         rest += &format!(" HAVING {NOT_EMPTY}");
         if self.rng.percent(30) {
-            let of = [self.aggregate(scope), ("COUNT(*)".into(), Int)];
-            rest += &format!(" AND {}", self.condition(&of, 0));
+            let choices = [self.aggregate(scope), ("COUNT(*)".into(), Int)];
+            rest += &format!(" AND {}", self.condition(&choices, 0));
         }
         if self.branches > 0 && self.rng.percent(8) {
             self.branches -= 1;
@@ -420,7 +420,8 @@ impl Generator<'_> {
         let ours = select("SELECT", &items, &format!("{} GROUP BY {clause}", source.text));
         let of_set = |set: &Vec<&String>| {
             let (mut items, mut bits) = (items.clone(), 0);
-            for (at, (key, _)) in keys.iter().enumerate().filter(|(_, of)| !set.contains(&&of.0)) {
+            for (at, (key, _)) in keys.iter().enumerate().filter(|(_, key)| !set.contains(&&key.0))
+            {
                 (items[at].0, bits) = (format!("NULLIF({key}, {key})"), bits | 2 >> at);
             }
             items[2].0 = bits.to_string();
