@@ -3,10 +3,11 @@
 use std::io::{ErrorKind, Read};
 use std::path::{Component, Path, PathBuf};
 
-use stormglass_format::input::InputFile;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
+use stormglass_generators::jobs;
 use stormglass_harness::output::{self, Unwritable};
+use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_studies::failure::case::Case;
@@ -151,7 +152,7 @@ pub fn load_scenario(name: &str, settings: &[Override]) -> Result<(Scenario, Fil
         return Ok((catalog::load(name, &settings)?, Files::Shipped));
     }
     let scenario = script::parse_scenario(&read(Path::new(name))?, name, &settings, &read_file)?;
-    Ok((scenario, Files::next_to(name)))
+    Ok((jobs::validate(scenario)?, Files::next_to(name)))
 }
 
 /// Whether `name` is a script, or a scenario that has one.

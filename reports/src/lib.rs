@@ -49,6 +49,8 @@
 pub use stormglass_api as api;
 pub use stormglass_engine as engine;
 pub use stormglass_format as format;
+pub use stormglass_generators as generators;
+pub use stormglass_inputs as inputs;
 pub use stormglass_scenarios as scenarios;
 pub use stormglass_sim as sim;
 pub use stormglass_studies as studies;

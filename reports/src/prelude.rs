@@ -79,7 +79,7 @@ pub use stormglass_api::topology::stream::{Declarer, TableAccess};
 pub use stormglass_api::topology::{ReadRecord, WholeInput};
 pub use stormglass_api::tuple::Tuple;
 pub use stormglass_api::value::Value;
-pub use stormglass_format::rows::PublishedRow;
+pub use stormglass_inputs::rows::PublishedRow;
 pub use stormglass_scenarios::outcome::CheckKind;
 pub use stormglass_sim::time::Span;
 pub use stormglass_sim::units::{Rate, Share, Size};

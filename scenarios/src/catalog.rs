@@ -1,8 +1,9 @@
 //! The shipped scenarios, compiled in.
 
-use stormglass_format::input::{InputFile, no_such_file};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
+use stormglass_generators::jobs;
+use stormglass_inputs::file::{InputFile, no_such_file};
 use stormglass_sim::settings::{nearest, suggest};
 
 #[cfg(test)]
@@ -94,10 +95,10 @@ pub fn load(name: &str, settings: &[impl Into<Override> + Clone]) -> Result<Scen
         let problem = Diagnostic::new("", format!("unknown scenario `{name}`"));
         return Err(problem.help(suggest(name, ENTRIES.iter().map(|e| e.name), "scenarios")));
     };
-    Scenario::parse_with(text, &format!("{name}.toml"), settings)
+    jobs::validate(Scenario::parse_with(text, &format!("{name}.toml"), settings)?)
 }
 
-/// Loads a shipped input file. Usable as a [`Loader`](stormglass_format::input::Loader).
+/// Loads a shipped input file. Usable as a [`Loader`](stormglass_inputs::file::Loader).
 ///
 /// # Errors
 /// If no file has that name.

@@ -27,7 +27,7 @@
 //!
 //! # Modules
 //!
-//! Scenario files, fault plans and inputs are in the crate `stormglass-format`. The [`catalog`] has
+//! Scenario files and the types of fault plans are in `stormglass-format`. The [`catalog`] has
 //! the shipped scenarios.
 //!
 //! * One run: [`run`] builds the cluster and drives it. `observer` passes each observation to the

@@ -10,8 +10,8 @@ use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::wire::WireEvent;
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
-use stormglass_format::input;
 use stormglass_format::scenario::Scenario;
+use stormglass_inputs::records;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
@@ -164,7 +164,7 @@ impl Metrics {
             retained: Retention::new(run.scenario.checkpoint.retained),
             records_read: 0,
             hops: 0,
-            input_end: Instant::ZERO + input::duration(&log),
+            input_end: Instant::ZERO + records::duration(&log),
             last_new_read: Instant::ZERO,
             useful: WorkTracker::new(&topology, fault_phase),
             latency: Histogram::default(),

@@ -502,7 +502,9 @@ impl Watcher<Node> for RunObserver {
                 self.checkers.on_snapshots(at.time, at.node, observations);
             }
             _ => {
-                return watch_each(observations, |observation| self.on_observation(at, observation));
+                return watch_each(observations, |observation| {
+                    self.on_observation(at, observation)
+                });
             }
         }
         self.count += all;

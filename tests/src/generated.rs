@@ -8,9 +8,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 
 use stormglass::text::words::{Names, instant};
-use stormglass_format::general::{Feature, GeneratedJob};
 use stormglass_format::plan::Trigger;
 use stormglass_format::problem::Diagnostic;
+use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;

@@ -8,6 +8,7 @@ use stormglass_api::topology::Topology;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
+use stormglass_generators::DrawScenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
@@ -102,7 +103,7 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
         Some(path) => {
             let source = path.display().to_string();
             let plan = Plan::from_json(&files::read(path)?, &source)?;
-            plan.check(&scenario, &source)?;
+            plan.check(&scenario.try_drawn(plan.seed)?, &source)?;
             Setup::with_plan(&scenario, registry, &load, plan)?
         }
         None => Setup::new(&scenario, registry, &load, args.seed)?,

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use stormglass_format::general::GENERATED_SCRIPT;
 use stormglass_format::problem::Diagnostic;
+use stormglass_generators::jobs::GENERATED_SCRIPT;
 use stormglass_studies::campaign::Next;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::failure::shrink::{self, ShrinkBudget, ShrinkProgress, ShrunkCase};

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::ops::Deref;
 
-use stormglass_format::rows::{PublishedRow, RowField};
 use stormglass_format::scenario::Guarantee;
+use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::outcome::rows::{SinkRows, VisibleChange};
 use stormglass_sim::hash::fingerprint;

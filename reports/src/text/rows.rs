@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_format::rows::{PublishedRow, RowDifference, RowField};
+use stormglass_inputs::rows::{PublishedRow, RowDifference, RowField};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, SinkRows};
 use stormglass_sim::time::Instant;
 use stormglass_sql::Script;

@@ -107,7 +107,7 @@ pub fn parse(json: &str) -> Result<TreeNode, SettingsError> {
 
 /// Parses a JSON text and keeps `null` values. Each becomes a `false` flag whose source range
 /// covers the word `null`.
-pub(crate) fn parse_with_nulls(json: &str) -> Result<TreeNode, SettingsError> {
+pub fn parse_with_nulls(json: &str) -> Result<TreeNode, SettingsError> {
     parse_with(Parser { json, position: 0, depth: 0, keeps_null: true })
 }
 

@@ -1,7 +1,8 @@
-//! Scenario files, and the fault plans and inputs that a seed generates from them.
+//! Scenario files and fault plans: their keys, their validation and their schema.
 //!
-//! A plan is a pure function of scenario and seed. Every number has a unit. Every error names its
-//! location, the rule and the remedy. This crate does not run a cluster.
+//! Every number has a unit. Every error names its location, the rule and the remedy. This crate
+//! runs no cluster and is not optimised. `stormglass-generators` draws plans and jobs from a
+//! scenario, and `stormglass-inputs` makes its records.
 //!
 //! The modules, each of which imports only earlier ones:
 //!
@@ -9,40 +10,26 @@
 //! * [`problem`]: error messages.
 //! * [`json`]: settings as JSON.
 //! * [`scenario`]: the contents of a scenario.
-//! * `components`: the topology of a job of programs, which [`flux`] reads from Storm's files.
-//! * [`vertices`]: the topology of a job without code.
 //! * [`yaml`]: YAML as a tree. [`flink_config`]: the configuration files of Flink.
-//! * `check`: parses and validates a scenario.
-//! * [`schema`]: the JSON schema, for editors.
-//! * `record_fields`: the key, timestamp and headers of the records of a file.
-//! * [`csv_file`]: the CSV reader. `jsonl_file`: the reader of JSON lines.
-//! * [`input`]: the input records.
-//! * [`rows`]: published and expected rows of sinks.
+//! * [`storm_topology`]: the topology of a job of programs, also from Storm's Flux files.
+//! * [`vertices`]: the topology of a job without code.
 //! * [`plan`]: the faults of one run.
+//! * `validation`: parses and validates a scenario.
+//! * [`schema`]: the JSON schema, for editors.
 //! * [`budget`]: the faults that a job must survive.
-//! * [`generate`]: generates the plan for a seed.
-//! * [`general`]: generates the whole job for a seed.
-//! * `catalog`: example scenarios for tests.
+//! * `examples`: the shipped scenarios, for tests.
 
 pub mod budget;
 #[cfg(test)]
-mod catalog;
-mod check;
-mod components;
-pub mod csv_file;
+mod examples;
 pub mod flink_config;
-pub mod flux;
-pub mod general;
-pub mod generate;
-pub mod input;
 pub mod json;
-mod jsonl_file;
 pub mod plan;
 pub mod problem;
-mod record_fields;
-pub mod rows;
 pub mod scenario;
 pub mod schema;
+pub mod storm_topology;
 pub mod units;
+mod validation;
 pub mod vertices;
 pub mod yaml;

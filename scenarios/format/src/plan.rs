@@ -1,5 +1,5 @@
 //! Fault plans: the concrete faults of one seed, as data that can be printed, edited, shrunk and
-//! replayed. [`generate::plan`](crate::generate::plan) creates them.
+//! replayed. `stormglass-generators` creates them.
 
 use stormglass_api::planted::RareEvent;
 use stormglass_sim::settings::{

@@ -31,23 +31,19 @@
 //! ([`Settings`]): here, in the modules below, or in the engine, whose settings a scenario embeds.
 //! The parser, the schema and `--set` are derived from these declarations.
 //!
-//! This module only holds data. `check` parses and validates a scenario, and
-//! [`generate`](crate::generate) creates the plan of a seed.
+//! This module only holds data. `validation` parses and validates a scenario.
 //!
 //! Suggested reading order: the struct here; `topology`, `script` (keys that a SQL script implies),
 //! `input`, `service`; `cluster` (machines, links, disks), `control` (Raft, clocks, detector,
-//! scheduler), `recovery` (mechanism, guarantee, barriers), `state`, `assumption`; `target`,
-//! `action`, `event`, `phase`, `time`, `trigger`, `fault`, `chaos` (random generators);
+//! scheduler), `recovery` (mechanism, guarantee, barriers), `state`, `assumption`; `fault`;
 //! `operation`; `submission` (additional topologies); `alternative` (choices that each seed makes);
-//! `threshold` (limits on metrics); `document` (source text, locations and `--set`); `component`
-//! (programs); `vertex` (a job without code); `scale`.
+//! `threshold` (limits on metrics); `document` (source text, locations and `--set`).
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::cluster::ReceiverSettings;
 use stormglass_engine::cluster::{
     AckingSettings, ChangelogSettings, CheckpointSettings, FlowSettings, MicroBatchSettings,
-    ReplaySettings, ReplicationSettings, StoreSettings,
+    ReceiverSettings, ReplaySettings, ReplicationSettings, StoreSettings,
 };
 use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::connectors::hdfs::name_node::GrowingFileSettings;
@@ -62,65 +58,55 @@ use stormglass_sim::settings::{
     self, Field, KeySchema, Schema, Settings, SettingsError, SettingsValue, TreeNode,
 };
 use stormglass_sim::time::Span;
-use stormglass_sim::units::Names;
-use stormglass_sim::units::{Rate, Share};
+use stormglass_sim::units::{Names, Rate, Share};
 
 use crate::problem::Diagnostic;
 
-mod action;
 mod alternative;
 mod assumption;
-mod chaos;
 mod cluster;
-mod component;
 mod control;
 mod document;
-mod event;
 mod fault;
 mod input;
 mod operation;
 mod overrides;
-mod phase;
 mod recovery;
-mod scale;
 mod script;
 mod service;
 mod state;
 mod submission;
-mod target;
 #[cfg(test)]
 mod tests;
 mod threshold;
-mod time;
-mod topic;
 mod topology;
-mod trigger;
-mod vertex;
 
-pub use action::{
-    Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Harm, PowerDomain, Scope, Shape,
-    Ways, allocating_role,
-};
 pub use alternative::{Alternative, DrawSpec};
 pub use assumption::Assumption;
-pub use chaos::{ChaosSpec, Generator};
 pub use cluster::{
     CalibrationFacts, ClusterSettings, DiskSettings, Failover, LimitSettings, NetworkSettings,
     Phases, Profile, QuerySettings,
 };
-pub use component::{
-    ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, RowDamage, StormGrouping,
-    StormSettings,
-};
 pub use control::{ClockSettings, ConsensusSettings, DetectorKind};
 pub use document::{ScenarioBase, SourceText};
-pub use event::{EventKind, EventSubject};
+pub use fault::action::{
+    Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Harm, PowerDomain, Scope, Shape,
+    Ways, allocating_role,
+};
+pub use fault::chaos::{ChaosSpec, Generator};
+pub use fault::event::{EventKind, EventSubject};
+pub use fault::phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
+pub(crate) use fault::target::unknown_name;
+pub use fault::target::{Actor, Role, Target};
+pub use fault::time::Time;
+pub use fault::trigger::{
+    EventTrigger, EventTriggerSpec, PlannedEventTrigger, TaskThreshold, TriggerEvent,
+};
 pub use fault::{FaultSpec, TriggerSpec};
-pub(crate) use input::MAX_RECORDS;
-pub use input::{Burst, InputSettings, InputSource, Medium};
+pub use input::topic::TopicPlace;
+pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
 pub use operation::{Operation, OperationSpec};
 pub use overrides::Override;
-pub use phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
 pub use script::{
     MAX_SCRIPT_INTERVAL, ScenarioScript, default_faults, flink_version, folder_of, is_script,
@@ -128,16 +114,13 @@ pub use script::{
 pub use service::ServiceSpec;
 pub use state::{KeyedStateSettings, StateBackend};
 pub use submission::SubmissionSpec;
-pub(crate) use target::unknown_name;
-pub use target::{Actor, Role, Target};
 pub use threshold::{Comparison, Metric, MetricValue, Threshold, UnknownRecovery};
-pub use time::Time;
-pub use topic::TopicPlace;
-pub use topology::{TopologyChoice, TopologySettings};
-pub use trigger::{
-    EventTrigger, EventTriggerSpec, PlannedEventTrigger, TaskThreshold, TriggerEvent,
+pub use topology::component::{
+    ComponentInput, ComponentRole, ComponentSpec, FunctionSpec, RowDamage, StormGrouping,
+    StormSettings,
 };
-pub use vertex::{Exchange, Vertex};
+pub use topology::vertex::{Exchange, Vertex};
+pub use topology::{TopologyChoice, TopologySettings};
 
 /// A topology with its input, the cluster that runs it, and the faults to inject.
 #[derive(Clone, Debug, PartialEq, Settings)]

@@ -1,10 +1,12 @@
+use stormglass_format::scenario::{FaultSpec, InputSource};
+use stormglass_generators::DrawScenario;
+use stormglass_generators::faults;
+use stormglass_inputs::records;
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 use stormglass_topologies::flights::Flight;
 
 use super::*;
-use stormglass_format::scenario::{FaultSpec, InputSource};
-use stormglass_format::{generate, input};
 
 #[test]
 fn every_shipped_scenario_can_be_planned() {
@@ -16,9 +18,9 @@ fn every_shipped_scenario_can_be_planned() {
         let duration = match scenario.input.source {
             // The records come from another run.
             InputSource::Topic { .. } => Span::secs(40),
-            _ => input::duration(&scenario.input(7, &file).unwrap()),
+            _ => records::duration(&records::for_input(&scenario, 7, &file).unwrap()),
         };
-        let plan = generate::plan(&scenario.drawn(7), 7, duration).unwrap();
+        let plan = faults::plan(&scenario.drawn(7), 7, duration).unwrap();
         let certain = scenario.faults.iter().filter(|fault| fault.chance == FaultSpec::CERTAIN);
         let min_faults: u32 = certain.map(|fault| fault.times.min % u32::MAX).sum();
         assert!(plan.faults.len() >= min_faults as usize);
@@ -41,8 +43,8 @@ fn unusual_settings_fit_every_shipped_topology() {
 #[test]
 fn the_sizes_are_those_promised() {
     let size = |name: &str| {
-        let log = load(name, &[] as &[&str]).unwrap().input(1, &file).unwrap();
-        (log.len(), log.partitions.len(), input::duration(&log).to_string())
+        let log = records::for_input(&load(name, &[] as &[&str]).unwrap(), 1, &file).unwrap();
+        (log.len(), log.partitions.len(), records::duration(&log).to_string())
     };
     assert_eq!(size("flight-delays"), (20_000, 4, "100s".to_string()));
     assert_eq!(size("reference"), (60_000, 4, "60s".to_string()));

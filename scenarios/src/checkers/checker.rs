@@ -13,9 +13,9 @@ use stormglass_engine::model::files::FileId;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_format::budget::Name;
-use stormglass_format::input;
 use stormglass_format::plan::{Plan, PlannedAction};
 use stormglass_format::scenario::{Guarantee, Harm, Operation, Role, Scenario};
+use stormglass_inputs::records;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -73,7 +73,7 @@ impl RunDescription {
             services: ServiceAddresses(places.services_of(topology).into()),
             may_destroy: plan.faults.iter().any(|fault| fault.action.destroys()),
             clock_ppm: scenario.clock.drift.0,
-            retention: input::retention(&scenario.input, plan.seed),
+            retention: records::retention(&scenario.input, plan.seed),
             rebalance_times: plan
                 .operations
                 .iter()

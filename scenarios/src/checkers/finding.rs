@@ -13,8 +13,8 @@ use stormglass_api::topology::Topology;
 use stormglass_engine::observation::fact::Fact;
 use stormglass_engine::observation::{Observation, OperationId, Resource};
 use stormglass_format::budget::Name;
-use stormglass_format::rows::RowDifference;
 use stormglass_format::scenario::{Metric, MetricValue, Role, Threshold, UnknownRecovery};
+use stormglass_inputs::rows::RowDifference;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

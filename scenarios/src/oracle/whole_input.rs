@@ -18,8 +18,8 @@ use stormglass_api::topology::{
 };
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_format::budget::Name;
-use stormglass_format::rows::RowField;
 use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_inputs::rows::RowField;
 use stormglass_sql::HazardKind;
 
 use super::dataflow::Dataflow;
@@ -28,8 +28,7 @@ use super::order_free::event_times;
 use super::results::SinkResults;
 use crate::checkers::checker::{Findings, RunDescription};
 use crate::checkers::data_plane::late_tuples::LateEntry;
-use crate::checkers::finding::OutputRow;
-use crate::checkers::finding::{Finding, UserText};
+use crate::checkers::finding::{Finding, OutputRow, UserText};
 use crate::checkers::recovery::mechanism::RecoveryChecker;
 use crate::outcome::{CheckFacts, CheckKind, DuplicateFacts, Skipped};
 use crate::trace::difference::TableDifference;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::operators::changes::RowKind;
-use stormglass_format::rows::{PublishedRow, RowField};
+use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_sim::time::Instant;
 
 mod recorder;

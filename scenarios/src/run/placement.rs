@@ -17,9 +17,9 @@ use stormglass_engine::model::checkpoint::InitialSavepoint;
 use stormglass_engine::node::Node;
 use stormglass_engine::services::directory::InDirectory;
 use stormglass_engine::supervisor::Supervisor;
-use stormglass_format::input;
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{Medium, Role, Scenario, Target};
+use stormglass_inputs::records;
 use stormglass_sim::machine::{DiskSpec, Domain, MachineSpec};
 use stormglass_sim::net::{Latency, NetworkSpec};
 use stormglass_sim::node::{FileName, MachineId, NodeId};
@@ -84,7 +84,7 @@ struct Guest {
 }
 
 impl ClusterLayout {
-    /// Creates the layout of a scenario whose random choices are drawn ([`Scenario::drawn`]).
+    /// Creates the layout of a scenario whose random choices are drawn (`DrawScenario::drawn`).
     ///
     /// # Panics
     /// If the number of coordinators is still a range.
@@ -506,7 +506,7 @@ impl ClusterLayout {
         world: &mut World<Node, W>,
     ) {
         let cluster = engine_settings::cluster(self, scenario, topology, log);
-        let retention = input::retention(&scenario.input, plan.seed);
+        let retention = records::retention(&scenario.input, plan.seed);
         let cluster = Arc::new(Cluster { origin, retention, ..cluster });
         for (machine, file, data) in self.input_files(scenario, &cluster) {
             world.put_file(machine, file, data);
@@ -545,7 +545,7 @@ impl ClusterLayout {
             let writer = FileWriter::new(cluster, partitions, scenario.files, place);
             world.boot(node, Node::Writer(Box::new(writer)));
         }
-        let until = Instant::ZERO + input::duration(log).max(self.topic_duration);
+        let until = Instant::ZERO + records::duration(log).max(self.topic_duration);
         for (number, node) in (1..).zip(self.iter_nodes(Role::Client)) {
             let writes = number % 3 != 0;
             let work =

@@ -9,12 +9,13 @@ use stormglass_api::ids::ServiceId;
 use stormglass_api::log::{InputLog, ProducerRetry};
 use stormglass_api::topology::Topology;
 use stormglass_engine::connector::BoundConnector;
-use stormglass_format::generate;
-use stormglass_format::input::{self, Loader};
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::rows::ExpectedRows;
 use stormglass_format::scenario::{ClusterSettings, InputSource, Medium, Scenario, SubmissionSpec};
+use stormglass_generators::{DrawScenario, faults};
+use stormglass_inputs::file::Loader;
+use stormglass_inputs::records;
+use stormglass_inputs::rows::ExpectedRows;
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
@@ -40,7 +41,7 @@ impl Setup {
         Setup::build(scenario, registry, seed, |scenario, topology| {
             let input = upstream::build_input(scenario, topology, registry, seed, loader, &[])?;
             let input = input.joined_or_copied(scenario, topology, seed, &[]);
-            let plan = generate::plan(scenario, seed, input.duration())?;
+            let plan = faults::plan(scenario, seed, input.duration())?;
             Ok((input, plan))
         })?
         .with_expected_rows(loader)?
@@ -62,7 +63,7 @@ impl Setup {
     ) -> Result<Setup, Diagnostic> {
         let setup = Setup::build(scenario, registry, seed, |scenario, _| {
             let log = savepoint.log.clone();
-            let plan = generate::plan(scenario, seed, input::duration(&log))?;
+            let plan = faults::plan(scenario, seed, records::duration(&log))?;
             Ok((Input::from(log), plan))
         })?;
         if setup.upgrade.is_some() {
@@ -187,7 +188,7 @@ impl Setup {
         loader: &Loader<'_>,
     ) -> Result<Setup, Diagnostic> {
         let host = Arc::clone(&self.scenario);
-        let times = generate::submission_times(&host, self.plan.seed, self.input_duration());
+        let times = faults::submission_times(&host, self.plan.seed, self.input_duration());
         for (number, (spec, at)) in (1..).zip(host.submissions.iter().zip(times)) {
             let path = format!("submit.{number}.scenario");
             let other =
@@ -217,7 +218,7 @@ impl Setup {
                     &[&host],
                 )?;
                 let Input { log, published, topic, notes, .. } = input.copied();
-                let mut plan = generate::plan(other, seed, input::duration(&log))?;
+                let mut plan = faults::plan(other, seed, records::duration(&log))?;
                 for operation in &mut plan.operations {
                     operation.at += delay;
                 }
@@ -250,7 +251,7 @@ fn predecessor(
     // The scenario's checkpoint timeout must not make this savepoint fail.
     fault_free.checkpoint.timeout = fault_free.checkpoint.timeout.max(Span::secs(10));
     let setup = Setup::build(&fault_free, registry, seed, |calm, _| {
-        let plan = generate::plan(calm, seed, input::duration(log))?;
+        let plan = faults::plan(calm, seed, records::duration(log))?;
         Ok((Input::from(log.clone()), plan))
     })?;
     let savepoint = Run::new(setup.clone()).finish_with_savepoint().1;

@@ -11,8 +11,8 @@ use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
-use stormglass_format::rows::PublishedRow;
 use stormglass_format::scenario::{Guarantee, Operation, RowDamage};
+use stormglass_inputs::rows::PublishedRow;
 use stormglass_multilang::SecondRun;
 use stormglass_sim::time::Instant;
 

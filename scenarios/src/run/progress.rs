@@ -1,6 +1,6 @@
 //! Tracks the progress of a job, and decides when its run ends.
 
-use stormglass_format::input;
+use stormglass_inputs::records;
 use stormglass_sim::time::{Instant, Span};
 
 use super::cluster::SimulatedCluster;
@@ -37,7 +37,7 @@ impl Progress {
         let seal = setup.upstream.as_ref().and_then(|upstream| upstream.seal);
         let sealed_at = seal.map_or(Instant::ZERO, |seal| seal.at);
         Progress {
-            input_duration: input::duration(&setup.log).max(sealed_at.since(Instant::ZERO)),
+            input_duration: records::duration(&setup.log).max(sealed_at.since(Instant::ZERO)),
             sealed_at,
             lull: setup.scenario.drain_timeout(),
             complete_at: None,

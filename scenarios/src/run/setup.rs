@@ -8,10 +8,10 @@ use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
-use stormglass_format::input;
 use stormglass_format::plan::Plan;
-use stormglass_format::rows::ExpectedRows;
 use stormglass_format::scenario::{Guarantee, InputSource, Metric, Scenario};
+use stormglass_inputs::records;
+use stormglass_inputs::rows::ExpectedRows;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 
@@ -181,7 +181,7 @@ impl Setup {
         match self.scenario.input.source {
             InputSource::Words { .. } => None,
             InputSource::Topic { .. } => self.upstream_notes.file_digest,
-            _ => Some(input::digest(&self.log)),
+            _ => Some(records::digest(&self.log)),
         }
     }
 
@@ -189,7 +189,7 @@ impl Setup {
     pub fn input_duration(&self) -> Span {
         self.upstream
             .as_ref()
-            .map_or_else(|| input::duration(&self.log), |upstream| upstream.duration)
+            .map_or_else(|| records::duration(&self.log), |upstream| upstream.duration)
     }
 
     /// Whether the job cannot be judged, because the job that publishes its input has failed or has

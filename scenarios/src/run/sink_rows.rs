@@ -7,8 +7,8 @@ use stormglass_api::value::Value;
 use stormglass_engine::connectors::kafka::joined::TopicContents;
 use stormglass_engine::connectors::kafka::model::log::Isolation;
 use stormglass_format::budget::Name;
-use stormglass_format::rows::{ExpectedRows, RowDifference, RowField};
 use stormglass_format::scenario::Guarantee;
+use stormglass_inputs::rows::{ExpectedRows, RowDifference, RowField};
 use stormglass_sim::node::NodeId;
 
 use super::cluster::SimulatedCluster;

@@ -14,8 +14,8 @@ use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::node::Node;
 use stormglass_format::budget::Name;
-use stormglass_format::rows::NO_ROWS;
 use stormglass_format::scenario::{InputSource, Role, Scenario};
+use stormglass_inputs::rows::NO_ROWS;
 use stormglass_sim::time::Span;
 use stormglass_sql::timestamp_text;
 

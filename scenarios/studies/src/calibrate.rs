@@ -8,9 +8,9 @@
 
 use std::sync::Arc;
 
-use stormglass_format::csv_file::CsvFile;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Override, Scenario};
+use stormglass_inputs::file::csv::CsvFile;
 use stormglass_scenarios::outcome::recording::CheckpointEnd;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::SettingsTree;

@@ -8,9 +8,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
-use stormglass_format::input::{InputFile, Loader};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_inputs::file::{InputFile, Loader};
 pub use stormglass_runner::parallel::{Next, Shard, run};
 use stormglass_topologies::Registry;
 

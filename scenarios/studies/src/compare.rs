@@ -25,10 +25,10 @@ use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
-use stormglass_format::input::InputFile;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Guarantee, Override, RecoveryMechanism, Scenario};
+use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{SettingsTree, SettingsValue};

@@ -30,9 +30,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use stormglass_format::input::Loader;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
+use stormglass_inputs::file::Loader;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 

@@ -54,7 +54,7 @@
 //! * [`documents`] has large state.
 //! * [`shared`] has a planted bug.
 //! * [`topic`] reads the output of another topology.
-//! * [`generated`] consists of the components that its settings list.
+//! * [`configurable`] consists of the components that its settings list.
 //! * [`auctions`] generates records for SQL queries.
 
 use std::collections::BTreeMap;
@@ -71,16 +71,16 @@ use stormglass_engine::connectors;
 use stormglass_multilang::Programs;
 use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 
-use crate::generated::records::{GENERATORS, Generator};
+use crate::configurable::records::{GENERATORS, Generator};
 
 pub mod accounts;
 pub mod answers;
 pub mod auctions;
 pub mod board;
 pub mod checked;
+pub mod configurable;
 pub mod documents;
 pub mod flights;
-pub mod generated;
 pub mod initials;
 pub mod lookups;
 pub mod machines;
@@ -163,7 +163,7 @@ impl Default for Registry {
         GENERATORS
             .iter()
             .fold(empty, |all, (name, make)| all.with_generator(name, *make))
-            .with_settings("generated", generated::build)
+            .with_settings("generated", configurable::build)
             .with("word-count", words::topology)
             .with("accounts", accounts::topology)
             .with("balances", accounts::view)

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_format::flux::{FluxComponent, FluxFiles, FluxTopology};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, StormGrouping};
+use stormglass_format::storm_topology::flux::{FluxComponent, FluxFiles, FluxTopology};
 use stormglass_multilang::Programs;
 use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;

@@ -11,10 +11,10 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_format::budget::Name;
-use stormglass_format::input::InputFile;
 use stormglass_format::scenario::{
     ActionSpec, EventKind, EventTrigger, FaultSpec, Scenario, Target, Time, TriggerEvent,
 };
+use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::{Finding, Subject};
 use stormglass_scenarios::outcome::{RunOutcome, Unjudged};

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use stormglass_format::general::GeneratedJob;
+use stormglass_generators::jobs::GeneratedJob;
 use stormglass_sql::HazardKind;
 use stormglass_tests::generated::{self, SEEDS};
 use stormglass_tests::runs::range_from_env;

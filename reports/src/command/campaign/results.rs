@@ -10,6 +10,7 @@ use serde::{Serialize, Serializer};
 use stormglass_api::topology::Topology;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Scenario;
+use stormglass_generators::DrawScenario;
 use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_scenarios::run::placement::ClusterLayout;

@@ -16,7 +16,7 @@ fn scenario(settings: &str) -> Scenario {
         {settings}
         "#
     );
-    Scenario::parse(&text, "small.toml").unwrap().drawn(0)
+    Scenario::parse(&text, "small.toml").unwrap().with_drawn_settings(0)
 }
 
 fn fault(at: u64, who: Target, action: PlannedAction) -> PlannedFault {

@@ -353,7 +353,7 @@ impl ClusterSettings {
         }
     }
     /// Returns the cluster roles that have at least one member.
-    pub(crate) fn roles(&self) -> Vec<Role> {
+    pub fn roles(&self) -> Vec<Role> {
         let of_cluster = Role::ALL.iter().copied().filter(|role| role.is_in_cluster());
         of_cluster.filter(|role| self.members(*role) > 0).collect()
     }

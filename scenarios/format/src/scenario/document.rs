@@ -19,9 +19,9 @@ use stormglass_sql::{FunctionCode, UserFunction, parse_type, redact_secrets};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::component::FunctionSpec;
 use super::overrides::Override;
 use super::script::{ScenarioScript, flink_version};
+use super::topology::component::FunctionSpec;
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
@@ -344,7 +344,7 @@ impl SourceText {
     }
 
     /// Returns all keys but one that the text or an override sets, as `key.path=value`.
-    pub(crate) fn settings_except(&self, key: &str) -> Vec<String> {
+    pub fn settings_except(&self, key: &str) -> Vec<String> {
         fn lines(TreeEntry { key, value, .. }: &TreeEntry) -> Vec<String> {
             match value.entries() {
                 [] => vec![format!("{}={value}", TreeKey(key))],
@@ -364,7 +364,7 @@ impl SourceText {
     }
 
     /// Returns the text and its overrides without any key that they imply, to locate an error.
-    pub(crate) fn as_written(&self) -> SourceText {
+    pub fn as_written(&self) -> SourceText {
         SourceText(self.0.as_ref().and_then(|source| {
             let (file, tree) = (Arc::clone(&source.file), source.file.merged_tree(&[]).ok()?);
             Some(Arc::new(Document {

@@ -10,6 +10,14 @@ use super::document::exactly_one;
 use super::{ActionKind, ActionSpec, EventTriggerSpec, Target, Time};
 use crate::json;
 
+pub(super) mod action;
+pub(super) mod chaos;
+pub(super) mod event;
+pub(super) mod phase;
+pub(super) mod target;
+pub(super) mod time;
+pub(super) mod trigger;
+
 /// A fault as written in a scenario, with ranges from which each seed draws values.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultSpec {
@@ -46,14 +54,14 @@ impl FaultSpec {
     }
 
     /// Returns the target and, for a link, the receiving end, each with its key.
-    pub(crate) fn endpoints(&self) -> impl Iterator<Item = (&'static str, &Target)> {
+    pub fn endpoints(&self) -> impl Iterator<Item = (&'static str, &Target)> {
         let first = self.action.kind().entry().keys[0].name;
         std::iter::once((first, &self.target)).chain(self.action.to().map(|to| ("to", to)))
     }
 
     /// Returns the key of the fault's random stream. Its format must never change. The key omits
     /// `times`, so the first repetition does not depend on the number of repetitions.
-    pub(crate) fn rng_key(&self) -> String {
+    pub fn rng_key(&self) -> String {
         json::to_line(&TreeNode::table(Vec::from([
             TreeEntry::new("when", self.when.rng_key()),
             TreeEntry::new("action", self.action.write_without_target()),

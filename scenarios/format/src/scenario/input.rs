@@ -10,8 +10,11 @@ use stormglass_sim::units::{Between, Names, Rate, Share};
 use super::script::GENERATED_ROWS;
 use super::{ActionKind, Harm, Role};
 
+pub(super) mod scale;
+pub(super) mod topic;
+
 /// Maximum number of generated records. A run holds all of them in memory.
-pub(crate) const MAX_RECORDS: u64 = 50_000_000;
+pub const MAX_RECORDS: u64 = 50_000_000;
 
 /// Settings of an input topic. By default records arrive evenly: record `i`, counted from 0,
 /// arrives at `(i + 1) / rate` in partition `i mod partitions`. Each seed draws its own values from

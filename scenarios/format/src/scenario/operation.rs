@@ -136,7 +136,7 @@ impl SettingsValue for OperationSpec {
 
 impl OperationSpec {
     /// Returns the key of the operation's random stream. Its format must never change.
-    pub(crate) fn rng_key(&self) -> String {
+    pub fn rng_key(&self) -> String {
         let (when, operation) = (self.at.rng_key(), self.operation.write());
         let mut entries =
             Vec::from([TreeEntry::new("when", when), TreeEntry::new("operation", operation)]);

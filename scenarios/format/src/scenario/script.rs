@@ -98,7 +98,7 @@ impl ScenarioScript {
     }
 
     /// Returns the table whose topic has the settings at `key`: `input` or `topics.NAME`.
-    pub(crate) fn table_at(&self, key: &str) -> Option<&TableDescription> {
+    pub fn table_at(&self, key: &str) -> Option<&TableDescription> {
         match key.strip_prefix("topics.") {
             Some(name) => self.topic_of(name),
             None => self.topics().first().copied(),

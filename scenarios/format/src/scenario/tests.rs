@@ -4,7 +4,7 @@ use stormglass_topologies::Registry;
 
 use super::*;
 use crate::schema::scenario_schema;
-use crate::{catalog, json};
+use crate::{examples, json};
 
 mod actions;
 mod alternatives;
@@ -235,17 +235,6 @@ proptest::proptest! {
     #[test]
     fn no_text_panics(text in ".{0,200}", setting in "[a-z.0-9=\" {}\\[\\]%]{0,30}") {
         let _ = Scenario::parse(&text, "odd.toml").map_err(|problem| problem.to_string());
-        let _ = catalog::load("reference", &[setting]).map_err(|problem| problem.to_string());
-    }
-
-    #[test]
-    fn no_damaged_scenario_panics(cut in 0..2_000usize, with in "[a-z.0-9=\" {}\\[\\]%\n]{0,4}") {
-        let text = catalog::find("reference").unwrap();
-        let cut = text.floor_char_boundary(cut);
-        let damaged = format!("{}{with}{}", &text[..cut], text.get(cut + 2..).unwrap_or(""));
-        if let Ok(scenario) = Scenario::parse(&damaged, "odd.toml") {
-            let _ = scenario.topology(&Registry::default()).map_err(|problem| problem.to_string());
-            let _ = crate::generate::plan(&scenario, 1, Span::secs(60));
-        }
+        let _ = examples::load("reference", &[setting]).map_err(|problem| problem.to_string());
     }
 }

@@ -1,8 +1,5 @@
 //! Choice of the topology and its parallelism.
 
-use super::component::{ComponentSpec, FunctionSpec, StormSettings};
-use super::vertex::Vertex;
-
 use std::collections::BTreeMap;
 
 use stormglass_api::topology::Delivery;
@@ -10,6 +7,12 @@ use stormglass_sim::settings::{
     Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode,
 };
 use stormglass_sim::time::Span;
+
+use super::topology::component::{ComponentSpec, FunctionSpec, StormSettings};
+use super::topology::vertex::Vertex;
+
+pub(super) mod component;
+pub(super) mod vertex;
 
 /// The topology to run, and its parallelism.
 #[derive(Clone, PartialEq, Debug, Settings)]

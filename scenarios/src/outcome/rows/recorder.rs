@@ -17,8 +17,8 @@ use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::{Observation, Resource};
-use stormglass_format::rows::{PublishedRow, RowField};
 use stormglass_format::scenario::Scenario;
+use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 

@@ -9,13 +9,14 @@ use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_engine::connector::BoundConnector;
 use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::connectors::kafka::joined::PublishedTopic;
-use stormglass_format::generate;
-use stormglass_format::input::{self, InputFile, Loader};
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
     InputSource, Medium, Phase, RecoveryMechanism, Scenario, SourceText, TriggerEvent, folder_of,
 };
+use stormglass_generators::faults;
+use stormglass_inputs::file::{InputFile, Loader};
+use stormglass_inputs::records;
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::suggest;
@@ -50,7 +51,7 @@ impl Input {
     pub(crate) fn duration(&self) -> Span {
         self.upstream
             .as_ref()
-            .map_or_else(|| input::duration(&self.log), |upstream| upstream.duration)
+            .map_or_else(|| records::duration(&self.log), |upstream| upstream.duration)
     }
 
     /// Decides whether the upstream job runs in the world of its reader, or alone before it.
@@ -65,7 +66,7 @@ impl Input {
         given: &[PlannedFault],
     ) -> Input {
         let Some(upstream) = &mut self.upstream else { return self };
-        let drawn = generate::plan(scenario, seed, upstream.duration);
+        let drawn = faults::plan(scenario, seed, upstream.duration);
         let mut faults = drawn.iter().flat_map(|plan| &plan.faults).chain(given);
         let writer = &upstream.setup.topology;
         let is_queue = kind_of(writer, writer.component(upstream.topic.sink)) != Some("kafka");
@@ -158,11 +159,11 @@ pub(crate) fn build_input(
         let path = format!("topics.{name}");
         let spouts = spouts_of(topology, log.partitions.len());
         log = log.concat(catch_user_panic(scenario, &path, || {
-            scenario.records(&path, topic, &spouts, registry, seed, loader)
+            records::for_topic(scenario, &path, topic, &spouts, registry, seed, loader)
         })?);
     }
     if let Some(Upstream { duration, .. }) = &mut upstream {
-        *duration = input::duration(&log).max(*duration);
+        *duration = records::duration(&log).max(*duration);
     }
     let log = InputLog { is_unbounded: scenario.input.endless, ..log };
     let notes = upstream.as_ref().map(|upstream| UpstreamNotes {
@@ -217,7 +218,7 @@ fn primary_input(
     else {
         let spouts = spouts_of(topology, 0);
         let log = catch_user_panic(scenario, "input", || {
-            scenario.records("input", &scenario.input, &spouts, registry, seed, loader)
+            records::for_topic(scenario, "input", &scenario.input, &spouts, registry, seed, loader)
         })?;
         return Ok((log, None));
     };
@@ -238,7 +239,7 @@ fn primary_input(
     let setup = Setup::build(&upstream, registry, seed, |other, topology| {
         let input = build_input(other, topology, registry, seed, &upstream_loader, &readers)?;
         let input = input.joined_or_copied(other, topology, seed, &[]);
-        let plan = generate::plan(other, seed, input.duration())?;
+        let plan = faults::plan(other, seed, input.duration())?;
         Ok((input, plan))
     })?
     .with_expected_rows(&upstream_loader)?;

@@ -1,5 +1,6 @@
 use super::*;
 use crate::catalog;
+use stormglass_generators::DrawScenario;
 
 /// Returns the layout of the reference scenario with these settings.
 fn layout_with(settings: &[&str]) -> ClusterLayout {

@@ -9,6 +9,7 @@ use stormglass_engine::names::Probe;
 use stormglass_format::scenario::{
     ActionKind, Alignment, FaultSpec, Harm, Operation, RecoveryMechanism, Scenario, StateBackend,
 };
+use stormglass_generators::DrawScenario;
 
 #[cfg(test)]
 mod tests;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use stormglass_engine::names::Probe;
-use stormglass_format::general::SEPARATOR;
 use stormglass_format::scenario::Scenario;
+use stormglass_generators::jobs::SEPARATOR;
 use stormglass_scenarios::outcome::Cause;
 
 use super::coverage::reachable_probes;

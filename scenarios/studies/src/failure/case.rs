@@ -7,11 +7,12 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use stormglass_format::input::Loader;
 use stormglass_format::json;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_generators::DrawScenario;
+use stormglass_inputs::file::Loader;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{Schema, Settings, SettingsError, SettingsValue, TreeNode};
@@ -120,7 +121,7 @@ impl Case {
     /// If the case is not valid for this version of the program, or the input file has changed.
     pub fn setup(&self, registry: &Registry, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
         let scenario = Arc::new(self.scenario()?);
-        self.plan.check(&scenario, &self.source)?;
+        self.plan.check(&scenario.try_drawn(self.plan.seed)?, &self.source)?;
         let mut setup = Setup::with_plan(&scenario, registry, loader, self.plan.clone())?;
         self.check_input(&setup)?;
         setup.bugs = self

@@ -6,9 +6,9 @@
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::budget::Name;
-use stormglass_format::input::Loader;
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::problem::Diagnostic;
+use stormglass_inputs::file::Loader;
 use stormglass_scenarios::checkers::finding::Violation;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
+use stormglass_generators::DrawScenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::{Invariant, Violation};
 use stormglass_scenarios::outcome::RunOutcome;

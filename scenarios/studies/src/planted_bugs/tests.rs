@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
-use stormglass_format::{generate, input};
+use stormglass_generators::{DrawScenario, faults};
+use stormglass_inputs::records;
 use stormglass_scenarios::catalog;
 use stormglass_sim::node::BugId;
 use stormglass_topologies::Registry;
@@ -29,8 +30,8 @@ fn every_directed_scenario_can_be_planned_and_serves_a_bug() {
         assert!(!scenario.summary.is_empty());
         assert!(ALL.iter().any(|bug| bug.scenario == entry.name), "{} serves none", entry.name);
         assert!(catalog::list().iter().all(|shipped| shipped.name != entry.name));
-        let log = scenario.input(7, &catalog::file).unwrap();
+        let log = records::for_input(&scenario, 7, &catalog::file).unwrap();
         scenario.topology(&Registry::default()).unwrap();
-        generate::plan(&scenario.drawn(7), 7, input::duration(&log)).unwrap();
+        faults::plan(&scenario.drawn(7), 7, records::duration(&log)).unwrap();
     }
 }

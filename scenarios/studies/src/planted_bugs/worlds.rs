@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_generators::DrawScenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;

@@ -3,7 +3,7 @@
 use stormglass::html;
 use stormglass::page::Terminal;
 use stormglass::summary::Report;
-use stormglass_format::general::GeneratedJob;
+use stormglass_generators::jobs::GeneratedJob;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_studies::failure::explain::lives::{self, LifeFinder};

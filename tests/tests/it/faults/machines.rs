@@ -3,6 +3,7 @@
 
 use stormglass_engine::names::{Probe, Site};
 use stormglass_format::scenario::Role;
+use stormglass_generators::DrawScenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_tests::runs::{assert_holds, scenario, setup};

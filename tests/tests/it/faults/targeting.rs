@@ -8,11 +8,11 @@ use std::sync::Arc;
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
-use stormglass_format::generate::{Precondition, phase_trigger};
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{
     ActionSpec, FaultSpec, Phase, ProtocolKind, ProtocolRole, Scenario,
 };
+use stormglass_generators::faults::{Precondition, phase_precondition, phase_trigger};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_scenarios::run::Setup;
@@ -237,7 +237,7 @@ fn every_aim_can_be_taken() {
         }
         faulty.check().unwrap_or_else(|problem| panic!("{phase}: {problem}"));
         pairs += faulty.faults.len();
-        if faulty.faults.is_empty() || provocation(phase.precondition()).is_some() {
+        if faulty.faults.is_empty() || provocation(phase_precondition(phase)).is_some() {
             continue;
         }
         let outcome = setup(&Arc::new(faulty), 11).run();
@@ -285,7 +285,8 @@ fn provocation(need: Precondition) -> Option<&'static str> {
 fn every_phase_comes_when_it_is_provoked() {
     for &phase in Phase::ALL {
         let mut aims = ProtocolRole::ALL.iter().filter_map(|part| phase_trigger(phase, *part));
-        let (Some(first), Some((_, target))) = (provocation(phase.precondition()), aims.next())
+        let (Some(first), Some((_, target))) =
+            (provocation(phase_precondition(phase)), aims.next())
         else {
             continue;
         };

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use stormglass_engine::task::bugs::OPERATOR_STATE_LOST;
-use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
+use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::rows::RowRecording;

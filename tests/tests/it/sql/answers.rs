@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stormglass_api::value::Value;
-use stormglass_format::input::InputFile;
 use stormglass_format::scenario::Scenario;
+use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sql::{SqlPlan, StaticTable, select};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::topology::Delivery;
-use stormglass_format::general::GeneratedJob;
 use stormglass_format::scenario::{Guarantee, InputSource, Scenario};
+use stormglass_generators::jobs::GeneratedJob;
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_tests::generated::setup_of;

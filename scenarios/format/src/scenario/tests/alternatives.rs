@@ -25,13 +25,13 @@ fn each_seed_draws_one_of_each_and_all_are_drawn() {
     assert_eq!(scenario.checkpoint.interval, Span::secs(2), "nothing is drawn without a seed");
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..40 {
-        let drawn = scenario.drawn(seed);
+        let drawn = scenario.with_drawn_settings(seed);
         let (interval, retained) = (drawn.checkpoint.interval, drawn.checkpoint.retained);
         let (count, workers) = (drawn.topology.parallelism["count"], drawn.cluster.workers);
         assert_eq!(retained, if interval == Span::secs(3) { 2 } else { 1 });
         assert_eq!(workers, if count == 8 { 5 } else { 3 });
         assert_eq!(drawn.drew["width"], if count == 8 { "wide" } else { "narrow" });
-        assert_eq!(drawn.drawn(seed + 1), drawn, "what is drawn stays");
+        assert_eq!(drawn.with_drawn_settings(seed + 1), drawn, "what is drawn stays");
         seen.insert((drawn.drew["interval"].clone(), drawn.drew["width"].clone()));
     }
     let intervals: std::collections::BTreeSet<_> = seen.iter().map(|(i, _)| i.as_str()).collect();
@@ -44,7 +44,7 @@ fn what_a_person_sets_is_laid_over_what_is_drawn() {
     let set = ["checkpoint.interval=7s"];
     let scenario = Scenario::parse_with(TEXT, "choices.toml", &set).unwrap();
     for seed in 0..8 {
-        assert_eq!(scenario.drawn(seed).checkpoint.interval, Span::secs(7));
+        assert_eq!(scenario.with_drawn_settings(seed).checkpoint.interval, Span::secs(7));
     }
 }
 
@@ -77,9 +77,9 @@ fn every_unusual_value_is_drawn_by_some_seed() {
     }
     let scenario = unusual("50%", &[]);
     for seed in 0..60 {
-        let drawn = scenario.drawn(seed);
+        let drawn = scenario.with_drawn_settings(seed);
         assert!((8..28).contains(&drawn.drew.len()), "{:?}", drawn.drew);
-        assert_eq!(drawn.drawn(seed + 1), drawn, "what is drawn stays");
+        assert_eq!(drawn.with_drawn_settings(seed + 1), drawn, "what is drawn stays");
         drawn.drew.into_iter().for_each(|choice| _ = missing.remove(&choice));
     }
     assert!(missing.is_empty(), "{missing:?}");
@@ -90,7 +90,7 @@ fn unusual_values_replace_defaults_only_and_contradict_nothing() {
     let set = ["flow.batch=100", "cluster.detector=fixed", "checkpoint.timeout=400ms"];
     let (scenario, usual) = (unusual("100%", &set), unusual("0%", &set));
     for seed in 0..8 {
-        let (drawn, usual) = (scenario.drawn(seed), usual.drawn(seed));
+        let (drawn, usual) = (scenario.with_drawn_settings(seed), usual.with_drawn_settings(seed));
         assert_eq!(drawn.flow.batch, 100, "it is stated");
         assert_eq!(drawn.cluster.heartbeat_timeout, usual.cluster.heartbeat_timeout);
         let retained = if usual.checkpoint.retained == 2 { 2 } else { 3 };
@@ -115,5 +115,8 @@ fn a_change_in_rust_that_seeds_would_lose_is_an_error() {
     scenario.cluster.workers = 7;
     let problem = scenario.check().unwrap_err().to_string();
     assert!(problem.contains("`cluster` was changed in Rust"), "{problem}");
-    assert_eq!(scenario.set("cluster.workers=7").unwrap().drawn(0).cluster.workers, 7);
+    assert_eq!(
+        scenario.set("cluster.workers=7").unwrap().with_drawn_settings(0).cluster.workers,
+        7
+    );
 }

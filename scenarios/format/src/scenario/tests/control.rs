@@ -6,7 +6,7 @@ use super::*;
 #[test]
 fn a_seed_draws_the_coordinators() {
     let scenario = with("cluster.coordinators = \"1..7\"").unwrap();
-    let drawn = |seed| scenario.drawn(seed).cluster.coordinators;
+    let drawn = |seed| scenario.with_drawn_settings(seed).cluster.coordinators;
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..100 {
         let Between { min, max } = drawn(seed);
@@ -15,7 +15,11 @@ fn a_seed_draws_the_coordinators() {
     }
     assert_eq!(Vec::from_iter(seen), [1, 2, 3, 4, 5, 6, 7]);
     assert_eq!(drawn(7), drawn(7));
-    assert_eq!(scenario.drawn(7).drawn(8), scenario.drawn(7), "what is drawn stays");
+    assert_eq!(
+        scenario.with_drawn_settings(7).with_drawn_settings(8),
+        scenario.with_drawn_settings(7),
+        "what is drawn stays"
+    );
 }
 
 #[test]

@@ -2,7 +2,7 @@ use stormglass_sim::units::Share;
 
 use super::mistakes::{aimed, in_fault};
 use super::*;
-use crate::plan::{Plan, Trigger};
+use crate::plan::Trigger;
 use crate::scenario::{
     EventTrigger, Phase, PlannedEventTrigger, TaskThreshold, Time, TriggerEvent, TriggerSpec,
 };
@@ -55,27 +55,6 @@ fn a_trigger_is_a_conjunction() {
     );
     let left = on("event = \"restored\", generation = 2, left = 1");
     assert_eq!((left.tasks, left.nth), (Some(TaskThreshold::AllBut(1)), once));
-}
-
-#[test]
-fn a_trigger_is_drawn_and_written_with_all_its_conditions() {
-    let text =
-        "[[fault]]\non = { event = \"cut\", checkpoint = \"3..9\", left = 1, since = \"20%..40%\", \
-                after = { event = \"leads\", nth = \"1..5\", by = \"coordinator-1\" } }\n"
-            .to_string() + CRASH;
-    let scenario = with(&text).unwrap();
-    let mut drawn = std::collections::BTreeSet::new();
-    for seed in 0..50 {
-        let plan = crate::generate::plan(&scenario.drawn(seed), seed, Span::secs(60)).unwrap();
-        let json = plan.to_json();
-        assert_eq!(Plan::from_json(&json, "x").unwrap_or_else(|p| panic!("{p}")), plan, "{json}");
-        let Trigger::On(on) = &plan.faults[0].trigger else { panic!("{json}") };
-        let since = on.since.unwrap();
-        assert!(Span::secs(12) <= since && since <= Span::secs(24));
-        drawn.insert((on.checkpoint.unwrap(), on.after.as_ref().unwrap().nth));
-    }
-    assert!(drawn.iter().all(|(cp, nth)| (3..=9).contains(cp) && (1..=5).contains(nth)));
-    assert!(drawn.len() > 15, "each is drawn for itself: {drawn:?}");
 }
 
 #[test]

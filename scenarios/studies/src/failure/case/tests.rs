@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use stormglass_format::input::InputFile;
+use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;

@@ -1,0 +1,454 @@
+//! Actions: the effects of faults on processes, machines and links.
+//!
+//! Each action is one entry of [`table`]. The enum [`Action`], the keys in scenarios and plans, the
+//! schema, [`ActionKind`], the effect for the budget, the description and the reference are
+//! generated from that entry. A new action also needs an arm in two exhaustive matches: the faults
+//! of `sim` that it injects, and the ranges that random generators use.
+
+use stormglass_engine::names::Site;
+use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
+use stormglass_sim::settings::{self, Schema, SettingsError, SettingsValue, Slot, TreeNode};
+use stormglass_sim::time::Span;
+use stormglass_sim::units::{Bandwidth, Between, Drift, Names, Share, SignedSpan, Size, Text};
+
+use self::field::{ActionField, Each, Lasting, LinkEnd, Maybe, Plain, Symmetric};
+use crate::scenario::Target;
+use crate::units::{Drawn, Form, Pick, PickMin, Stated};
+
+mod field;
+pub(crate) mod table;
+mod words;
+
+pub use words::{Among, PowerDomain, Shape, Ways, allocating_role};
+
+/// Part of the cluster that an action affects.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a scope", plural = "scopes")]
+pub enum Scope {
+    /// A process.
+    Process,
+    /// The machine of a process, as a whole.
+    Machine,
+    /// The machines of a rack or zone.
+    Domain,
+    /// The machines of a role, one after the other.
+    Role,
+    /// Links of a process's machine.
+    Links,
+    /// One link, in one direction or both.
+    Link,
+    /// The links between members of a group.
+    Group,
+    /// One message.
+    Message,
+    /// The speed of a disk, but not its data.
+    Disk,
+    /// Files on a disk.
+    Files,
+    /// The clocks of a process's machine.
+    Clock,
+}
+
+/// Effect of a fault, as far as a guarantee depends on it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "an effect", plural = "effects")]
+pub enum Harm {
+    /// Links, disks, processors or processes are slow or paused. Nothing is lost.
+    Delay,
+    /// A process exits and restarts. Its disk is intact.
+    ProcessCrash,
+    /// A machine restarts and loses unsynced data.
+    PowerLoss,
+    /// The wall clock shows a wrong time.
+    WallClock,
+    /// Both clocks of a machine run too fast or too slow.
+    ClockDrift,
+    /// Disk operations fail or read wrong data for a while. Stored data is intact.
+    DiskErrors,
+    /// Stored data is corrupt. Checksums detect it.
+    Corruption,
+    /// Written data is lost although a sync succeeded.
+    LostWrites,
+    /// The broker deletes input records, even if they are still needed.
+    LostInput,
+    /// A connector loses changes of a database.
+    LostChanges,
+    /// A disk loses all its data.
+    LostDisk,
+    /// The job receives more work.
+    Load,
+}
+
+impl Harm {
+    /// Whether durable data can be lost.
+    pub const fn destroys(self) -> bool {
+        matches!(self, Harm::Corruption | Harm::LostWrites | Harm::LostDisk)
+    }
+
+    /// Returns a short description.
+    pub const fn description(self) -> &'static str {
+        match self {
+            Harm::Delay => "work takes longer, nothing is lost",
+            Harm::ProcessCrash => "a process exits and restarts, its disk is intact",
+            Harm::PowerLoss => "a machine restarts and loses unsynced data",
+            Harm::WallClock => "the wall clock shows a wrong time",
+            Harm::ClockDrift => "both clocks of a machine run too fast or too slow",
+            Harm::DiskErrors => "disk operations fail or read wrong data, stored data is intact",
+            Harm::Corruption => "stored data is corrupt, checksums detect it",
+            Harm::LostWrites => "written data is lost although a sync succeeded",
+            Harm::LostInput => "the broker deletes input records, even if they are still needed",
+            Harm::LostChanges => "a connector loses changes of a database",
+            Harm::LostDisk => "a disk loses all its data",
+            Harm::Load => "the job receives more work",
+        }
+    }
+}
+
+/// An action with its keys, for references and schemas.
+#[derive(Clone, Copy, Debug)]
+pub struct ActionEntry {
+    pub kind: ActionKind,
+    /// Description of the action.
+    pub doc: &'static str,
+    /// Part of the cluster that the action affects.
+    pub scope: Scope,
+    /// Keys of the action, starting with the target.
+    pub keys: &'static [ActionKey],
+}
+
+/// A key of an action.
+#[derive(Clone, Copy, Debug)]
+pub struct ActionKey {
+    pub name: &'static str,
+    /// Description of the key.
+    pub doc: &'static str,
+    /// A valid value.
+    pub example: &'static str,
+    /// Whether the key may be omitted.
+    pub optional: bool,
+}
+
+macro_rules! is_some {
+    () => {
+        false
+    };
+    ($given:expr) => {
+        true
+    };
+}
+
+/// Expands to the default of a field, or to a blank value if it has none.
+macro_rules! or_blank {
+    () => {
+        SettingsValue::blank()
+    };
+    ($default:expr) => {
+        $default
+    };
+}
+
+/// Expands to the default target, or to `None` if a target is required.
+macro_rules! usual {
+    () => {
+        None
+    };
+    ($whose:expr) => {
+        Some($whose)
+    };
+}
+
+/// Whether a plan omits a value because it is the default.
+macro_rules! is_silent {
+    ($kind:ty, $value:expr) => {{
+        let _: &<$kind as ActionField>::Of<F> = $value;
+        false
+    }};
+    ($kind:ty, $value:expr, $default:expr) => {
+        <$kind as ActionField>::is_silent::<F>($value, &$default)
+    };
+}
+
+macro_rules! define {
+    ($(
+        $(#[doc = $doc:literal])*
+        $variant:ident = $name:literal on $scope:ident as $harm:ident {
+            $(#[doc = $who_doc:literal])*
+            $who:ident $(else $whose:expr)?;
+            $(
+                $(#[doc = $field_doc:literal])*
+                $field:ident $key:literal: $kind:ty $(= $default:expr)?,
+            )*
+        } says $says:literal,
+    )+) => {
+        /// Effect of a fault. Quantities are ranges in a scenario and values in a plan.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub enum Action<F: Form> {
+            $(
+                $(#[doc = $doc])*
+                $variant {
+                    $(
+                        $(#[doc = $field_doc])*
+                        $field: <$kind as ActionField>::Of<F>,
+                    )*
+                },
+            )+
+        }
+
+        /// A kind of action.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+        #[names(what = "an action", plural = "actions")]
+        pub enum ActionKind {
+            $($(#[doc = $doc])* #[name = $name] $variant,)+
+        }
+
+        impl ActionKind {
+            /// Returns the action's keys and documentation.
+            pub const fn entry(self) -> ActionEntry {
+                match self {
+                    $(ActionKind::$variant => ActionEntry {
+                        kind: self,
+                        doc: concat!($($doc),*).trim_ascii(),
+                        scope: Scope::$scope,
+                        keys: const {
+                            &[
+                                ActionKey {
+                                    name: stringify!($who),
+                                    doc: concat!($($who_doc),*).trim_ascii(),
+                                    example: LinkEnd::EXAMPLE,
+                                    optional: is_some!($($whose)?),
+                                },
+                                $(ActionKey {
+                                    name: $key,
+                                    doc: concat!($($field_doc),*).trim_ascii(),
+                                    example: <$kind as ActionField>::EXAMPLE,
+                                    optional: <$kind as ActionField>::OPTIONAL
+                                        || is_some!($($default)?),
+                                },)*
+                            ]
+                        },
+                    },)+
+                }
+            }
+            /// Returns the effect on the target, as the fault budget classifies it.
+            pub const fn harm(self) -> Harm {
+                match self {
+                    $(ActionKind::$variant => Harm::$harm,)+
+                }
+            }
+        }
+
+        impl ActionSpec {
+            /// Creates an action with default values.
+            pub(crate) fn blank_of(kind: ActionKind) -> ActionSpec {
+                match kind {
+                    $(ActionKind::$variant => Action::$variant {
+                        $($field: or_blank!($($default)?),)*
+                    },)+
+                }
+            }
+            /// The default target.
+            #[expect(unused_variables, reason = "only some targets follow from an action")]
+            fn usual_target(&self) -> Option<Target> {
+                match self {
+                    $(Action::$variant { $($field),* } => usual!($($whose)?),)+
+                }
+            }
+        }
+
+        impl<F: Form> Action<F> {
+            /// Returns the action's keys, without the target.
+            fn fields(&mut self) -> Vec<settings::Field<'_>> {
+                match self {
+                    $(Action::$variant { $($field),* } => Vec::from([
+                        $(settings::Field {
+                            key: $key,
+                            doc: concat!($($field_doc),*).trim_ascii(),
+                            required: !(<$kind as ActionField>::OPTIONAL || is_some!($($default)?)),
+                            slot: Slot::Value($field),
+                        },)*
+                    ]),)+
+                }
+            }
+            /// Returns the keys that plans omit because they have their default values.
+            fn silent(&self) -> Vec<&'static str> {
+                match self {
+                    $(Action::$variant { $($field),* } => {
+                        let silent: &[(&'static str, bool)] =
+                            &[$(($key, is_silent!($kind, $field $(, $default)?)),)*];
+                        let silent = silent.iter().filter(|(_, silent)| *silent);
+                        silent.map(|(key, _)| *key).collect()
+                    })+
+                }
+            }
+            pub const fn kind(&self) -> ActionKind {
+                match self {
+                    $(Action::$variant { .. } => ActionKind::$variant,)+
+                }
+            }
+            /// Returns the receiving end, if the action affects a link.
+            pub fn to(&self) -> Option<&Target> {
+                match self {
+                    $(Action::$variant { $($field),* } => {
+                        let ends: &[Option<&Target>] =
+                            &[$(<$kind as ActionField>::end::<F>($field)),*];
+                        ends.iter().copied().flatten().next()
+                    })+
+                }
+            }
+            /// Returns the action's duration, or `None` if it has none or a supervisor restarts the
+            /// process.
+            pub fn lasting(&self) -> Option<&F::Of<Span>> {
+                match self {
+                    $(Action::$variant { $($field),* } => {
+                        let spans: &[Option<&F::Of<Span>>] =
+                            &[$(<$kind as ActionField>::lasting::<F>($field)),*];
+                        spans.iter().copied().flatten().next()
+                    })+
+                }
+            }
+            /// Converts each quantity with `pick`. `to`, if given, replaces the receiving end.
+            pub fn map<G: Form>(
+                &self,
+                to: Option<&Target>,
+                pick: &mut impl Pick<F, G>,
+            ) -> Action<G> {
+                match self {
+                    $(Action::$variant { $($field),* } => Action::$variant {
+                        $($field: <$kind as ActionField>::map::<F, G>($key, $field, to, pick),)*
+                    },)+
+                }
+            }
+        }
+
+        impl Action<Drawn> {
+            /// Returns a short description.
+            #[expect(unused_variables, reason = "not every detail is told")]
+            pub fn words(&self) -> String {
+                let says = match self {
+                    $(Action::$variant { $($field),* } => {
+                        $(let $field = <$kind as ActionField>::words($field);)*
+                        format!($says)
+                    })+
+                };
+                self.name().to_string() + &says
+            }
+            /// Returns the details that distinguish kinds of faults in campaigns.
+            fn details(&self) -> Vec<String> {
+                match self {
+                    $(Action::$variant { $($field),* } => {
+                        vec![$(<$kind as ActionField>::detail($field)),*]
+                    })+
+                }
+            }
+        }
+    };
+}
+table::actions!(define);
+
+/// An action as written in a scenario, with ranges as quantities.
+pub type ActionSpec = Action<Stated>;
+
+impl ActionSpec {
+    /// Reads an action and its target from a scenario.
+    pub(crate) fn read_with_target(
+        entry: &settings::TreeEntry,
+    ) -> Result<(ActionSpec, Target), SettingsError> {
+        let kind = ActionKind::parse(&entry.key).map_err(|_| entry.unknown(ActionKind::NAMES))?;
+        let mut action = ActionSpec::blank_of(kind);
+        let mut target: Option<Target> = None;
+        settings::read_table(&mut action.fields_with_target(kind, &mut target), &entry.value)?;
+        let target = target.or_else(|| action.usual_target()).expect("its key is required");
+        Ok((action, target))
+    }
+    /// Returns the schema of an action in scenarios, including the target.
+    pub(crate) fn schema_with_target(kind: ActionKind) -> Schema {
+        let (mut action, mut target) = (ActionSpec::blank_of(kind), None);
+        settings::describe("", action.fields_with_target(kind, &mut target))
+    }
+    fn fields_with_target<'a>(
+        &'a mut self,
+        kind: ActionKind,
+        target: &'a mut Option<Target>,
+    ) -> Vec<settings::Field<'a>> {
+        let who = &kind.entry().keys[0];
+        let who = settings::Field {
+            key: who.name,
+            doc: who.doc,
+            required: !who.optional,
+            slot: Slot::Value(target),
+        };
+        std::iter::once(who).chain(self.fields()).collect()
+    }
+}
+
+impl<F: Form> Action<F> {
+    /// Returns the action's keys and values, without defaults that plans omit.
+    fn to_table(&self) -> TreeNode {
+        let (omitted, mut copy) = (self.silent(), self.clone());
+        let mut fields = copy.fields();
+        fields.retain(|field| !omitted.contains(&field.key));
+        settings::write_table(fields)
+    }
+    /// Writes the action with its target, in the form used in scenarios.
+    pub(crate) fn write_with_target(&self, target: &Target) -> TreeNode {
+        let who = settings::TreeEntry::new(self.kind().entry().keys[0].name, target.write());
+        let table = TreeNode::table(Vec::from([who])).concat(self.to_table());
+        TreeNode::table(Vec::from([settings::TreeEntry::new(self.name(), table)]))
+    }
+    /// Writes the action as a table under its name, without the target.
+    pub fn write_without_target(&self) -> TreeNode {
+        TreeNode::table(Vec::from([settings::TreeEntry::new(self.name(), self.to_table())]))
+    }
+}
+
+/// Reads and writes the form used in plans.
+impl SettingsValue for Action<Drawn> {
+    fn blank() -> Self {
+        ActionSpec::blank_of(ActionKind::ALL[0]).map(None, &mut PickMin)
+    }
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
+        let entry = settings::only(from, ActionKind::NAMES)?;
+        let kind = ActionKind::parse(&entry.key).map_err(|_| entry.unknown(ActionKind::NAMES))?;
+        *self = ActionSpec::blank_of(kind).map(None, &mut PickMin);
+        settings::read_table(&mut self.fields(), &entry.value)
+    }
+    fn write(&self) -> TreeNode {
+        self.write_without_target()
+    }
+    fn schema(&self) -> Schema {
+        Schema::Any
+    }
+}
+
+impl<F: Form> Action<F> {
+    /// Returns the name used in scenarios and plans.
+    pub const fn name(&self) -> &'static str {
+        self.kind().name()
+    }
+    /// Whether durable data can be lost.
+    pub const fn destroys(&self) -> bool {
+        self.kind().harm().destroys()
+    }
+}
+
+impl ActionKind {
+    /// Whether the action takes the target down immediately.
+    pub const fn kills(self) -> bool {
+        matches!(
+            self,
+            ActionKind::Crash
+                | ActionKind::CrashMachine
+                | ActionKind::WipeAndRejoin
+                | ActionKind::PowerLoss
+                | ActionKind::RollingRestart
+        )
+    }
+}
+
+impl Action<Drawn> {
+    /// Returns the label by which campaigns count faults: action and kind of target, without
+    /// quantities.
+    pub fn kind_label(&self, target: &Target) -> String {
+        format!("{} {}{}", self.name(), target.kind(), self.details().concat())
+    }
+}

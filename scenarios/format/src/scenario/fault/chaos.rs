@@ -1,0 +1,167 @@
+//! Chaos: random generators of faults.
+//!
+//! A `[[fault]]` states one fault; a `[[chaos]]` generates random ones, which become ordinary
+//! faults in the plan of a seed. The generators stay within the fault budget.
+
+use std::collections::BTreeMap;
+
+use stormglass_sim::settings::{
+    self, Field, Schema, Settings, SettingsError, SettingsValue, TreeNode,
+};
+use stormglass_sim::time::Span;
+use stormglass_sim::units::{Between, Share};
+
+use crate::scenario::document::exactly_one;
+use crate::scenario::{ActionKind, Role};
+
+/// A `[[chaos]]` entry of a scenario.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ChaosSpec {
+    pub generator: Generator,
+    /// Share of seeds that use the generator.
+    pub chance: Share,
+}
+
+/// A generator of random faults.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub enum Generator {
+    /// Each kind of fault is an independent Poisson process, and hits any process to which it
+    /// applies.
+    Steady {
+        /// Mean time between two faults by kind, such as { crash = "20s", isolate = "1min" }.
+        #[setting(key = "")]
+        mean: BTreeMap<ActionKind, Span>,
+    },
+    /// Machines of a role lose power one after the other, some of them while others are still
+    /// down (FoundationDB's machine attrition).
+    Attrition {
+        /// Role of the machines that fail.
+        who: Role,
+        /// Number of machines that fail: a number or a range.
+        kill: Between<u32>,
+        /// Minimum number of machines that stay up at any time.
+        #[setting(default = 1)]
+        leave: u32,
+        /// Downtime of each machine.
+        #[setting(default = Between { min: Span::millis(500), max: Span::secs(3) })]
+        down: Between<Span>,
+        /// Mean time from one failure to the next.
+        #[setting(default = Span::secs(2))]
+        live: Span,
+        /// Share by which the mean time between failures grows with each failure.
+        #[setting(default = Share::percent(50))]
+        backoff: Share,
+    },
+    /// Several faults at nearly the same time on one process and its machine.
+    Burst {
+        /// Mean time between two bursts.
+        mean: Span,
+        /// Number of faults in a burst: a number or a range.
+        #[setting(default = Between { min: 2, max: 4 })]
+        faults: Between<u32>,
+        /// Duration of a burst.
+        #[setting(default = Span::millis(500))]
+        within: Span,
+    },
+    /// A fault makes another one likely on a process of the same role, such as the one that
+    /// takes over.
+    Cascade {
+        /// Mean time between the starts of two cascades.
+        mean: Span,
+        /// Probability that a fault is followed by another.
+        #[setting(default = Share::percent(60))]
+        spread: Share,
+        /// Maximum time from a fault to the one that follows it.
+        #[setting(default = Span::secs(2))]
+        within: Span,
+    },
+    /// Machines are cut off one by one in the first half of a window and healed one by one in
+    /// its second half (FoundationDB's swizzled clogging).
+    Swizzle {
+        /// Share of all machines that are cut off.
+        #[setting(default = Share::percent(50))]
+        share: Share,
+        /// Length of the window: a duration or a range.
+        window: Between<Span>,
+    },
+    /// Every process of a role restarts, one after the other, in random order.
+    Rolling {
+        /// Role of the processes that restart.
+        who: Role,
+        /// Downtime of each process. A worker is restarted by its supervisor instead.
+        #[setting(default = Between { min: Span::millis(200), max: Span::secs(1) })]
+        down: Between<Span>,
+        /// Time from one restart to the next.
+        #[setting(default = Between { min: Span::secs(1), max: Span::secs(3) })]
+        every: Between<Span>,
+    },
+    /// Faults between a decision and its effect: a process becomes unavailable at some point of a
+    /// checkpoint, a recovery, an election or an operation, and often a second process fails soon
+    /// afterwards. For a recovery or an election, the crash that causes it is injected too.
+    Handover {
+        /// Number of occurrences: a number or a range.
+        #[setting(default = Between { min: 1, max: 3 })]
+        times: Between<u32>,
+    },
+    /// Each seed uses a different selection of fault kinds, strengths and frequencies (Groce's
+    /// swarm testing).
+    Swarm {
+        /// Share of all fault kinds that a seed has: a share or a range.
+        #[setting(default = Between { min: Share::percent(10), max: Share::percent(60) })]
+        kinds: Between<Share>,
+        /// Number of faults of each kind: a number or a range.
+        #[setting(default = Between { min: 1, max: 4 })]
+        each: Between<u32>,
+        /// Share of the kinds whose second and later faults wait for an event instead of a
+        /// time.
+        #[setting(default = Share::percent(25))]
+        triggered: Share,
+    },
+    /// Every action on every role at every event: each seed tries one combination, neighbouring
+    /// seeds enumerate all of them.
+    Aimed {},
+}
+
+/// Returns the keys other than the generator.
+fn fields(chance: &mut Share) -> Vec<Field<'_>> {
+    Vec::from([Field::new("chance", "Share of seeds that have the generator.", chance)])
+}
+
+impl SettingsValue for ChaosSpec {
+    fn blank() -> ChaosSpec {
+        ChaosSpec::always(Generator::blank())
+    }
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
+        let mut chance = ChaosSpec::CERTAIN;
+        let found = settings::read_others(&mut fields(&mut chance), Generator::NAMES, from)?;
+        let help = format!("generators are {}", Generator::NAMES.join(", "));
+        let ambiguous = ["generators", "write one `[[chaos]]` for each generator"];
+        let entry =
+            exactly_one(&found, from, ["this `[[chaos]]` has no generator", &help], ambiguous)?;
+        let generator = Generator::under(entry)?;
+        *self = ChaosSpec { generator, chance };
+        Ok(())
+    }
+    fn write(&self) -> TreeNode {
+        let mut chance = self.chance;
+        settings::write_table(fields(&mut chance)).concat(self.generator.write())
+    }
+    fn schema(&self) -> Schema {
+        let doc = "A generator of random faults: one key besides `chance`.";
+        settings::describe(doc, fields(&mut self.chance.clone())).with_keys(Generator::known())
+    }
+}
+
+impl ChaosSpec {
+    /// Chance of a generator that every seed uses.
+    pub const CERTAIN: Share = Share::percent(100);
+    /// Minimum mean time between two faults.
+    pub const MIN_MEAN_GAP: Span = Span::millis(50);
+    /// Maximum number of faults per kind or per burst.
+    pub const MAX_FAULTS: u32 = 100;
+
+    /// Creates an entry that every seed uses.
+    pub const fn always(generator: Generator) -> ChaosSpec {
+        ChaosSpec { generator, chance: ChaosSpec::CERTAIN }
+    }
+}

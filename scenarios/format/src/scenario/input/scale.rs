@@ -1,0 +1,119 @@
+//! Scaling down: a scenario has the real numbers, and a run has fewer records that each cost more.
+
+use stormglass_engine::cluster::FlowSettings;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::{Rate, Size};
+
+use super::{InputSettings, InputSource, MAX_RECORDS};
+use crate::scenario::Scenario;
+
+/// Number of records at which a chosen scale aims: in all, and per task of the widest component.
+const RECORDS: (u64, u64) = (10_000, 600);
+/// Number of keys below which a vocabulary is not scaled, so that tasks keep even shares.
+const MIN_KEYS: u64 = 2_000;
+/// Number of packets for the whole state, if their size is chosen.
+const PACKETS: u64 = 1_000;
+
+impl Scenario {
+    /// Returns the number of real records that one simulated record stands for; at least 1.
+    pub fn effective_scale(&self) -> u64 {
+        let counts = self.topic_places().map(|place| match place.settings.source {
+            InputSource::Words { count, .. } => count,
+            _ => 0,
+        });
+        let (count, choice) = (counts.max().unwrap_or(0), &self.topology);
+        if self.scale.is_some() || choice.vertices.is_empty() && count <= MAX_RECORDS {
+            return self.scale.unwrap_or(1).max(1);
+        }
+        let tasks =
+            choice.vertices.values().map(|vertex| &vertex.tasks).chain(choice.parallelism.values());
+        let records = RECORDS.0.max(RECORDS.1 * tasks.max().map_or(0, |most| u64::from(*most)));
+        let mut round = (0..18).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
+        round.find(|scale| count / scale <= 2 * records).unwrap_or(1)
+    }
+
+    /// Returns the simulated records per second of a stream of `topology.vertices`. A thin stream
+    /// is scaled less than the input, because each of its records would block a task for long.
+    pub(crate) fn simulated_rate(&self, real: f64) -> f64 {
+        let rates = self.topic_places().map(|place| place.settings.rate.as_per_second());
+        let scale = self.effective_scale() as f64;
+        let widest = rates.fold(0.0, f64::max) / scale;
+        (real / scale).clamp(widest / 4.0, widest * 4.0).min(real)
+    }
+
+    /// Returns the number of real keys that one simulated key stands for.
+    pub(crate) fn key_scale(&self) -> u64 {
+        match (&self.input.source, self.state.bytes_per_key) {
+            (InputSource::Words { vocabulary, .. }, Some(_)) => {
+                (u64::from(*vocabulary) / MIN_KEYS).clamp(1, self.effective_scale())
+            }
+            _ => 1,
+        }
+    }
+
+    /// Returns a topic as it is simulated. A file is a sample: all of its records are read.
+    pub fn simulated_input(&self, real: &InputSettings) -> InputSettings {
+        let (mut input, rate) = (real.clone(), real.rate.as_per_second());
+        let scale = match self.topology.vertices.is_empty() {
+            true => self.effective_scale(),
+            false => (libm::round(rate / self.simulated_rate(rate)) as u64).max(1),
+        };
+        input.rate = match real.rate.per.0.checked_mul(scale) {
+            Some(per) => Rate { per: Span(per), ..real.rate },
+            None => Rate { records: real.rate.records.div_ceil(scale), ..real.rate },
+        };
+        match &mut input.source {
+            InputSource::Words { count, vocabulary, .. } => {
+                (*count, *vocabulary) =
+                    (count.div_ceil(scale), vocabulary.div_ceil(self.key_scale() as u32))
+            }
+            InputSource::Rows { count, .. } | InputSource::Generator { limit: Some(count), .. } => {
+                *count = count.div_ceil(scale)
+            }
+            _ => {}
+        }
+        input
+    }
+
+    /// Returns batching and flow control as they are simulated.
+    pub fn simulated_flow(&self) -> FlowSettings {
+        let (real, scale) = (self.flow, self.effective_scale());
+        // With less room, tasks would wait for each other instead of catching up.
+        let scaled = |records: u32, min: u32| {
+            (u64::from(records).div_ceil(scale) as u32).max(min.min(records))
+        };
+        let gap = match scale {
+            1 => Span::ZERO,
+            _ => self.simulated_input(&self.input).rate.time_for(self.input.partitions.into()),
+        };
+        FlowSettings {
+            batch: scaled(real.batch, 1),
+            credits: scaled(real.credits, 2),
+            fetch: scaled(real.fetch, 4),
+            poll: real.poll.max(gap.scale(1, 2).min(Span::secs(1))),
+            ..real
+        }
+    }
+
+    /// Returns the size of the packets of files, and that of send buffers. Unless the scenario
+    /// sets them, large state travels in large packets.
+    pub fn simulated_packets(&self) -> (Size, Size) {
+        let (packet, network) = (self.store.packet, &self.network);
+        let is_described = !self.topology.vertices.is_empty() || self.effective_scale() > 1;
+        if !is_described
+            || self.origin.has_key("store.packet")
+            || self.origin.has_key("network.send-buffer")
+        {
+            return (packet, network.send_buffer);
+        }
+        let links = network.bandwidth.into_iter().chain(network.worker_bandwidth);
+        let slowest = links.fold(self.disk.bandwidth.0, |slowest, link| slowest.min(link.0));
+        let state: u64 = self.topology.vertices.values().map(|vertex| vertex.state.0).sum();
+        // A packet occupies a link for 20 to 100 ms, and the queue at the store must not end
+        // connections.
+        let patient = (slowest as f64 * network.patience.as_secs_f64() / 8.0) as u64
+            / u64::from(self.cluster.workers);
+        let packet = (state / PACKETS).clamp(slowest / 50, slowest / 10).min(patient).max(packet.0);
+        (Size(packet), network.send_buffer.max(Size(packet.saturating_mul(3))))
+    }
+}

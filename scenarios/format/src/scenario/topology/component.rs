@@ -1,0 +1,149 @@
+//! Components and functions that are programs, and the wiring between components.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_sim::settings::{Settings, SettingsValue};
+use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
+
+use super::TopologySettings;
+
+/// A component of `topology.components`. A spout reads the topic with its name, or else `input`. A
+/// stream that nothing reads goes to the sink NAME-out, or NAME-STREAM.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct ComponentSpec {
+    /// A "bolt" or a "spout" that speaks Storm's multilang protocol; a "kafka-spout", which emits
+    /// topic, partition, offset, key and value; or a "sink".
+    #[setting(default = ComponentRole::Bolt)]
+    pub kind: ComponentRole,
+    /// The program and its arguments.
+    #[setting(default)]
+    pub command: Vec<String>,
+    /// Number of tasks. Each is a process.
+    #[setting(default = 1)]
+    pub tasks: u16,
+    /// Fields of the default stream.
+    #[setting(default)]
+    pub fields: Vec<String>,
+    /// Fields of further streams, by name.
+    #[setting(default)]
+    pub streams: BTreeMap<String, Vec<String>>,
+    /// The streams that it reads.
+    #[setting(default)]
+    pub inputs: Vec<ComponentInput>,
+    /// Fields that identify a row of its results. Only the last row of each key counts.
+    #[setting(default)]
+    pub key: Vec<String>,
+    /// Further environment variables of the program.
+    #[setting(default)]
+    pub env: BTreeMap<String, String>,
+    /// Settings that override `topology.storm.conf`.
+    #[setting(default = TopologySettings::blank())]
+    pub conf: TopologySettings,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a kind of component", plural = "kinds")]
+pub enum ComponentRole {
+    /// A child process that receives tuples.
+    Bolt,
+    /// A child process that is asked for one tuple per record of its topic.
+    Spout,
+    /// Emits the records of its topic.
+    KafkaSpout,
+    /// Publishes each tuple at once.
+    Sink,
+}
+
+impl ComponentRole {
+    pub const fn is_program(self) -> bool {
+        matches!(self, ComponentRole::Bolt | ComponentRole::Spout)
+    }
+    pub const fn is_spout(self) -> bool {
+        matches!(self, ComponentRole::Spout | ComponentRole::KafkaSpout)
+    }
+}
+
+/// A subscription to a stream.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct ComponentInput {
+    /// The emitting component.
+    pub from: String,
+    /// Name of the stream.
+    #[setting(default = DEFAULT_STREAM.to_string())]
+    pub stream: String,
+    /// One of "shuffle", "fields", "all", "global", "direct", "local-or-shuffle", "none" and
+    /// "partial-key".
+    #[setting(default = StormGrouping::Shuffle)]
+    pub grouping: StormGrouping,
+    /// The fields of "fields" and "partial-key".
+    #[setting(default)]
+    pub fields: Vec<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a grouping", plural = "groupings")]
+pub enum StormGrouping {
+    /// Round robin.
+    Shuffle,
+    /// By the hash of fields.
+    Fields,
+    /// To every task.
+    All,
+    /// To the first task.
+    Global,
+    /// To the task that the emitter names.
+    Direct,
+    /// Round robin within the worker, if it has a target.
+    LocalOrShuffle,
+    /// To a random task.
+    None,
+    /// To one of two tasks for each key.
+    PartialKey,
+}
+
+/// A way in which the rows of a sink can differ from those of the run without faults.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
+#[names(what = "a difference", plural = "differences")]
+pub enum RowDamage {
+    /// A row is missing.
+    Lost,
+    /// A row has values that it does not have without faults.
+    Changed,
+    /// A row occurs too often.
+    Repeated,
+}
+
+/// Settings of all programs of a topology.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct StormSettings {
+    /// Working directory of spouts and bolts, relative to the scenario.
+    #[setting(default = String::new())]
+    pub folder: String,
+    /// Settings that the children receive. "topology.tick.tuple.freq.secs" also makes ticks.
+    #[setting(default = TopologySettings::blank())]
+    pub conf: TopologySettings,
+    /// Real time in which a child must finish a turn.
+    #[setting(default = Span::secs(10))]
+    pub timeout: Span,
+    /// Number of calls without a tuple after which a spout is taken to have no more.
+    #[setting(default = 40)]
+    pub idle_calls: u32,
+    /// The differences from the run without faults that are only warnings: "lost", "changed" or
+    /// "repeated" rows.
+    #[setting(default = vec![RowDamage::Repeated])]
+    pub tolerate: Vec<RowDamage>,
+    /// Whether an emission that Storm 2.8.4 does not survive is an error, and not a warning.
+    #[setting(default = false)]
+    pub strict: bool,
+}
+
+/// A function of a script that is written in Python.
+#[derive(Clone, PartialEq, Debug, Settings)]
+pub struct FunctionSpec {
+    /// The Python file, relative to the scenario.
+    pub file: String,
+    /// SQL type of the result. That of a table function is `ARRAY<ROW<...>>`.
+    pub returns: String,
+}

@@ -1,0 +1,140 @@
+//! Validates every combination of `draw` alternatives, and selects the combination of a seed.
+
+use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::hash::fingerprint;
+use stormglass_sim::settings::{SettingsValue, TreeNode};
+use stormglass_sim::units::{Between, Share};
+
+use crate::problem::Diagnostic;
+use crate::scenario::{Alternative, DrawSpec, Scenario};
+
+/// Maximum number of combinations per scenario, since all are validated at parse time.
+const MAX_COMBINATIONS: usize = 512;
+
+impl Scenario {
+    /// Returns the scenario with the settings of a seed: one alternative per `draw`, and a fixed
+    /// number of coordinators. It does not generate the job of a scenario with `generate`.
+    #[must_use]
+    pub fn with_drawn_settings(&self, seed: u64) -> Scenario {
+        let mut drawn = match self.draws_settings() {
+            true => self.with_alternatives(seed),
+            false => self.clone(),
+        };
+        let Between { min, max } = drawn.cluster.coordinators;
+        let mut rng = RandomStream::new(seed, &[fingerprint(b"cluster.coordinators")]);
+        let number = rng.between(min.into(), max.into()) as u16;
+        drawn.cluster.coordinators = Between::just(number);
+        drawn
+    }
+
+    /// Returns whether seeds differ in any setting other than the number of coordinators.
+    pub fn draws_settings(&self) -> bool {
+        self.generate.is_some() || !self.draws.is_empty() || self.unusual_settings.0 > 0
+    }
+
+    /// Applies the alternatives and unusual settings that `seed` draws, and lists them in `drew`.
+    fn with_alternatives(&self, seed: u64) -> Scenario {
+        let mut chosen: Vec<&Alternative> =
+            self.draws.iter().map(|draw| draw.choose(seed)).collect();
+        let mut names: Vec<&String> = self.draws.iter().map(|draw| &draw.name).collect();
+        let mut drawn = self.combine(&chosen).expect("every combination was checked when read");
+        let share = drawn.unusual_settings;
+        let unusual = if share.0 > 0 { DrawSpec::unusual() } else { Vec::new() };
+        for draw in unusual.iter().filter(|draw| draw.is_enabled(seed, share)) {
+            let mut paths = draw.one_of.iter().flat_map(Alternative::paths);
+            if paths.any(|path| drawn.origin.has_key(path)) {
+                continue;
+            }
+            chosen.push(draw.choose(seed));
+            // A value that contradicts another setting is left out.
+            match self.combine(&chosen) {
+                Ok(combined) => {
+                    drawn = combined;
+                    names.push(&draw.name);
+                }
+                Err(_) => drop(chosen.pop()),
+            }
+        }
+        let labels = chosen.iter().map(|alternative| alternative.label.clone());
+        let drew = names.into_iter().cloned().zip(labels).collect();
+        Scenario { drew, unusual_settings: Share(0), ..drawn }
+    }
+
+    fn combine(&self, chosen: &[&Alternative]) -> Result<Scenario, Diagnostic> {
+        let overrides: Vec<&TreeNode> =
+            chosen.iter().map(|alternative| &alternative.overrides).collect();
+        let settings = chosen.iter().flat_map(|alternative| alternative.settings.iter().cloned());
+        let mut scenario =
+            Scenario::from_source(self.origin.with_drawn(&overrides, settings.collect())?)?;
+        scenario.draws.clear();
+        scenario.check_values()?;
+        Ok(scenario)
+    }
+
+    /// Checks that no field was changed after parsing. Drawn settings are applied to the scenario's
+    /// text, so such a change would be lost.
+    pub(super) fn check_unchanged(&self) -> Result<(), Diagnostic> {
+        if !self.draws_settings() {
+            return Ok(());
+        }
+        if self.origin.text_and_settings().is_none() {
+            let message = "`draw` and `unusual-settings` need a scenario that was read from a text";
+            return Err(Diagnostic::new("", message).help("write the scenario in TOML"));
+        }
+        let written = Scenario::from_source(self.origin.clone())?;
+        if written == *self {
+            return Ok(());
+        }
+        let (written, changed) = (written.write(), self.write());
+        let mut keys = changed.entries().iter().chain(written.entries()).map(|entry| &entry.key);
+        // `draw` may differ: seeds read it from the field, not from the text.
+        let differs = |key: &&String| *key != "draw" && written.get(key) != changed.get(key);
+        let Some(key) = keys.find(differs) else { return Ok(()) };
+        let message = format!(
+            "`{key}` was changed in Rust, but each seed draws its settings into the scenario's text"
+        );
+        let help = "change it with `Scenario::set`, or change the result of `Scenario::drawn`";
+        Err(Diagnostic::new(self.origin.source(), message).help(help))
+    }
+
+    /// Validates every combination of alternatives. The generator of jobs validates its own.
+    pub(super) fn check_draws(&self) -> Result<(), Diagnostic> {
+        if self.generate.is_some() {
+            return Ok(());
+        }
+        if let Some(at) = self.draws.iter().position(|draw| draw.one_of.is_empty()) {
+            let problem =
+                self.origin.error_at_value(&format!("draw.{}", at + 1), "`one-of` is empty");
+            return Err(problem.help("add at least one table of keys"));
+        }
+        let combinations = self.draws.iter().try_fold(1usize, |all, draw| {
+            all.checked_mul(draw.one_of.len()).filter(|all| *all <= MAX_COMBINATIONS)
+        });
+        let Some(combinations) = combinations else {
+            let problem =
+                self.origin.error_at_value("draw", "too many combinations of alternatives");
+            let help = format!("at most {MAX_COMBINATIONS} are supported: remove some");
+            return Err(problem.help(help));
+        };
+        for mut number in 0..combinations {
+            let mut chosen = Vec::new();
+            for draw in &self.draws {
+                chosen.push(&draw.one_of[number % draw.one_of.len()]);
+                number /= draw.one_of.len();
+            }
+            self.combine(&chosen).map_err(|problem| {
+                let labels: Vec<&str> =
+                    chosen.iter().map(|alternative| alternative.label.as_str()).collect();
+                let message = format!("drawing {}: {}", labels.join(", "), problem.message);
+                match problem.location {
+                    Some(_) => Diagnostic { message, ..problem },
+                    None => Diagnostic {
+                        help: problem.help,
+                        ..self.origin.error_at_value("draw", message)
+                    },
+                }
+            })?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,74 @@
+//! Validates a fault plan against its scenario, by the rules for the scenario's own faults and
+//! operations.
+
+use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::time::Instant;
+use stormglass_sim::units::{Between, Text};
+
+use crate::plan::{Plan, PlannedFault, Trigger};
+use crate::problem::{Diagnostic, InvalidValue};
+use crate::scenario::{FaultSpec, OperationSpec, Scenario, Target, Time};
+
+impl Plan {
+    /// Checks that the scenario's cluster has every target of the plan and supports every
+    /// operation. If the scenario has `generate`, pass the job of the plan's seed.
+    ///
+    /// # Errors
+    /// The first error. `source` is the plan's name in the message.
+    pub fn check(&self, scenario: &Scenario, source: &str) -> Result<(), Diagnostic> {
+        let scenario = scenario.with_drawn_settings(self.seed);
+        let scenario = Scenario { operations: self.operation_specs(), ..scenario };
+        let to_diagnostic = |InvalidValue { path, message, help }| {
+            Diagnostic::new(source, format!("{path}: {message}")).help(help)
+        };
+        for (number, spec) in (1..).zip(&scenario.operations) {
+            let name = spec.operation.name();
+            let locate =
+                |wrong: InvalidValue| wrong.under(name).under(&format!("operations.{number}"));
+            super::operation::check_request(&scenario, spec)
+                .map_err(locate)
+                .map_err(to_diagnostic)?;
+        }
+        for (number, fault) in (1..).zip(&self.faults) {
+            let path = format!("faults.{number}");
+            let spec = fault_spec(fault).map_err(|(message, help)| InvalidValue {
+                path: path.clone(),
+                message,
+                help,
+            });
+            let checked = spec.and_then(|spec| {
+                super::fault::check_action(&scenario, &spec)
+                    .map_err(|wrong| wrong.under(spec.action.name()).under(&path))
+            });
+            checked.map_err(to_diagnostic)?;
+        }
+        Ok(())
+    }
+
+    /// Converts the planned operations to the form used in scenarios.
+    pub fn operation_specs(&self) -> Vec<OperationSpec> {
+        let specs = self.operations.iter().map(|planned| OperationSpec {
+            at: Time::At(Between::just(planned.at.since(Instant::ZERO))),
+            operation: planned.operation.clone(),
+            patience: planned.patience,
+        });
+        specs.collect()
+    }
+}
+
+/// Converts a planned fault to the form used in scenarios. Errors are `(message, help)`.
+fn fault_spec(fault: &PlannedFault) -> Result<FaultSpec, (String, String)> {
+    let (key, when) = match &fault.trigger {
+        Trigger::At(at) => ("at", at.write()),
+        Trigger::On(on) => ("on", on.write()),
+    };
+    let when = TreeNode::table(Vec::from([TreeEntry::new(key, when)]));
+    let mut spec = FaultSpec::blank();
+    // Prefer the resolved target, which is more specific than the planned one.
+    let resolved_target = fault.resolved.as_ref().map(|resolved| Target::parse(&resolved.target));
+    let struck = resolved_target.transpose().map_err(|error| (error.message, error.help))?;
+    let target = struck.as_ref().unwrap_or(&fault.target);
+    let read = spec.read(&when.concat(fault.action.write_with_target(target)));
+    read.map_err(|mistake| (mistake.message, mistake.help))?;
+    Ok(spec)
+}

@@ -1,0 +1,153 @@
+//! Generates the fault plan of a seed from a scenario.
+//!
+//! Every random value depends only on the seed, the fault and the purpose of the value. Adding or
+//! removing a fault therefore changes no other fault. Identical faults are numbered, as are the
+//! repetitions of one fault.
+//!
+//! Suggested reading order: `keyed_rng`, `fault` (a single fault), this file (a whole plan),
+//! `chaos` (random generators).
+
+use std::collections::BTreeMap;
+
+use stormglass_api::planted::RareEvent;
+use stormglass_format::plan::{Plan, PlannedFault, PlannedOperation, Trigger};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{
+    FaultSpec, OperationSpec, Scenario, SubmissionSpec, Time, TriggerSpec,
+};
+use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::hash::fingerprint;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Share;
+
+mod chaos;
+mod fault;
+mod keyed_rng;
+#[cfg(test)]
+mod tests;
+
+pub use chaos::{Precondition, phase_precondition, phase_trigger};
+use keyed_rng::KeyedRng;
+
+/// Generates the fault plan of a seed. `scenario` must be the one drawn for that seed
+/// ([`DrawScenario`](crate::DrawScenario)). `duration` is the length of the input.
+///
+/// # Errors
+/// If a fault with an absolute time is outside `phases.storm`, or an operation comes after the end
+/// of the input.
+pub fn plan(scenario: &Scenario, seed: u64, duration: Span) -> Result<Plan, Diagnostic> {
+    let mut keys = KeyAllocator::default();
+    let mut plan = Plan::new(&scenario.name, seed);
+    for (number, spec) in (1..).zip(&scenario.faults) {
+        check_time(scenario, number, spec, duration)?;
+        let rng = KeyedRng { seed, key: keys.key(spec.rng_key()) };
+        plan.faults.extend(repetitions(scenario, spec, &rng, duration));
+    }
+    for (number, spec) in (1..).zip(&scenario.operations) {
+        let OperationSpec { at, operation, patience } = spec;
+        let rng = KeyedRng { seed, key: keys.key(spec.rng_key()) };
+        if at.resolve(scenario.phases.storm, duration).max > duration {
+            let message = format!("the operation may come after the end of an input of {duration}");
+            return Err(scenario.origin.error_at_value(&format!("operation.{number}.at"), message));
+        }
+        let at = fault::draw_instant(at, "at", scenario, &rng, duration);
+        let (operation, patience) = (operation.clone(), *patience);
+        plan.operations.push(PlannedOperation { at, operation, patience });
+    }
+    // The single operator issues its requests sequentially.
+    plan.operations.sort_by_key(|operation| operation.at);
+    plan.rare_events = rare_events(seed, scenario.rare_events);
+    for spec in &scenario.chaos {
+        // The key omits the parameters, so removing one kind of fault leaves the others unchanged.
+        let rng = KeyedRng { seed, key: keys.key(format!("chaos {}", spec.generator.name())) };
+        chaos::add(scenario, spec, &rng, duration, &mut plan);
+    }
+    Ok(plan)
+}
+
+/// Returns the time at which a seed submits each additional topology.
+pub fn submission_times(scenario: &Scenario, seed: u64, duration: Span) -> Vec<Instant> {
+    let at = |(number, spec): (u64, &SubmissionSpec)| {
+        let rng = KeyedRng { seed, key: vec![fingerprint(b"submit"), number] };
+        fault::draw_instant(&spec.at, "at", scenario, &rng, duration)
+    };
+    (1..).zip(&scenario.submissions).map(at).collect()
+}
+
+/// Returns the rare events that a seed enables, each with probability `share`. The choice depends
+/// only on the seed and the event's name.
+fn rare_events(seed: u64, share: Share) -> Vec<RareEvent> {
+    let is_enabled = |event: &RareEvent| {
+        let purpose = ["rare event", event.name()].map(|word| fingerprint(word.as_bytes()));
+        RandomStream::new(seed, &purpose).below(1_000_000) < u64::from(share.0)
+    };
+    RareEvent::ALL.iter().copied().filter(is_enabled).collect()
+}
+
+/// Source of random-stream keys that tells identical faults and operations apart by counting them.
+#[derive(Default)]
+struct KeyAllocator(BTreeMap<String, u64>);
+
+impl KeyAllocator {
+    fn key(&mut self, name: String) -> Vec<u64> {
+        let hash = fingerprint(name.as_bytes());
+        let count = self.0.entry(name).or_default();
+        *count += 1;
+        vec![hash, *count]
+    }
+}
+
+fn check_time(
+    scenario: &Scenario,
+    number: usize,
+    spec: &FaultSpec,
+    duration: Span,
+) -> Result<(), Diagnostic> {
+    let TriggerSpec::At(Time::At(time)) = spec.when else { return Ok(()) };
+    let storm = scenario.phases.fault_window(duration);
+    if storm.min <= time.min && time.max <= storm.max {
+        return Ok(());
+    }
+    let message = format!(
+        "the fault is outside the storm, which lasts from {} to {} of an input of {duration}",
+        storm.min, storm.max
+    );
+    let problem = scenario.origin.error_at_value(&format!("fault.{number}.at"), message);
+    Err(problem.help("move it, or set `phases.storm`"))
+}
+
+/// Returns all repetitions of a fault, or none if this seed omits the fault.
+fn repetitions(
+    scenario: &Scenario,
+    spec: &FaultSpec,
+    rng: &KeyedRng,
+    duration: Span,
+) -> Vec<PlannedFault> {
+    if !rng.random_bool("chance", spec.chance.0) {
+        return Vec::new();
+    }
+    let window = scenario.phases.fault_window(duration);
+    let mut faults: Vec<PlannedFault> = Vec::new();
+    for number in 0..u64::from(rng.sample("times", &spec.times)) {
+        // The first repetition uses the fault's own random stream.
+        let keyed = if number == 0 { rng.clone() } else { rng.child(number) };
+        let mut fault = fault::draw_fault(scenario, spec, &keyed, duration);
+        let previous = faults.last().and_then(PlannedFault::at);
+        let next = match (spec.poisson, &spec.every, previous) {
+            (Some(mean), _, before) => {
+                let from = before.unwrap_or(Instant::ZERO + window.min);
+                Some(from + keyed.stream("gap").exponential(mean))
+            }
+            (None, Some(every), Some(before)) => Some(before + keyed.sample("every", every)),
+            _ => None,
+        };
+        if let Some(at) = next {
+            if at > Instant::ZERO + window.max {
+                break;
+            }
+            fault.trigger = Trigger::At(at);
+        }
+        faults.push(fault);
+    }
+    faults
+}

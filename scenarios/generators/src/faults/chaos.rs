@@ -1,0 +1,80 @@
+//! Random fault generators. They use every kind of fault, know nothing about planted bugs, and
+//! produce ordinary planned faults.
+//!
+//! Every random value depends only on the seed, the generator, the kind of fault and its number.
+//! Adding or removing a kind therefore changes no other kind. Timed faults start and heal within
+//! the fault window. A fault that would exceed the budget is omitted.
+//!
+//! Suggested reading order: `template` (an action with ranges and its target), `fault_window` (the
+//! period in which faults are injected), `repertoire` (all templates), `trigger_points` (events and
+//! phases to wait for), then the generators: `steady`, `correlated` (attrition, bursts, cascades,
+//! swizzled cuts, rolling restarts), `handover`, `swarm` and `aimed`.
+
+use stormglass_format::budget;
+use stormglass_format::plan::Plan;
+use stormglass_format::scenario::{ChaosSpec, Generator, Scenario};
+use stormglass_sim::time::{Instant, Span};
+
+use super::keyed_rng::KeyedRng;
+
+mod aimed;
+mod correlated;
+mod fault_window;
+mod handover;
+mod repertoire;
+mod steady;
+mod swarm;
+mod template;
+#[cfg(test)]
+mod tests;
+mod trigger_points;
+
+use fault_window::FaultWindow;
+pub use trigger_points::{Precondition, phase_precondition, phase_trigger};
+
+/// Adds the faults of a generator to a plan. `rng` is keyed by that generator.
+pub(super) fn add(
+    scenario: &Scenario,
+    spec: &ChaosSpec,
+    rng: &KeyedRng,
+    duration: Span,
+    plan: &mut Plan,
+) {
+    if !rng.random_bool("chance", spec.chance.0) {
+        return;
+    }
+    let fault_window = FaultWindow::new(scenario, duration);
+    let mut faults = match &spec.generator {
+        Generator::Steady { mean } => steady::faults(&fault_window, rng, mean),
+        Generator::Attrition { who, kill, leave, down, live, backoff } => {
+            let limits = correlated::AttritionLimits { role: *who, min_up: *leave, down: *down };
+            correlated::attrition(&fault_window, rng, &limits, kill, *live, *backoff)
+        }
+        Generator::Burst { mean, faults, within } => {
+            correlated::bursts(&fault_window, rng, *mean, faults, *within)
+        }
+        Generator::Cascade { mean, spread, within } => {
+            correlated::cascades(&fault_window, rng, *mean, *spread, *within)
+        }
+        Generator::Swizzle { share, window } => {
+            correlated::swizzle(&fault_window, rng, *share, window)
+        }
+        Generator::Rolling { who, down, every } => {
+            correlated::rolling(&fault_window, rng, *who, down, every)
+        }
+        Generator::Handover { times } => {
+            handover::faults(&fault_window, rng, times, &plan.operations)
+        }
+        Generator::Swarm { kinds, each, triggered } => {
+            swarm::faults(&fault_window, rng, kinds, each, *triggered)
+        }
+        Generator::Aimed {} => aimed::faults(&fault_window, rng, plan.seed),
+    };
+    // Sort by time for readability. Event-triggered faults come last.
+    faults.sort_by_key(|fault| fault.at().unwrap_or(Instant::FAR));
+    for fault in faults {
+        if budget::check_budget(scenario, plan, &fault).is_ok() {
+            plan.faults.push(fault);
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Draws the time, the target and the quantities of one fault.
+
+use stormglass_format::plan::{PlannedFault, Trigger};
+use stormglass_format::scenario::{
+    EventTriggerSpec, FaultSpec, PlannedEventTrigger, Scenario, Target, Time, TriggerSpec,
+};
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
+
+use super::keyed_rng::KeyedRng;
+
+pub(super) fn draw_fault(
+    scenario: &Scenario,
+    spec: &FaultSpec,
+    rng: &KeyedRng,
+    duration: Span,
+) -> PlannedFault {
+    let trigger = match &spec.when {
+        TriggerSpec::On(on) => Trigger::On(draw_trigger(on, "", scenario, rng, duration)),
+        TriggerSpec::At(at) => Trigger::At(draw_instant(at, "at", scenario, rng, duration)),
+    };
+    let draw_target = |purpose: &str, target: &Target, other: Option<&Target>| -> Target {
+        let candidates = scenario.cluster.candidates(target, other);
+        match target {
+            Target::Any(_) | Target::Follower(None) | Target::Service(_, None) => {
+                rng.choose(purpose, &candidates).cloned()
+            }
+            _ => None,
+        }
+        .unwrap_or_else(|| target.clone())
+    };
+    let target = draw_target("target", &spec.target, spec.action.to());
+    let to = spec.action.to().map(|to| draw_target("to", to, Some(&target)));
+    let action = spec.action.map(to.as_ref(), &mut { rng });
+    PlannedFault { trigger, action, target, resolved: None }
+}
+
+/// Draws an instant from the range of `time`.
+pub(super) fn draw_instant(
+    time: &Time,
+    purpose: &str,
+    scenario: &Scenario,
+    rng: &KeyedRng,
+    duration: Span,
+) -> Instant {
+    let instants = time.resolve(scenario.phases.storm, duration);
+    Instant::ZERO + rng.sample(purpose, &instants)
+}
+
+/// Draws the numbers of a trigger. `prefix` distinguishes the chained triggers of one fault.
+pub(super) fn draw_trigger(
+    on: &EventTriggerSpec,
+    prefix: &str,
+    scenario: &Scenario,
+    rng: &KeyedRng,
+    duration: Span,
+) -> PlannedEventTrigger {
+    let draw = |key: &str, range: &Between<u32>| rng.sample(&format!("{prefix}{key}"), range);
+    let since = |time: &Time| {
+        draw_instant(time, &format!("{prefix}since"), scenario, rng, duration).since(Instant::ZERO)
+    };
+    let nested_prefix = format!("{prefix}after.");
+    let after =
+        |on: &EventTriggerSpec| Box::new(draw_trigger(on, &nested_prefix, scenario, rng, duration));
+    PlannedEventTrigger {
+        event: on.event,
+        nth: draw("nth", &on.nth),
+        tasks: on.tasks,
+        checkpoint: on.checkpoint.as_ref().map(|range| draw("checkpoint", range)),
+        generation: on.generation.as_ref().map(|range| draw("generation", range)),
+        component: on.component.clone(),
+        reporter: on.reporter.clone(),
+        during: on.during.clone(),
+        since: on.since.as_ref().map(since),
+        after: on.after.as_deref().map(after),
+    }
+}

@@ -1,0 +1,160 @@
+//! Generates jobs from seeds: a topology or a query, crossed with the features of the cluster.
+//!
+//! A generated job is correct, and claims no more than its features guarantee. A broken run is
+//! therefore a defect of the engine or a false alarm of a checker. So is a topology or a query that
+//! is refused.
+//!
+//! [`GeneratedJob::draw`] chooses one alternative of each *dimension* in turn. If the cluster is
+//! refused with an alternative, it tries another. The generator has no list of incompatible pairs,
+//! so it combines two features as soon as Stormglass accepts them together.
+//!
+//! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
+//! a clause to `query`. A test notices the new alternative, and fails if it never ran.
+//!
+//! In reading order: this file; `draft`; `records` (the input); `topology`, `query`, `script`
+//! and `shipped` (the kinds of jobs); `cluster`, `connectors` and `faults` (the other dimensions).
+
+use stormglass_sim::draw::RandomStream;
+use stormglass_sim::hash::fingerprint;
+use stormglass_topologies::Registry;
+
+use self::draft::Draft;
+pub use self::draft::{Feature, GeneratedJob};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{JobKind, Scenario};
+
+mod cluster;
+mod connectors;
+mod draft;
+mod faults;
+mod query;
+mod records;
+mod script;
+mod shipped;
+mod topology;
+
+impl GeneratedJob {
+    /// Generates the job for a seed.
+    pub fn draw(seed: u64) -> GeneratedJob {
+        GeneratedJob::draw_among(seed, &|_| true)
+    }
+
+    /// Generates the job for a seed, using only alternatives for which `allowed` holds.
+    ///
+    /// # Panics
+    /// If Stormglass refuses every allowed combination that is drawn.
+    pub fn draw_among(seed: u64, allowed: &dyn Fn(Feature) -> bool) -> GeneratedJob {
+        GeneratedJob::try_draw(seed, allowed, &[])
+            .unwrap_or_else(|last| panic!("seed {seed}: {last}"))
+    }
+
+    /// Generates a job that is accepted with these overrides. Otherwise returns the last refusal.
+    fn try_draw(
+        seed: u64,
+        allowed: &dyn Fn(Feature) -> bool,
+        overrides: &[String],
+    ) -> Result<GeneratedJob, Diagnostic> {
+        let (registry, mut refused, mut last) = (Registry::default(), 0, None);
+        for attempt in 0..100 {
+            let (features, offered, probes, settings, accepted) = Default::default();
+            let mut draft = Draft {
+                job: GeneratedJob { seed, features, offered, probes, refused, settings, accepted },
+                turn: seed,
+                is_first_attempt: attempt == 0,
+                drawn: Default::default(),
+                random: RandomStream::new(seed, &[fingerprint(b"generated job"), attempt]),
+                allowed,
+                overrides,
+                registry: &registry,
+                topology: None,
+                repeats_keys: false,
+            };
+            draft.set("name", "'general'");
+            draft.weighted(
+                "run",
+                &[
+                    ("any faults", 5, ()),
+                    ("faults of services only", 2, ()),
+                    ("long and calm", 1, ()),
+                ],
+            );
+            type Kind = fn(&mut Draft<'_>);
+            let kinds: [(&str, u64, Kind); 4] = [
+                ("topology", 6, topology::draw),
+                ("query", 2, query::draw),
+                ("shipped", 4, shipped::draw),
+                ("script", 6, script::draw),
+            ];
+            draft.weighted("job", &kinds)(&mut draft);
+            if !draft.has(("job", "shipped")) {
+                draft.add("thresholds", "'errors < 1'");
+                draft.validate(&[]).map_err(|problem| {
+                    let message =
+                        format!("the valid job of seed {seed} is refused: {}", problem.message);
+                    Diagnostic { message, ..problem }
+                        .help("this is a defect of Stormglass: please report it")
+                })?;
+            }
+            draft.turn = seed;
+            match cluster::draw(&mut draft) {
+                Ok(()) => return Ok(draft.job),
+                Err(problem) => (refused, last) = (draft.job.refused, Some(problem)),
+            }
+        }
+        Err(last.expect("there was an attempt"))
+    }
+}
+
+/// Checks that some job fits the keys of a scenario with `generate`. Parsing does not check that.
+///
+/// # Errors
+/// The reason why the last job was refused.
+pub fn validate(scenario: Scenario) -> Result<Scenario, Diagnostic> {
+    if scenario.generate.is_some()
+        && draft::changes_job(&scenario.origin.settings_except("generate"))
+    {
+        for_scenario(&scenario, 0)?;
+    }
+    Ok(scenario)
+}
+
+/// Returns the job that a seed generates for a scenario with `generate`. All other keys of the
+/// scenario override those of the job.
+pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, Diagnostic> {
+    let overrides = template.origin.settings_except("generate");
+    let kind = template.generate.filter(|kind| *kind != JobKind::Any).map(JobKind::name);
+    let allowed =
+        |(dimension, name): Feature| dimension != "job" || kind.is_none_or(|kind| kind == name);
+    let job = GeneratedJob::try_draw(seed, &allowed, &overrides).map_err(|problem| {
+        // The job takes all keys as overrides. The error belongs where the user wrote one.
+        let place = problem.location.as_ref().filter(|_| problem.source == "--set");
+        let Some((place, (key, _))) = place.and_then(|at| Some((at, at.text.split_once('=')?)))
+        else {
+            return problem;
+        };
+        let Diagnostic { source, location, .. } = match place.range.start < key.len() {
+            true => template.origin.as_written().error_at_key(key, ""),
+            false => template.origin.as_written().error_at_value(key, ""),
+        };
+        Diagnostic { source, location, ..problem }
+    })?;
+    let source = template.origin.source();
+    let mut scenario = job.scenario(&overrides)?;
+    if draft::changes_job(&overrides) {
+        // The text alone must give the same job.
+        scenario =
+            Scenario::parse(&(scenario.origin.settings_except("").join("\n") + "\n"), source)?;
+    }
+    scenario = scenario.with_drawn_settings(seed);
+    for (dimension, name) in job.features {
+        let names = scenario.drew.entry(dimension.to_string()).or_default();
+        names.extend([if names.is_empty() { "" } else { SEPARATOR }, name]);
+    }
+    Ok(scenario)
+}
+
+/// Separates the alternatives of one dimension in [`Scenario::drew`].
+pub const SEPARATOR: &str = " + ";
+
+/// Name of the script of a generated job.
+pub const GENERATED_SCRIPT: &str = "generated-job";

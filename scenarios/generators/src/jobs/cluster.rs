@@ -1,0 +1,327 @@
+//! Cluster dimensions that every generated job is combined with.
+
+use stormglass_api::topology::{Component, Grouping};
+use stormglass_format::problem::Diagnostic;
+
+use super::draft::{AT_LEAST_ONCE, ClusterOption, Draft, changes_job, components, options};
+use super::{connectors, faults};
+
+/// A name, the alternatives, and the jobs to which they apply.
+type ClusterDimension = (&'static str, &'static [ClusterOption], fn(&Draft<'_>) -> bool);
+
+/// Dimensions in the order in which they are drawn. On a conflict, the earlier choice stays. Each
+/// group is first tried as a whole, because checking a job takes longer than drawing it.
+const DIMENSIONS: &[&[ClusterDimension]] = &[
+    &[("recovery", RECOVERY, |_| true)],
+    &[("group", connectors::GROUP, |draft| draft.mentions("acking.") && is_untimed(draft))],
+    &[
+        ("medium", connectors::MEDIUM, |draft| {
+            !draft.mentions("input.service")
+                && !draft.mentions("input.medium")
+                && !draft.mentions("page-totals")
+        }),
+        ("medium of the second topic", connectors::SECOND_MEDIUM, |draft| {
+            draft.mentions("topics.second")
+        }),
+        ("arrivals", connectors::ARRIVALS, |_| true),
+    ],
+    &[("sink", connectors::SINK, |_| true)],
+    &[
+        ("queue", connectors::QUEUE, |draft| draft.has(("medium", "queue"))),
+        ("table", connectors::TABLE, |draft| draft.mentions("table-nodes")),
+        ("copy of a database", connectors::COPY, |draft| draft.has(("changes", "database"))),
+    ],
+    &[("backend", BACKEND, |_| true), ("storage", STORAGE, |_| true)],
+    &[
+        ("flow", FLOW, |draft| !draft.mentions("unaligned")),
+        ("flow of unaligned barriers", CONGESTION, |draft| draft.mentions("unaligned")),
+        ("wire", WIRE, |_| true),
+        ("scheduling", SCHEDULING, |draft| !is_calm(draft)),
+        ("queries", QUERIES, |_| true),
+    ],
+    &[("thresholds", THRESHOLDS, |draft| is_calm(draft) && !changes_job(draft.overrides))],
+    &[("operation", OPERATION, may_restart), ("other jobs", OTHER_JOBS, |draft| !is_calm(draft))],
+    &[
+        ("restart", RESTART, |draft| !is_calm(draft)),
+        ("limits", LIMITS, may_restart),
+        ("consensus", faults::CONSENSUS, |draft| {
+            !is_calm(draft) && !draft.has(("coordinators", "one"))
+        }),
+    ],
+    &[
+        ("fault", faults::WORKERS, may_restart),
+        ("fault of a service", faults::SERVICES, |draft| !is_calm(draft)),
+        ("power", faults::POWER, |draft| !is_calm(draft)),
+        ("damage", faults::DAMAGE, |draft| {
+            may_restart(draft) && draft.has(("storage", "replicated"))
+        }),
+        ("tampering", faults::TAMPERING, |draft| may_restart(draft) && draft.mentions("wire.")),
+        ("chaos", faults::CHAOS, may_restart),
+        ("rare events", faults::RARE_EVENTS, may_restart),
+    ],
+];
+
+fn is_calm(draft: &Draft<'_>) -> bool {
+    draft.has(("run", "long and calm"))
+}
+
+/// Whether faults and operations may restart the job. A restart heals a client that is stuck.
+fn may_restart(draft: &Draft<'_>) -> bool {
+    draft.has(("run", "any faults"))
+}
+
+fn is_untimed(draft: &Draft<'_>) -> bool {
+    components(draft, |component| component.timing.source.is_some()).is_empty()
+}
+
+pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
+    draft.set_all(&[
+        "cluster.workers = <<2|3|4>>",
+        "checkpoint.interval = '<<300ms|1s>>'",
+        "disk.sync = '<<200us|1ms|5ms>>'",
+    ]);
+    let coordinators =
+        draft.weighted("coordinators", &[("one", 3, 1), ("three", 4, 3), ("four", 1, 4)]);
+    draft.set("cluster.coordinators", coordinators);
+    for group in DIMENSIONS {
+        let apply = |draft: &mut Draft<'_>, is_checked| {
+            group.iter().try_for_each(|(name, all, applies)| {
+                if applies(draft) { draft.apply(name, all, is_checked) } else { Ok(()) }
+            })
+        };
+        let mut whole = draft.clone();
+        if group.len() > 1
+            && apply(&mut whole, false).is_ok()
+            && (whole.job.settings == draft.job.settings || whole.validate(draft.overrides).is_ok())
+        {
+            *draft = whole;
+        } else {
+            apply(draft, true)?;
+        }
+    }
+    draft.validate(draft.overrides)
+}
+
+const TIMEOUT: &str = "acking.message-timeout = '3s'";
+const PENDING: &str = "acking.max-pending = <<20|10000>>";
+const UNALIGNED: &str = "checkpoint.alignment = 'unaligned'";
+
+const RECOVERY: &[ClusterOption] = options! {
+    "aligned", 3, "alignment-blocked": ["checkpoint.retained = <<1|2>>"],
+    "concurrent", 2, "alignment-blocked":
+        ["checkpoint.max-concurrent = 3", "checkpoint.interval = '100ms'"],
+    "unaligned", 3, "in-flight-restored": [UNALIGNED],
+    "interruptible timers", 1, "in-flight-persisted":
+        [UNALIGNED, "checkpoint.interruptible-timers = true"],
+    "unaligned after a timeout", 2, "alignment-timed-out":
+        [UNALIGNED, "checkpoint.aligned-timeout = '5ms'"],
+    "at-least-once checkpoints", 2: ["checkpoint.mode = 'at-least-once'", AT_LEAST_ONCE],
+    "micro-batches", 2, "batch-renumbered": ["recovery = 'micro-batches'"],
+    "transactional micro-batches", 1, "batch-end-forgotten": [
+        "recovery = 'micro-batches'",
+        "micro-batches = { spout = 'transactional', state = '<<opaque|transactional>>' }",
+    ],
+    "changelog", 1, "restore-cut-short": ["recovery = 'changelog'"],
+    "standby replicas", 1, "restore-cut-short":
+        ["recovery = 'changelog'", "changelog.standby-replicas = 1"],
+    "active replication", 1, "copy-counts-too": ["recovery = 'active-replication'"],
+    "stateful bolts", 6, "rolled-back":
+        ["recovery = 'stateful-bolts'", AT_LEAST_ONCE, TIMEOUT, PENDING],
+    "acking", 5, "tree-timed-out": ["recovery = 'acking'", AT_LEAST_ONCE, TIMEOUT, PENDING],
+    "at-most-once", 2, "emitted-before-commit":
+        ["recovery = 'acking'", "guarantee = 'at-most-once'", TIMEOUT],
+    "replay", 2, "window-not-replayed":
+        ["recovery = 'replay'", "replay.window = '<<2s|1h>>'", AT_LEAST_ONCE, TIMEOUT],
+};
+
+const BACKEND: &[ClusterOption] = options! {
+    "file", 2: [],
+    "incremental", 1, "increment-taken": ["state.incremental = true"],
+    "memory", 1: ["state.backend = 'memory'"],
+    "log", 1, "local-state-taken": ["state.backend = 'log'"],
+    "log with a cache", 1, "increment-taken":
+        ["state.backend = 'log'", "state.incremental = true", "state.cache = 2"],
+    "embedded", 1, "local-state-taken":
+        ["state.backend = 'embedded'", "state.incremental = <<true|false>>"],
+    "remote", 1, "files-merged": ["state.backend = 'remote'"],
+    "remote with a cache", 1, "rows-awaited":
+        ["state.backend = 'remote'", "state.cache = 2", "state.in-flight = <<1|64>>"],
+};
+
+const PACKETS: &str = "store.packet = '<<1KiB|32KiB>>'";
+
+const STORAGE: &[ClusterOption] = options! {
+    "as it is", 3: [],
+    "replicated", 3, "file-copied":
+        ["store.nodes = 3", "store.replication = <<2|2|3>>", "store.lost-after = '2s'", PACKETS],
+    "objects", 1, "refused-request-forgotten":
+        ["store.objects = { abandoned-after = '3s', requests = '<<60|3500>>/s' }", PACKETS],
+};
+
+const FLOW: &[ClusterOption] = options! {
+    "as it is", 3: [],
+    "backpressure", 3, "credit-exhausted":
+        ["flow.batch = 2", "flow.credits = <<2|4|16>>"] => slow_down,
+    "slow network", 1, "alignment-blocked": ["network.latency = '1ms..40ms'"],
+    "thin links", 1, "backlog-overtaken":
+        ["network.send-buffer = '4KiB'", "network.worker-bandwidth = '200kB/s'"],
+    "large state", 1: ["state.bytes-per-key = '2kB'"],
+};
+
+/// Barriers overtake only tuples that wait.
+const CONGESTION: &[ClusterOption] = options! {
+    "none", 1: [],
+    "slow bolts", 1, "barrier-overtook-data": ["flow.batch = 2", "flow.credits = 4"] => slow_down,
+    "slow credits", 3, "barrier-overtook-data":
+        ["flow.batch = 1", "flow.credits = <<1|2>>", "network.latency = '5ms..30ms'"],
+};
+
+fn slow_down(draft: &mut Draft<'_>) {
+    let bolts = components(draft, |component| !component.inputs.is_empty());
+    for _ in 0..3 {
+        let slow = draft.pick(&bolts);
+        draft.set(&format!("topology.cpu.{slow}"), "'3ms'");
+    }
+}
+
+const THRIFT: &str = "wire.thrift = '<<compact|binary>>'";
+
+const WIRE: &[ClusterOption] = options! {
+    "none", 4: [],
+    "thrift", 1: [THRIFT, "wire.compression = '<<none|lz4|lz4|zstd>>'"],
+    "encrypted", 1, "nonces-start-again": [THRIFT, "wire.encryption = true"],
+};
+
+const SCHEDULING: &[ClusterOption] = options! {
+    "even", 5: [],
+    "two slots", 1: ["cluster.slots = 2", "cluster.scheduler = '<<even|default>>'"],
+    "local", 1: ["cluster.slots = <<1|2>>", "cluster.scheduler = 'local'"],
+    "by load", 1: ["cluster.scheduler = 'load'"] => slow_down,
+};
+
+const QUERIES: &[ClusterOption] = options! {
+    "none", 3: [],
+    "of state", 1, "query-not-owned": [] => query_state,
+};
+
+fn query_state(draft: &mut Draft<'_>) {
+    for component in components(draft, Component::is_keyed).iter().take(1) {
+        draft.set("queries", format!("{{ clients = 2, component = '{component}' }}"));
+    }
+}
+
+/// Without faults nothing may time out or restart, which could heal a stall or a leak. An override
+/// can bring faults, so such jobs have no thresholds.
+const THRESHOLDS: &[ClusterOption] = options! {
+    "no failure", 1: ["thresholds += 'restarts < 1'", "thresholds += 'aborted-checkpoints < 1'"],
+};
+
+const RESTART: &[ClusterOption] = options! {
+    "at once", 8: [],
+    "with backoff", 1, "restarted-at-once":
+        ["restart-strategy.exponential-delay = { initial-backoff = '200ms', max-backoff = '2s' }"],
+    "after a delay", 1, "restarted-at-once":
+        ["restart-strategy.fixed-delay = { attempts = 100, delay = '1s' }"],
+    "by failure rate", 1, "failures-never-expire": [
+        "restart-strategy.failure-rate = { max-failures-per-interval = 4, \
+         failure-rate-interval = '2s', delay = '600ms' }",
+    ],
+    "without event time", 1: ["checkpoint.event-time = false"],
+};
+
+const LIMITS: &[ClusterOption] = options! {
+    "none", 2: [],
+    "unusual settings", 4: ["unusual-settings = '20%'"],
+    "short checkpoints", 2, "failures-not-tolerated": [
+        "checkpoint.timeout = '3s'",
+        "disk.sync = '200us'",
+        "checkpoint.tolerated-failures = <<0|1|1000>>",
+    ],
+    "adaptive interval", 1: [
+        "checkpoint.adaptive = { min = '200ms', max = '2s' }",
+        "fault += { at = 'storm', times = 4, crash.who = 'worker' }",
+    ],
+    "quick detection", 2, "zombie-refused": [
+        "cluster.heartbeat-interval = '250ms'",
+        "cluster.<<heartbeat-timeout = '1500ms'|detector = 'phi'>>",
+    ],
+    "short transactions", 1, "isolate": [
+        "sink.transaction-timeout = '8s'",
+        "assume = ['outage-below-transaction-timeout']",
+        "fault += { at = 'storm', isolate = { who = 'receiver', for = '2s..10s' } }",
+    ],
+    "slow restore", 1, "restore-times-out":
+        ["cluster.restore-bandwidth = '5kB/s'", "cluster.deploy-timeout = '4s'"],
+};
+
+const OPERATION: &[ClusterOption] = options! {
+    "none", 4: [],
+    "rebalance", 1, "rebalanced": [
+        "operation += { at = '20%..40%', rebalance.workers = 1 }",
+        "operation += { at = '50%..80%', rebalance.workers = 2 }",
+    ],
+    "one executor", 1, "rebalanced": [] => use_one_executor,
+    "leave and join", 1, "departed-still-used": [
+        "operation += { at = '20%..50%', leave.who = 'supervisor-2' }",
+        "operation += { at = '60%..90%', join.who = 'supervisor-2' }",
+    ],
+    "savepoints", 2, "savepoint-subsumes": [
+        "operation += { at = '20%..50%', savepoint = {} }",
+        "operation += { at = '40%..70%', savepoint = {} }",
+    ],
+    "stop", 2:
+        ["operation += { at = '85%..95%', <<|patience = '300ms', >>stop-with-savepoint = {} }"],
+    "deactivate", 1, "deactivation-forgotten": [
+        "operation += { at = '20%..40%', deactivate = {} }",
+        "operation += { at = '70%..90%', activate = {} }",
+    ],
+    "upgrade", 2: [] => upgrade,
+    "rescale", 2: [] => rescale,
+};
+
+fn use_one_executor(draft: &mut Draft<'_>) {
+    let all = components(draft, |_| true);
+    let component = draft.pick(&all);
+    draft.add("operation", &format!("{{ at = '20%..70%', rebalance.executors.{component} = 1 }}"));
+}
+
+fn rescale(draft: &mut Draft<'_>) {
+    // The boundaries of a range are for one number of tasks.
+    let is_scalable = |component: &Component| {
+        let has_range =
+            component.inputs.iter().any(|input| matches!(input.grouping, Grouping::Range { .. }));
+        (component.has_state() || component.inputs.is_empty()) && !has_range
+    };
+    for component in components(draft, is_scalable) {
+        let tasks = draft.between(1, 4);
+        draft.set(&format!("rescaled-from.{component}"), tasks);
+    }
+}
+
+/// Upgrades the job with another parallelism. A generated topology also gets one component renamed,
+/// which loses its state or offsets.
+fn upgrade(draft: &mut Draft<'_>) {
+    let all = components(draft, |component| component.is_keyed() || component.inputs.is_empty());
+    let (mut name, mut keys) = (draft.pick(&all).clone(), String::new());
+    let graph = draft.job.settings.get("topology.settings.components");
+    if let Some(graph) = graph {
+        let rename = |graph: String, end| {
+            graph.replace(&format!("'{name}{end}"), &format!("'z-{name}{end}"))
+        };
+        let graph = ['\'', ':'].into_iter().fold(graph.clone(), rename);
+        keys = format!(", ignore-unclaimed-state = true, settings.components = {graph}");
+        name.insert_str(0, "z-");
+        draft.set("allow-hazards", "['upgrade']");
+    }
+    let upgrade = format!("{{ parallelism.{name} = {}{keys} }}", draft.between(1, 4));
+    draft.set("operation", format!("[{{ at = '30%..60%', upgrade = {upgrade} }}]"));
+}
+
+const OTHER_JOBS: &[ClusterOption] = options! {
+    "none", 11: [],
+    "submitted", 1, "other-workers-killed": [
+        "submit += { scenario = 'word-count', at = '5%..40%', settings = [ \
+         'recovery=<<checkpoints|micro-batches|changelog>>', 'input.words.count=90', \
+         'input.rate=30/s'], operation = [<<|{ at = '20%..90%', kill = {} }>>] }",
+    ],
+};

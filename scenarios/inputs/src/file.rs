@@ -1,0 +1,179 @@
+//! Input files, read in chunks of whole lines.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+use stormglass_api::component::Record;
+use stormglass_api::log::SegmentStore;
+use stormglass_format::problem::{Diagnostic, SourceLocation};
+use stormglass_sim::settings::suggest;
+
+pub mod csv;
+pub(crate) mod fields;
+pub(crate) mod jsonl;
+
+/// Number of bytes that are read at once, unless a row is longer.
+const CHUNK_BYTES: usize = 1 << 16;
+
+/// Appends the given number of bytes from a file, or fewer at its end. Returns their number, or the
+/// cause of a failure.
+pub type ReadBytes = Box<dyn FnMut(usize, &mut Vec<u8>) -> Result<usize, String>>;
+
+/// Function that opens a file named in a scenario, or returns an error message.
+/// `catalog::file` of `stormglass-scenarios` loads the shipped files.
+pub type Loader<'a> = dyn Fn(&str) -> Result<InputFile, String> + 'a;
+
+/// An open file that a scenario names.
+pub struct InputFile {
+    pub reader: ReadBytes,
+    /// Takes the records of the file. With `None` they stay in memory.
+    pub store: Option<Arc<dyn SegmentStore>>,
+}
+
+impl InputFile {
+    /// Creates a file with this text.
+    pub fn from_text(text: impl Into<Cow<'static, str>>) -> InputFile {
+        let (text, mut start) = (text.into(), 0);
+        let reader: ReadBytes = Box::new(move |wanted, bytes| {
+            let rest = &text.as_bytes()[start..];
+            let count = wanted.min(rest.len());
+            bytes.extend_from_slice(&rest[..count]);
+            start += count;
+            Ok(count)
+        });
+        InputFile { reader, store: None }
+    }
+
+    /// Reads the whole file. `name` appears in the error.
+    ///
+    /// # Errors
+    /// If it cannot be read, or is not UTF-8.
+    pub fn into_text(mut self, name: &str) -> Result<String, String> {
+        let mut bytes = Vec::new();
+        (self.reader)(usize::MAX, &mut bytes)
+            .and_then(|_| String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text".into()))
+            .map_err(|error| format!("cannot read `{name}`: {error}"))
+    }
+}
+
+/// Lines of a file. Only the last chunk can end with an empty line.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Chunk<'a> {
+    pub(crate) text: &'a str,
+    /// Number of the first line, from 1.
+    pub(crate) line: usize,
+    pub(crate) is_last: bool,
+}
+
+impl Chunk<'_> {
+    /// Returns the place in the file of some bytes of the chunk.
+    pub(crate) fn locate(self, bytes: Range<usize>) -> SourceLocation {
+        let place = SourceLocation::from_range(self.text, bytes);
+        SourceLocation { line: self.line + place.line - 1, ..place }
+    }
+}
+
+/// Turns the lines of a file into records.
+pub(crate) trait RecordParser {
+    /// Appends the records of a chunk until there are `limit`. Returns the number of bytes used.
+    /// The next chunk begins with the others.
+    fn parse(
+        &mut self,
+        chunk: Chunk<'_>,
+        limit: usize,
+        records: &mut Vec<Record>,
+    ) -> Result<usize, Diagnostic>;
+}
+
+/// The records of a file, up to a limit or the first error.
+pub(crate) struct FileRecords<'a> {
+    name: &'a str,
+    /// `None` after the last chunk.
+    reader: Option<ReadBytes>,
+    parser: &'a mut dyn RecordParser,
+    /// Bytes that are not parsed yet, and the number of their first line.
+    unparsed: Vec<u8>,
+    line: usize,
+    remaining: usize,
+    parsed: VecDeque<Record>,
+    pub(crate) error: Option<Diagnostic>,
+}
+
+impl<'a> FileRecords<'a> {
+    pub(crate) fn new(
+        name: &'a str,
+        reader: ReadBytes,
+        parser: &'a mut dyn RecordParser,
+        limit: usize,
+    ) -> Self {
+        let (reader, unparsed, parsed) = (Some(reader), Vec::new(), VecDeque::new());
+        FileRecords {
+            name,
+            reader,
+            parser,
+            unparsed,
+            line: 1,
+            remaining: limit,
+            parsed,
+            error: None,
+        }
+    }
+
+    fn parse_chunk(&mut self, mut reader: ReadBytes) -> Result<(), Diagnostic> {
+        let unreadable =
+            |why: String| Diagnostic::new("", format!("cannot read `{}`: {why}", self.name));
+        let (wanted, bytes) = (CHUNK_BYTES.max(self.unparsed.len()), &mut self.unparsed);
+        let is_last = reader(wanted, bytes).map_err(unreadable)? < wanted;
+        if self.line == 1 && bytes.starts_with("\u{feff}".as_bytes()) {
+            bytes.drain(..3);
+        }
+        let line_at = |at: usize| self.line + memchr::memchr_iter(b'\n', &bytes[..at]).count();
+        let end = if is_last { bytes.len() } else { end_of_last_row(bytes) };
+        let text = str::from_utf8(&bytes[..end]).map_err(|error| {
+            let line = line_at(error.valid_up_to());
+            unreadable(format!("line {line} is not UTF-8 text")).help("save the file as UTF-8")
+        })?;
+        let mut records = Vec::from(std::mem::take(&mut self.parsed));
+        let used = match end {
+            0 if !is_last => 0,
+            _ => self.parser.parse(
+                Chunk { text, line: self.line, is_last },
+                self.remaining,
+                &mut records,
+            )?,
+        };
+        (self.line, self.remaining) = (line_at(used), self.remaining - records.len());
+        bytes.drain(..used);
+        (self.parsed, self.reader) =
+            (records.into(), (!is_last && self.remaining > 0).then_some(reader));
+        Ok(())
+    }
+}
+
+/// Returns the length up to the end of the last complete line that is not blank.
+fn end_of_last_row(bytes: &[u8]) -> usize {
+    match bytes[..memchr::memrchr(b'\n', bytes).unwrap_or(0)].trim_ascii_end().len() {
+        0 => 0,
+        end => end + memchr::memchr(b'\n', &bytes[end..]).map_or(0, |at| at + 1),
+    }
+}
+
+impl Iterator for FileRecords<'_> {
+    type Item = Record;
+
+    #[inline]
+    fn next(&mut self) -> Option<Record> {
+        while self.parsed.is_empty() {
+            let reader = self.reader.take()?;
+            self.error = self.parse_chunk(reader).err();
+        }
+        self.parsed.pop_front()
+    }
+}
+
+/// Returns the error message for a missing file, with a suggestion from `known`.
+pub fn no_such_file<'a>(name: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
+    format!("there is no file `{name}`; {}", suggest(name, known, "files"))
+}

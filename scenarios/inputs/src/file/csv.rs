@@ -1,0 +1,373 @@
+//! CSV files as spreadsheets, data frames and databases write them, read by their header.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
+use stormglass_api::component::csv::{CsvFields, RecordLayout};
+use stormglass_api::component::{Record, RecordText};
+use stormglass_format::problem::Diagnostic;
+use stormglass_sim::settings::suggest;
+
+use crate::file::fields::{RecordFields, TIMESTAMP_HELP};
+use crate::file::{Chunk, RecordParser};
+
+#[cfg(test)]
+mod tests;
+
+/// A row of a file, without its line end.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CsvRow<'a> {
+    /// The line on which the row begins, counted from 1.
+    pub line: usize,
+    /// The row as it is written. A quoted field can contain line breaks.
+    pub text: &'a str,
+    has_quote: bool,
+    /// Whether a quote is not closed. The row then ends with its first line.
+    has_open_quote: bool,
+}
+
+impl<'a> CsvRow<'a> {
+    /// Returns the values, without quotes and surrounding white space.
+    pub fn values(&self) -> Vec<String> {
+        CsvFields::new(self.text).map(|value| value.unwrap_or_default().trim().into()).collect()
+    }
+
+    fn raw_fields(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        let mut fields = CsvFields::new(self.text);
+        std::iter::from_fn(move || fields.next_raw())
+    }
+}
+
+/// A file with a header. It iterates over the rows after the header, including empty lines.
+pub struct CsvFile<'a> {
+    name: &'a str,
+    chunk: Chunk<'a>,
+    header: CsvRow<'a>,
+    rest: &'a str,
+    next_line: usize,
+    /// Built for the first quote.
+    reader: Option<Reader>,
+}
+
+impl<'a> Iterator for CsvFile<'a> {
+    type Item = CsvRow<'a>;
+
+    fn next(&mut self) -> Option<CsvRow<'a>> {
+        let bytes = Some(self.rest.as_bytes()).filter(|rest| !rest.is_empty())?;
+        let found = memchr::memchr2(b'\n', b'"', bytes);
+        let mut text = found.map_or(self.rest, |at| &self.rest[..=at]);
+        let (line, mut has_open_quote, has_quote) = (self.next_line, false, text.ends_with('"'));
+        // Only a quote can make a row longer than its first line.
+        if has_quote {
+            match self.quoted_row() {
+                None if !self.chunk.is_last => return None,
+                Some(row) if is_one_row(row) => text = row,
+                _ => (text, has_open_quote) = (self.rest.split_inclusive('\n').next()?, true),
+            }
+            self.next_line += text.trim_end_matches('\n').matches('\n').count();
+        }
+        self.next_line += 1;
+        self.rest = &self.rest[text.len()..];
+        let text =
+            text.strip_suffix('\n').map_or(text, |line| line.strip_suffix('\r').unwrap_or(line));
+        Some(CsvRow { line, text, has_quote, has_open_quote })
+    }
+}
+
+/// Whether lines are one row. A stray quote would swallow all rows up to the next quoted field.
+fn is_one_row(row: &str) -> bool {
+    let mut fields = CsvFields::new(row.trim_end());
+    let is_closed = |field: &str| !field.starts_with('"') || field.ends_with('"');
+    !row.trim_end().contains('\n')
+        || row.matches('"').count().is_multiple_of(2)
+            && std::iter::from_fn(|| fields.next_raw()).all(is_closed)
+}
+
+impl<'a> CsvFile<'a> {
+    /// Reads the header, which is the first line that is not empty. `name` appears in errors.
+    ///
+    /// # Errors
+    /// If the file is empty.
+    pub fn new(name: &'a str, text: &'a str) -> Result<CsvFile<'a>, Diagnostic> {
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let mut file = CsvFile::of_chunk(name, Chunk { text, line: 1, is_last: true });
+        file.read_header().map(|_| file)
+    }
+
+    fn of_chunk(name: &'a str, chunk: Chunk<'a>) -> CsvFile<'a> {
+        CsvFile {
+            name,
+            chunk,
+            header: CsvRow::default(),
+            rest: chunk.text,
+            next_line: chunk.line,
+            reader: None,
+        }
+    }
+
+    /// Returns false if the header ends in a later chunk.
+    fn read_header(&mut self) -> Result<bool, Diagnostic> {
+        let header = self.find(|row| !row.text.trim().is_empty());
+        if header.is_none() && self.chunk.is_last {
+            let problem = Diagnostic::new("", format!("`{}` is empty", self.name));
+            return Err(problem.help("it needs a header line and at least one row"));
+        }
+        self.header = header.unwrap_or_default();
+        Ok(header.is_some())
+    }
+
+    /// Returns the row with the names of the columns.
+    pub fn header(&self) -> CsvRow<'a> {
+        self.header
+    }
+
+    /// Returns the next row with its line end, or `None` if one of its quotes is not closed.
+    fn quoted_row(&mut self) -> Option<&'a str> {
+        let (mut values, mut ends, mut length) = ([0; 256], [0; 16], 0);
+        let build = || ReaderBuilder::new().terminator(Terminator::Any(b'\n')).build();
+        let reader = self.reader.get_or_insert_with(build);
+        reader.reset();
+        loop {
+            // The last row may lack its line end.
+            let input = &self.rest.as_bytes()[length..];
+            let is_last = input.is_empty();
+            let input = if is_last { b"\n" } else { input };
+            let (result, read, ..) = reader.read_record(input, &mut values, &mut ends);
+            length += if is_last { 0 } else { read };
+            match result {
+                ReadRecordResult::Record => return Some(&self.rest[..length]),
+                ReadRecordResult::InputEmpty if is_last => return None,
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns an error that points to a field of a row, or to its end if it has no such field.
+    pub fn error_at(&self, row: CsvRow<'a>, field: usize, message: String) -> Diagnostic {
+        let lines_before = self.chunk.text.split_inclusive('\n').take(row.line - self.chunk.line);
+        let before: usize = row.raw_fields().take(field).map(|field| field.len() + 1).sum();
+        let start = lines_before.map(str::len).sum::<usize>() + before.min(row.text.len());
+        let end = start + row.raw_fields().nth(field).map_or(0, str::len);
+        Diagnostic::new(self.name, message).at(self.chunk.locate(start..end))
+    }
+
+    /// Checks that a row has `width` values.
+    ///
+    /// # Errors
+    /// If it has another number, or a quote is not closed.
+    pub fn check_width(&self, row: CsvRow<'a>, width: usize) -> Result<(), Diagnostic> {
+        self.check_quotes(row)?;
+        let found = match row.has_quote {
+            true => row.raw_fields().count(),
+            false => 1 + memchr::memchr_iter(b',', row.text.as_bytes()).count(),
+        };
+        if found == width {
+            return Ok(());
+        }
+        let message =
+            format!("line {} has {found} values, but there are {width} columns", row.line);
+        let help = match found < width {
+            true => "separate all values by commas, also the empty ones",
+            false => "put a value that contains a comma between double quotes",
+        };
+        Err(self.error_at(row, found.min(width), message).help(help))
+    }
+
+    fn check_quotes(&self, row: CsvRow<'a>) -> Result<(), Diagnostic> {
+        if !row.has_open_quote {
+            return Ok(());
+        }
+        let last = row.raw_fields().count() - 1;
+        let problem = self.error_at(row, last, "this quote is not closed".into());
+        Err(problem.help("end the value with a quote, and write a quote within it as \"\""))
+    }
+
+    /// Returns the position of each of `columns` in the rows, or `None` if the header has other
+    /// names for them and they are taken in the order of the file.
+    fn find_columns(&self, columns: &[String]) -> Result<Option<Vec<usize>>, Diagnostic> {
+        let names = self.header.values();
+        let position = |column: &String| {
+            let exact = names.iter().position(|name| name == column);
+            let is_free = |name: &String| !columns.contains(name);
+            exact.or_else(|| {
+                names.iter().position(|name| name.eq_ignore_ascii_case(column) && is_free(name))
+            })
+        };
+        let found: Vec<Option<usize>> = columns.iter().map(position).collect();
+        let help = format!("begin the file with a header that has the names {}", columns.join(","));
+        let error = |field, message| Err(self.error_at(self.header, field, message).help(&help));
+        for at in found.iter().flatten() {
+            if let Some(again) = (at + 1..names.len()).find(|other| names[*other] == names[*at]) {
+                return error(again, format!("the header has the column `{}` twice", names[*at]));
+            }
+        }
+        let Some(missing) = found.iter().position(Option::is_none) else {
+            return Ok(Some(found.into_iter().flatten().collect()));
+        };
+        let names_none = found.iter().all(Option::is_none);
+        let is_value = |name: &String| {
+            name.starts_with(|first: char| first.is_ascii_digit() || first == '-')
+                && !name.contains(char::is_alphabetic)
+        };
+        if let Some(at) = names.iter().position(is_value).filter(|_| names_none) {
+            return error(at, format!("the header has the value `{}` for a name", names[at]));
+        }
+        if names.iter().any(|name| name.contains([';', '\t', '\r'])) {
+            let problem = self.error_at(self.header, 0, "this header has other separators".into());
+            return Err(problem.help("export the file with commas, and line ends of LF or CRLF"));
+        }
+        // A header of one word, such as `record`, names no columns.
+        let is_word =
+            |name: &String| name.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
+        let is_anonymous = names_none && matches!(&names[..], [only] if is_word(only));
+        let is_unrelated = |(name, column): &(&String, &String)| {
+            let (name, column) = (name.to_lowercase(), column.to_lowercase());
+            !name.contains(&column) && !column.contains(&name)
+        };
+        // One unrelated name among related ones cannot be a swap of two columns.
+        let unrelated = names.iter().zip(columns).filter(is_unrelated).count();
+        let is_renamed = names.len() == columns.len()
+            && unrelated <= usize::from(!names_none)
+            && !names.iter().any(String::is_empty);
+        if is_anonymous || is_renamed {
+            return Ok(None);
+        }
+        error(names.len(), format!("there is no column `{}`", columns[missing]))
+    }
+
+    /// Returns the position of each column that `named` has.
+    fn find_named<'n>(
+        &self,
+        named: RecordFields<'n>,
+    ) -> Result<BTreeMap<&'n str, usize>, Diagnostic> {
+        let (names, mut positions) = (self.header.values(), BTreeMap::new());
+        for (setting, column) in named.names() {
+            let exact = names.iter().position(|name| name.as_str() == column);
+            let any_case = || names.iter().position(|name| name.eq_ignore_ascii_case(column));
+            let Some(at) = exact.or_else(any_case) else {
+                let message = format!("there is no column `{column}`, which `csv.{setting}` names");
+                let help = suggest(column, names.iter().map(String::as_str), "columns");
+                return Err(self.error_at(self.header, names.len(), message).help(help));
+            };
+            positions.insert(column, at);
+        }
+        Ok(positions)
+    }
+
+    /// Finds the columns that `layout` and `named` ask for.
+    fn columns<'n>(
+        &self,
+        layout: Option<&RecordLayout>,
+        named: RecordFields<'n>,
+    ) -> Result<CsvColumns<'n>, Diagnostic> {
+        let positions = self.find_named(named)?;
+        let (order, width) = match layout {
+            Some(RecordLayout::Columns(columns) | RecordLayout::UncheckedColumns(columns)) => {
+                match self.find_columns(columns)? {
+                    Some(order) => (Some(order), self.header.raw_fields().count()),
+                    None => (None, columns.len()),
+                }
+            }
+            Some(RecordLayout::Tables(tables))
+                if self.header.raw_fields().count() > 1
+                    && self.check_table(self.header, tables).is_ok() =>
+            {
+                let problem =
+                    self.error_at(self.header, 0, "the header is a row of a table".into());
+                return Err(problem.help("begin the file with a header, such as the line `record`"));
+            }
+            Some(RecordLayout::Tables(_)) | None => (None, 0),
+        };
+        let order = order.filter(|order| !order.iter().copied().eq(0..width));
+        Ok(CsvColumns { positions, order, width })
+    }
+
+    fn check_table(&self, row: CsvRow<'a>, tables: &[String]) -> Result<(), Diagnostic> {
+        self.check_quotes(row)?;
+        let name = CsvFields::new(row.text).next().flatten().unwrap_or_default();
+        if tables.iter().any(|table| *table == name) {
+            return Ok(());
+        }
+        let message = format!("several tables read this file, and `{name}` is none of them");
+        let known = suggest(&name, tables.iter().map(String::as_str), "tables");
+        let help = format!("begin each row with the name of its table; {known}");
+        Err(self.error_at(row, 0, message).help(help))
+    }
+}
+
+/// The columns of a file, as its header shows them.
+pub(crate) struct CsvColumns<'a> {
+    /// Position of each of the [`RecordFields`].
+    positions: BTreeMap<&'a str, usize>,
+    /// Position of each column of the layout, unless rows stay as they are.
+    order: Option<Vec<usize>>,
+    width: usize,
+}
+
+/// Turns rows into records with the fields that `layout` asks for. Without a layout, each row is a
+/// record as it is written.
+pub(crate) struct CsvParser<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) layout: Option<RecordLayout>,
+    pub(crate) named: RecordFields<'a>,
+    /// `None` before the header.
+    pub(crate) columns: Option<CsvColumns<'a>>,
+}
+
+/// Fails if a column is missing, a row does not fit the layout, or a timestamp cannot be parsed.
+impl RecordParser for CsvParser<'_> {
+    fn parse(
+        &mut self,
+        chunk: Chunk<'_>,
+        limit: usize,
+        records: &mut Vec<Record>,
+    ) -> Result<usize, Diagnostic> {
+        let (mut file, layout, named) =
+            (CsvFile::of_chunk(self.name, chunk), self.layout.as_ref(), self.named);
+        if self.columns.is_none() && file.read_header()? {
+            self.columns = Some(file.columns(layout, named)?);
+        }
+        let Some(CsvColumns { ref positions, ref order, width }) = self.columns else {
+            return Ok(0);
+        };
+        let block = Arc::new(chunk.text.to_string());
+        while records.len() < limit
+            && let start = block.len() - file.rest.len()
+            && let Some(row) = file.next()
+        {
+            // An empty line is a null if there is one column, and a malformed row for a spout that
+            // handles these, unless it ends the file.
+            let is_checked =
+                matches!(layout, Some(RecordLayout::Columns(_) | RecordLayout::Tables(_)));
+            if row.text.is_empty()
+                && width != 1
+                && (is_checked || file.rest.trim_start().is_empty())
+            {
+                continue;
+            }
+            match layout {
+                Some(RecordLayout::Columns(_)) => file.check_width(row, width)?,
+                Some(RecordLayout::Tables(tables)) => file.check_table(row, tables)?,
+                Some(RecordLayout::UncheckedColumns(_)) | None => {}
+            }
+            let mut record = RecordText::part_of(&block, start..start + row.text.len())
+                .unwrap_or_else(|| row.text.into());
+            if let Some(order) = order
+                && let fields = row.raw_fields().collect::<Vec<_>>()
+                && fields.len() == width
+            {
+                record = order.iter().map(|at| fields[*at]).collect::<Vec<_>>().join(",").into();
+            }
+            let value_of = |name: &str| -> Option<String> {
+                CsvFields::new(row.text).nth(positions[name]).flatten().map(Cow::into_owned)
+            };
+            records.push(named.record(record, &value_of).map_err(|message| {
+                let column = named.timestamp.map_or(0, |name| positions[name]);
+                file.error_at(row, column, message).help(TIMESTAMP_HELP)
+            })?);
+        }
+        Ok(chunk.text.len() - file.rest.len())
+    }
+}

@@ -1,0 +1,111 @@
+//! Files as real programs write them.
+
+use stormglass_api::component::csv::RecordLayout;
+
+use super::CsvParser;
+use crate::file::fields::RecordFields;
+use crate::file::{FileRecords, InputFile};
+
+/// Returns the records joined by `|`, or the place and the message of the error.
+fn read(text: &str, layout: Option<&RecordLayout>) -> String {
+    let named = RecordFields::default();
+    let mut parser = CsvParser { name: "in.csv", layout: layout.cloned(), named, columns: None };
+    let mut records = FileRecords::new(
+        "in.csv",
+        InputFile::from_text(text.to_string()).reader,
+        &mut parser,
+        usize::MAX,
+    );
+    let texts = Vec::from_iter(records.by_ref().map(|record| record.text.to_string()));
+    match records.error {
+        None => texts.join("|"),
+        Some(problem) => {
+            let place = problem.location.expect("it points into the file");
+            assert!(problem.source == "in.csv" && problem.help.is_some());
+            format!("{}:{}: {}", place.line, place.column, problem.message)
+        }
+    }
+}
+
+fn names(names: &[&str]) -> Vec<String> {
+    names.iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn columns_are_found_by_name() {
+    let layout = RecordLayout::Columns(names(&["k", "s"]));
+    for (file, records) in [
+        // Excel, pandas, R and psql.
+        (
+            "\u{feff}K,S\r\n1,\"a\r\nb\"\r\n2,\"\"\"c\"\", d\"\r\n\r\n",
+            "1,\"a\r\nb\"|2,\"\"\"c\"\", d\"",
+        ),
+        (",k,s\n0,1,a\n1,2,\n", "1,a|2,"),
+        ("\"\",\"s\",\"k\"\n\"1\",\"a,b\",7", "7,\"a,b\""),
+        ("s,extra,k\n\"\",x,1\n\n,y,\"2\"", "1,\"\"|\"2\","),
+        ("k,s\n1,5\" disk\n2,b\n", "1,5\" disk|2,b"),
+        // Other names for the same columns.
+        ("k,text\n1,a\n", "1,a"),
+        ("record\n1,a\n", "1,a"),
+        // Errors.
+        ("k\n1\n", "1:2: there is no column `s`"),
+        ("text,k\na,1\n", "1:7: there is no column `s`"),
+        ("alice,login\nbob,logout\n", "1:12: there is no column `k`"),
+        ("k,s\n1,\"a\n2,\"b\n", "2:3: this quote is not closed"),
+        (",s\n0,a\n", "1:3: there is no column `k`"),
+        ("k;s\n1;a\n", "1:1: this header has other separators"),
+        ("k,s,k\n1,a,2\n", "1:5: the header has the column `k` twice"),
+        ("1,a\n2,b\n", "1:1: the header has the value `1` for a name"),
+        ("k,s\n1,\"a\nb\"\n2\n", "4:2: line 4 has 1 values, but there are 2 columns"),
+        ("k,s\n1,a,b\n", "2:5: line 2 has 3 values, but there are 2 columns"),
+        ("k,s\n1,\"a\n2,b\n", "2:3: this quote is not closed"),
+        ("k,s\n1,\"a\n2,\"b\"\n", "2:3: this quote is not closed"),
+    ] {
+        assert_eq!(read(file, Some(&layout)), records, "{file:?}");
+    }
+}
+
+#[test]
+fn a_row_can_be_longer_than_the_buffers() {
+    let row = format!("{}\"{}\n\"", ",".repeat(100), "é".repeat(1_000));
+    assert_eq!(read(&format!("header\n{row}\n{row}"), None), format!("{row}|{row}"));
+}
+
+#[test]
+fn an_empty_line_is_null_in_a_single_column() {
+    assert_eq!(read("k\n1\n\n2\n\n", Some(&RecordLayout::Columns(names(&["k"])))), "1||2|");
+}
+
+#[test]
+fn malformed_rows_reach_a_spout_that_handles_them() {
+    let file = "s,k\na,1\n\n\"broken\nb,2\n\n";
+    assert_eq!(read(file, None), "a,1||\"broken|b,2");
+    let layout = RecordLayout::UncheckedColumns(names(&["k", "s"]));
+    assert_eq!(read(file, Some(&layout)), "1,a||\"broken|2,b");
+}
+
+#[test]
+fn a_row_of_no_table_is_refused() {
+    let layout = RecordLayout::Tables(names(&["a", "b"]));
+    assert_eq!(read("record\na,1\n\"b\",1,2\n\n", Some(&layout)), "a,1|\"b\",1,2");
+    assert_eq!(read("a,1\nb,2\n", Some(&layout)), "1:1: the header is a row of a table");
+    let refusal = "2:1: several tables read this file, and `A` is none of them";
+    assert_eq!(read("record\nA,1\n", Some(&layout)), refusal);
+}
+
+#[test]
+fn chunks_have_no_visible_borders() {
+    let layout = RecordLayout::UncheckedColumns(names(&["a", "b"]));
+    let rows = ["1,\"ä\n\nö\"", "", "", "2,\"\"\"\"", "3,€"];
+    // The end of the first chunk falls on each byte of these rows.
+    for length in 65_490..65_540 {
+        let first = format!("0,{}", "x".repeat(length));
+        let text = format!("a,b\r\n{first}\r\n{}\r\n\r\n", rows.join("\r\n"));
+        assert!(read(&text, Some(&layout)) == format!("{first}|{}", rows.join("|")), "{length}");
+        let open = read(
+            &format!("{text}4,\"\n{first}\n"),
+            Some(&RecordLayout::Columns(names(&["a", "b"]))),
+        );
+        assert_eq!(open, "11:3: this quote is not closed");
+    }
+}

@@ -1,0 +1,82 @@
+//! Files of JSON lines: each line that is not empty is a record.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::value::RawValue;
+use stormglass_api::component::{Record, Spout};
+use stormglass_format::problem::Diagnostic;
+use stormglass_sim::settings::suggest;
+
+use crate::file::fields::{RecordFields, TIMESTAMP_HELP};
+use crate::file::{Chunk, RecordParser};
+
+/// Returns the contents of a string, `None` for null, and any other value as it is written.
+fn text_of(json: &str) -> Option<String> {
+    serde_json::from_str::<Option<String>>(json).unwrap_or_else(|_| Some(json.to_string()))
+}
+
+/// Function that turns the record of a line into the one that spouts read.
+type RecordConverter<'a> = dyn Fn(Record) -> Result<Record, String> + 'a;
+
+/// Turns the lines of the file `name` into records.
+pub(crate) struct JsonlParser<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) readers: &'a [&'a dyn Spout],
+    pub(crate) named: RecordFields<'a>,
+    pub(crate) convert: &'a RecordConverter<'a>,
+    /// The names of all fields so far, if any is `named`.
+    pub(crate) seen: BTreeSet<String>,
+}
+
+/// Fails if one of the `readers` refuses a record, or a timestamp cannot be parsed.
+impl RecordParser for JsonlParser<'_> {
+    fn parse(
+        &mut self,
+        chunk: Chunk<'_>,
+        limit: usize,
+        records: &mut Vec<Record>,
+    ) -> Result<usize, Diagnostic> {
+        let JsonlParser { name, readers, named, convert, ref mut seen } = *self;
+        let (text, wanted) = (chunk.text, named.names());
+        let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
+        for (index, line) in lines.take(limit) {
+            let error = |message: String, help: &str| {
+                let start: usize = text.split_inclusive('\n').take(index).map(str::len).sum();
+                let place = chunk.locate(start..start + line.len());
+                Diagnostic::new(name, message).at(place).help(help)
+            };
+            // A line that is no object has no fields. Its readers decide whether that is an error.
+            let fields: BTreeMap<String, &RawValue> = match wanted.is_empty() {
+                true => BTreeMap::new(),
+                false => serde_json::from_str(line).unwrap_or_default(),
+            };
+            let value_of = |field: &str| -> Option<String> { text_of(fields.get(field)?.get()) };
+            let record = named.record(line, &value_of).map_err(|why| error(why, TIMESTAMP_HELP))?;
+            let help = "write one JSON object per line, whose fields fit the declared columns";
+            let record = convert(record).map_err(|why| error(why, help))?;
+            if let Some(why) = readers.iter().find_map(|spout| spout.check_record(&record).err()) {
+                return Err(error(why.0, help));
+            }
+            seen.extend(fields.into_keys());
+            records.push(record);
+        }
+        Ok(text.len())
+    }
+}
+
+impl JsonlParser<'_> {
+    /// Checks that each named field was in some record.
+    pub(crate) fn finish(self) -> Result<(), Diagnostic> {
+        let JsonlParser { name, named, seen, .. } = self;
+        if let Some((setting, field)) =
+            named.names().into_iter().find(|(_, field)| !seen.contains(*field))
+        {
+            let message = format!(
+                "no record of `{name}` has the field `{field}`, which `jsonl.{setting}` names"
+            );
+            let help = suggest(field, seen.iter().map(String::as_str), "fields");
+            return Err(Diagnostic::new("", message).help(help));
+        }
+        Ok(())
+    }
+}

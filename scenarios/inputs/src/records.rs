@@ -1,0 +1,295 @@
+//! Inputs: the generated or loaded records of a run, each with its arrival time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use smol_str::SmolStr;
+use stormglass_api::component::{Record, Spout};
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::log::{InputLog, PartitionWriter, SegmentStore};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{InputSettings, InputSource, MAX_RECORDS, Scenario};
+use stormglass_sim::draw::{RandomStream, Rng};
+use stormglass_sim::hash::{Digest, Mixer, fingerprint};
+use stormglass_sim::settings::suggest;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Rate;
+use stormglass_topologies::Registry;
+
+use crate::file::csv::CsvParser;
+use crate::file::fields::RecordFields;
+use crate::file::jsonl::JsonlParser;
+use crate::file::{InputFile, Loader};
+
+mod irregularities;
+mod tables;
+#[cfg(test)]
+mod tests;
+mod zipf;
+
+use crate::file::{FileRecords, RecordParser};
+pub use irregularities::retention;
+use irregularities::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
+use tables::{TableCsvParser, TopicTable};
+pub use zipf::{Zipf, word};
+
+/// Builds the input log of a seed. The rows of a CSV file do not depend on the seed.
+///
+/// # Errors
+/// If a file is missing, has no rows, or does not fit the spouts that read it.
+pub fn for_input(
+    scenario: &Scenario,
+    seed: u64,
+    loader: &Loader<'_>,
+) -> Result<InputLog, Diagnostic> {
+    let registry = Registry::default();
+    for_topic(scenario, "input", &scenario.input, &[], &registry, seed, loader)
+}
+
+/// Builds the records of the topic whose settings are under `key`. `readers` are the topic's
+/// spouts. Records to which they assign the same key go to the same partition.
+///
+/// # Errors
+/// See [`for_input`].
+pub fn for_topic(
+    scenario: &Scenario,
+    key: &str,
+    input: &InputSettings,
+    readers: &[&dyn Spout],
+    registry: &Registry,
+    seed: u64,
+    loader: &Loader<'_>,
+) -> Result<InputLog, Diagnostic> {
+    // Spouts read the changes that statements cause, not the statements.
+    let mut captured = scenario.topic_places().filter(|place| scenario.is_captured(place));
+    let is_captured = captured.any(|place| std::ptr::eq(place.settings, input));
+    let readers = if is_captured { &[] } else { readers };
+    let script = scenario.origin.script();
+    let table = script.and_then(|script| Some(TopicTable { script, table: script.table_at(key)? }));
+    build(&scenario.simulated_input(input), readers, table, registry, seed, loader).map_err(
+        |problem| {
+            if problem.location.is_some() {
+                return problem;
+            }
+            let path = match &input.source {
+                InputSource::Generator { .. } => "generator.name",
+                InputSource::Jsonl { .. } => "jsonl.file",
+                InputSource::Rows { .. } => "rows",
+                _ => "csv.file",
+            };
+            let located =
+                scenario.origin.error_at_value(&format!("{key}.{path}"), problem.message.clone());
+            Diagnostic { help: problem.help, ..located }
+        },
+    )
+}
+
+/// Builds the input log of a seed.
+///
+/// # Errors
+/// If a file cannot be read or has no rows.
+fn build(
+    input: &InputSettings,
+    readers: &[&dyn Spout],
+    table: Option<TopicTable<'_>>,
+    registry: &Registry,
+    seed: u64,
+    loader: &Loader<'_>,
+) -> Result<InputLog, Diagnostic> {
+    let max_rows = |limit: &Option<u64>| {
+        limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
+    };
+    let stamped = |nanos: u64, record: Option<Record>| match table {
+        Some(_) => Some(tables::stamped(record?, Instant(nanos))),
+        None => record,
+    };
+    let line_reader = table.map(TopicTable::line_reader);
+    let read_line = |record| match &line_reader {
+        Some(read) => read(record),
+        None => Ok(record),
+    };
+    let read_file = |name: &str, limit: &Option<u64>, parser: &mut dyn RecordParser| {
+        let InputFile { reader, store } = loader(name).map_err(|why| Diagnostic::new("", why))?;
+        let mut records = FileRecords::new(name, reader, parser, max_rows(limit));
+        let log = distribute(input, readers, seed, store, |at, _| stamped(at, records.next()));
+        // A mistake counts also in the rows that `input.for` leaves out.
+        records.by_ref().for_each(drop);
+        records.error.map_or(Ok(log), Err)
+    };
+    match &input.source {
+        InputSource::Csv { file, limit, key, timestamp, headers } => {
+            let mut layouts = readers.iter().filter_map(|spout| spout.record_layout());
+            let layout = layouts.next();
+            if layouts.any(|other| Some(other) != layout) {
+                let message = format!("the spouts that read `{file}` expect different columns");
+                let help = "give them the same `record_layout`, or a topic each";
+                return Err(Diagnostic::new("", message).help(help));
+            }
+            let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
+            let csv = CsvParser { name: file, layout, named, columns: None };
+            let log =
+                read_file(file, limit, &mut TableCsvParser { csv, table, json_columns: None })?;
+            if log.is_empty() {
+                let problem = Diagnostic::new("", format!("`{file}` has a header but no row"));
+                return Err(problem.help("it needs at least one row"));
+            }
+            Ok(log)
+        }
+        InputSource::Jsonl { file, limit, key, timestamp, headers } => {
+            let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
+            let mut parser = JsonlParser {
+                name: file,
+                readers,
+                named,
+                convert: &read_line,
+                seen: BTreeSet::new(),
+            };
+            let log = read_file(file, limit, &mut parser)?;
+            if log.is_empty() {
+                let problem = Diagnostic::new("", format!("`{file}` is empty"));
+                return Err(problem.help("it needs at least one line"));
+            }
+            parser.finish().map(|()| log)
+        }
+        InputSource::Rows { count, limit } => {
+            let Some(table) = table else {
+                let problem = Diagnostic::new("", "only the tables of a script get generated rows");
+                return Err(problem.help("set `topology.script`, or use `generator`"));
+            };
+            let rows = table.generate(input, *count as usize, seed)?;
+            let mut rows = rows.into_iter().take(max_rows(limit));
+            Ok(distribute(input, readers, seed, None, |_, _| rows.next()))
+        }
+        InputSource::Words { count, vocabulary, skew, shift } => {
+            let zipf = Zipf::new(*vocabulary, (skew * 1e6 + 0.5) as u32);
+            let words: Vec<SmolStr> = (0..*vocabulary).map(word).collect();
+            let mut rng = RandomStream::new(seed, &[fingerprint(b"words")]);
+            let mut shifts = RankRotation::new(*shift, *vocabulary, seed);
+            let mut remaining = *count;
+            let next_word = |nanos: u64, _: Root| {
+                remaining = remaining.checked_sub(1)?;
+                let rank = shifts.word_index(zipf.rank(rng.next_u64()), nanos);
+                Some(Record::new(Instant::ZERO, words[rank as usize].clone()))
+            };
+            Ok(distribute(input, readers, seed, None, next_word))
+        }
+        InputSource::Generator { name, limit } => {
+            let Some(generate) = registry.generator(name) else {
+                let problem = Diagnostic::new("", format!("unknown generator `{name}`"));
+                let names = registry.generators();
+                return Err(problem.help(suggest(name, names, "generators")));
+            };
+            let max_records = limit.unwrap_or(MAX_RECORDS + 1);
+            let mut remaining = max_records;
+            let next_record = |_: u64, at: Root| {
+                remaining = remaining.checked_sub(1)?;
+                Some(Record::new(Instant::ZERO, generate(seed, at)?))
+            };
+            let log = distribute(input, readers, seed, None, next_record);
+            if log.is_empty() || log.len() > MAX_RECORDS {
+                let what = if log.is_empty() { "makes no record" } else { "does not end" };
+                let problem = Diagnostic::new("", format!("generator `{name}` {what}"));
+                let help = format!("set `limit`: a run has 1 to {MAX_RECORDS} records");
+                return Err(problem.help(help));
+            }
+            Ok(log)
+        }
+        InputSource::Topic { from, .. } => {
+            Err(Diagnostic::new("", format!("only a run of `{from}` has the records of its topic")))
+        }
+    }
+}
+
+/// Returns a digest of all records, without their times of arrival.
+pub fn digest(log: &InputLog) -> Digest {
+    let mut hasher = Mixer::new();
+    for (number, partition) in (0..).zip(log.partitions.iter()) {
+        hasher.word(number);
+        for records in partition.origin().read(0..partition.origin().len()) {
+            for record in &*records {
+                hasher.text(0, record.text.as_bytes());
+                if let Some(key) = record.key() {
+                    hasher.text(1, key);
+                }
+                if record.timestamp() != (record.arrival.nanos() / 1_000_000) as i64 {
+                    hasher.text(2, &record.timestamp().to_le_bytes());
+                }
+                for (name, value) in record.headers() {
+                    hasher.text(3, name.as_bytes());
+                    hasher.text(4, value);
+                }
+            }
+        }
+    }
+    Digest(hasher.finish())
+}
+
+/// Returns the time from the start of the run until the last record arrives.
+pub fn duration(log: &InputLog) -> Span {
+    let ends = log.partitions.iter().filter_map(|partition| partition.arrivals().next_back());
+    ends.map(|last| last.since(Instant::ZERO)).max().unwrap_or_default()
+}
+
+/// Returns the arrival time of record `i`, counted from 0.
+pub fn arrival(rate: Rate, i: u64) -> Instant {
+    Instant::ZERO + rate.time_for(i + 1)
+}
+
+/// Distributes records over the partitions.
+///
+/// `next` returns each record, given its arrival in nanoseconds and its position. A partition ends
+/// when `next` returns `None` for it. A keyed record goes to the partition of the first record with
+/// that key. The record's own key takes precedence over one that a spout assigns, and so does
+/// its own time of arrival, unless that is zero.
+#[inline(never)]
+fn distribute(
+    input: &InputSettings,
+    readers: &[&dyn Spout],
+    seed: u64,
+    store: Option<Arc<dyn SegmentStore>>,
+    mut next: impl FnMut(u64, Root) -> Option<Record>,
+) -> InputLog {
+    let partitions = usize::from(input.partitions).max(1);
+    let mut logs = Vec::from_iter((0..partitions).map(|_| PartitionWriter::new(store.clone())));
+    let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
+    let mut poison = input.poison.map(|share| Poison::new(share, seed));
+    let mut partitioner = WeightedRoundRobin::new(partitions, &input.shares);
+    let until = input.lasting.map_or(u64::MAX, Span::as_nanos);
+    // Number of records generated so far, per partition.
+    let mut generated = vec![0_u64; partitions];
+    let mut partition_by_key = BTreeMap::new();
+    let mut partition_by_own_key: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
+    while let Some(partition) = partitioner.next() {
+        let nanos = arrivals.next();
+        let position = Root::new(Partition(partition as u16), generated[partition]);
+        // The record is changed in place, because each move of it would stall the processor.
+        let mut drawn = next(nanos, position);
+        let arrival = |record: &Record| {
+            if record.arrival == Instant::ZERO { nanos } else { record.arrival.0 }
+        };
+        let Some(record) = drawn.as_mut().filter(|record| arrival(record) <= until) else {
+            partitioner.end(partition);
+            continue;
+        };
+        record.arrival = Instant(arrival(record));
+        generated[partition] += 1;
+        let destination = match record.key() {
+            Some(key) => *partition_by_own_key.entry(key.to_vec()).or_insert(partition),
+            None => {
+                let mut spouts = (0_u32..).zip(readers);
+                let key =
+                    spouts.find_map(|(at, spout)| Some((at, spout.record_key(&record.text)?)));
+                key.map_or(partition, |key| *partition_by_key.entry(key).or_insert(partition))
+            }
+        };
+        if let Some(poison) = &mut poison {
+            poison.maybe_corrupt(&mut record.text);
+        }
+        if let Some(record) = drawn {
+            logs[destination].push(record);
+        }
+    }
+    let log = InputLog::from_iter(logs.into_iter().map(PartitionWriter::finish));
+    let repeats = input.repeats.map(|share| irregularities::repeats(&log.partitions, share, seed));
+    InputLog { is_unbounded: input.endless, ..log.with_repeats(repeats.unwrap_or_default()) }
+}

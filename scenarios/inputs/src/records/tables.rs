@@ -1,0 +1,133 @@
+//! Records for the tables of a script: generated ones, and those from files.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::component::Record;
+use stormglass_api::component::csv::{CsvFields, RecordLayout};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{InputSettings, ScenarioScript};
+use stormglass_sim::time::Instant;
+use stormglass_sql::{ColumnOrigin, SCRIPT_EPOCH, TableDescription};
+
+use super::irregularities::Arrivals;
+use crate::file::csv::CsvParser;
+use crate::file::{Chunk, RecordParser};
+
+/// A table of a script, for which a topic is filled.
+#[derive(Clone, Copy)]
+pub(super) struct TopicTable<'a> {
+    pub(super) script: &'a ScenarioScript,
+    pub(super) table: &'a TableDescription,
+}
+
+impl<'a> TopicTable<'a> {
+    /// Generates the records. They are spread over the arrivals of `count` records, so that event
+    /// time advances in step in all tables.
+    pub(super) fn generate(
+        self,
+        input: &InputSettings,
+        count: usize,
+        seed: u64,
+    ) -> Result<Vec<Record>, Diagnostic> {
+        let rows = self.script.script().generate_topic(self.table, seed, count);
+        let rows = rows.map_err(|error| self.script.locate(error))?;
+        let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
+        let arrivals: Vec<u64> = (0..count).map(|_| arrivals.next()).collect();
+        let initial = rows.iter().take_while(|row| row.is_initial).count();
+        let records = rows.iter().enumerate().map(|(at, row)| {
+            let slot = at.checked_sub(initial).map(|at| at * count / (rows.len() - initial));
+            let arrival = Instant(slot.map_or(1, |slot| arrivals[slot]));
+            let record = Record::from_value(arrival, row.value.as_deref());
+            row.key
+                .iter()
+                .fold(record.with_timestamp(row.timestamp), |record, key| record.with_key(key))
+        });
+        Ok(records.collect())
+    }
+
+    /// Returns a function that turns a line of a file into a record. It splits a whole row in JSON
+    /// into key and value, and moves the values of metadata columns to the record. The key and the
+    /// timestamp that a line has already take precedence.
+    pub(super) fn line_reader(self) -> impl Fn(Record) -> Result<Record, String> + 'a {
+        let codec = self.script.script().codec(&self.table.name);
+        move |line| {
+            let Some(codec) = codec else { return Ok(line) };
+            let mut record = match line.key() {
+                Some(key) => codec.read_value(line.arrival, &line.text).with_key(key),
+                None => codec.read_line(line.arrival, &line.text).map_err(|why| why.0)?,
+            };
+            if has_timestamp(&line) {
+                record = record.with_timestamp(line.timestamp());
+            }
+            let headers = line.headers().iter();
+            Ok(headers.fold(record, |record, (name, value)| record.with_header(name, value)))
+        }
+    }
+
+    /// Returns the physical columns, and the metadata columns in the header of a CSV file, if the
+    /// table needs the file's rows as JSON objects.
+    fn json_columns(self, file: &str) -> Option<Vec<String>> {
+        let header = file.lines().next().unwrap_or_default();
+        let TableDescription { columns, format, key_format, .. } = self.table;
+        let is_json =
+            key_format.is_some() || format.as_ref().is_some_and(|format| format.name == "json");
+        let given = columns.iter().filter(|column| match column.origin {
+            ColumnOrigin::Metadata { .. } => {
+                CsvFields::new(header).flatten().any(|name| *name == *column.name)
+            }
+            _ => column.origin == ColumnOrigin::Physical,
+        });
+        is_json.then(|| given.map(|column| column.name.clone()).collect())
+    }
+}
+
+/// Parses a CSV file, and turns its rows into JSON objects if the table of a script needs that.
+pub(super) struct TableCsvParser<'a> {
+    pub(super) csv: CsvParser<'a>,
+    pub(super) table: Option<TopicTable<'a>>,
+    pub(super) json_columns: Option<Vec<String>>,
+}
+
+impl RecordParser for TableCsvParser<'_> {
+    fn parse(
+        &mut self,
+        chunk: Chunk<'_>,
+        limit: usize,
+        records: &mut Vec<Record>,
+    ) -> Result<usize, Diagnostic> {
+        if chunk.line == 1
+            && let Some(columns) = self.table.and_then(|table| table.json_columns(chunk.text))
+        {
+            self.csv.layout = Some(RecordLayout::Columns(columns.clone()));
+            self.json_columns = Some(columns);
+        }
+        let used = self.csv.parse(chunk, limit, records)?;
+        if let Some((table, columns)) = self.table.zip(self.json_columns.as_ref()) {
+            let read_line = table.line_reader();
+            for row in records {
+                row.text = json_object(columns, &row.text).into();
+                *row = read_line(row.clone()).map_err(|why| Diagnostic::new("", why))?;
+            }
+        }
+        Ok(used)
+    }
+}
+
+/// Whether a record has a timestamp that does not follow from its arrival.
+fn has_timestamp(record: &Record) -> bool {
+    record.arriving_at(Instant(record.arrival.0 + 1_000_000)).timestamp() == record.timestamp()
+}
+
+/// Gives a record without a timestamp the time of its arrival on the clock of a script.
+pub(super) fn stamped(record: Record, arrival: Instant) -> Record {
+    match has_timestamp(&record) {
+        true => record,
+        false => record.with_timestamp((SCRIPT_EPOCH + arrival.since(Instant::ZERO)).as_millis()),
+    }
+}
+
+/// Returns a row of comma-separated values as a JSON object. The format converts the strings.
+fn json_object(columns: &[String], row: &str) -> String {
+    let fields: BTreeMap<_, _> = columns.iter().zip(CsvFields::new(row)).collect();
+    serde_json::to_string(&fields).unwrap_or_default()
+}

@@ -1,0 +1,431 @@
+//! Rows that sinks publish, as values and as JSON lines, and files of expected rows.
+//!
+//! A line of a table is `{"sink":"publish","row":{"word":"storm","count":3}}`. A line of a change
+//! also has `time_ns` and `change`. A file of expected rows has lines of a table, or only their
+//! `row` objects.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Index;
+use std::sync::Arc;
+
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{Component, Input, Topology};
+use stormglass_api::value::Value;
+use stormglass_format::json;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Scenario;
+use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode, suggest};
+use stormglass_sim::time::Instant;
+
+use crate::file::Loader;
+
+#[cfg(test)]
+mod tests;
+
+/// A field of published rows.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RowField {
+    /// Name of the field, or of the column in SQL.
+    pub name: String,
+    /// Column type, such as `DECIMAL(10, 2)`; `None` outside SQL.
+    pub sql_type: Option<String>,
+}
+
+impl RowField {
+    /// Whether the tuples of a sink's input are changes of a table: their first field is `change`.
+    pub fn has_changes(topology: &Topology, input: &Input) -> bool {
+        let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+        stream.fields.index_of("change") == Some(0)
+    }
+
+    /// Returns the fields of the tuples of a sink's input.
+    pub fn for_input(topology: &Topology, input: &Input) -> Vec<RowField> {
+        let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+        let sink = topology.sinks().find(|sink| sink.input(input.from, input.stream).is_some());
+        let reference = sink.and_then(|sink| topology.whole_input_of(sink));
+        let types = reference.map_or(Vec::new(), |whole| whole.column_types());
+        // The first field is the kind of the change.
+        let types = [None].into_iter().chain(types.into_iter().map(Some));
+        let names = stream.fields.0.iter().map(ToString::to_string);
+        RowField::from_columns(names.zip(types.chain(std::iter::repeat(None))))
+    }
+
+    /// Creates fields from names and types. Duplicate names are numbered: `time`, `time-2`.
+    pub fn from_columns(columns: impl Iterator<Item = (String, Option<String>)>) -> Vec<RowField> {
+        let mut fields: Vec<RowField> = Vec::new();
+        for (name, sql_type) in columns {
+            let mut names = [name.clone()].into_iter().chain((2..).map(|n| format!("{name}-{n}")));
+            let name = names.find(|name| fields.iter().all(|other| other.name != *name));
+            fields.push(RowField { name: name.unwrap_or_default(), sql_type });
+        }
+        fields
+    }
+
+    /// Whether the field is a decimal: its values are strings of digits.
+    pub fn is_decimal(&self) -> bool {
+        self.sql_type.as_deref().is_some_and(|name| name.starts_with("DECIMAL"))
+    }
+}
+
+/// A row with named fields. In SQL, decimals, dates and times are strings, as Flink prints them.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PublishedRow {
+    /// One value per field.
+    pub values: Arc<[Value]>,
+    pub fields: Arc<[RowField]>,
+}
+
+impl PublishedRow {
+    /// Returns the value of a field, or `None` if the row has no such field.
+    pub fn get(&self, field: &str) -> Option<&Value> {
+        self.values.get(self.fields.iter().position(|other| other.name == field)?)
+    }
+
+    /// Returns an integer field.
+    ///
+    /// # Panics
+    /// If the field is missing or has another type.
+    #[track_caller]
+    pub fn int(&self, field: &str) -> i64 {
+        self.get_as(field, "an integer", Value::as_int)
+    }
+
+    /// Returns an integer, float or decimal field as `f64`.
+    ///
+    /// # Panics
+    /// If the field is missing or has another type.
+    #[track_caller]
+    pub fn float(&self, field: &str) -> f64 {
+        self.get_as(field, "a number", |value| match value {
+            Value::Int(number) => Some(*number as f64),
+            Value::Str(text) => text.parse().ok(),
+            value => value.as_float(),
+        })
+    }
+
+    /// Returns a string field.
+    ///
+    /// # Panics
+    /// If the field is missing or has another type.
+    #[track_caller]
+    pub fn text(&self, field: &str) -> &str {
+        self.get_as(field, "a string", Value::as_str)
+    }
+
+    #[track_caller]
+    fn get_as<'a, T>(
+        &'a self,
+        field: &str,
+        kind: &str,
+        read: impl Fn(&'a Value) -> Option<T>,
+    ) -> T {
+        let value = &self[field];
+        let Some(read) = read(value) else { panic!("field `{field}` is {value}, not {kind}") };
+        read
+    }
+
+    /// Returns the row with only the given fields, in the given order.
+    ///
+    /// # Panics
+    /// If a field is missing.
+    #[must_use]
+    #[track_caller]
+    pub fn select(&self, fields: &[&str]) -> PublishedRow {
+        let (mut values, mut selected) = (Vec::new(), Vec::new());
+        for name in fields {
+            values.push(self[*name].clone());
+            selected.extend(self.fields.iter().find(|field| field.name == *name).cloned());
+        }
+        PublishedRow { values: values.into(), fields: selected.into() }
+    }
+
+    /// Returns the values formatted for display, with strings unquoted.
+    pub fn cells(&self) -> impl Iterator<Item = String> {
+        self.values.iter().map(|value| match value {
+            Value::Str(text) => value.as_json().unwrap_or(text).to_string(),
+            other => other.to_string(),
+        })
+    }
+
+    /// Returns the row as a JSON object, with the fields in order. Decimals become numbers, bytes
+    /// become hexadecimal strings, and non-finite floats become strings.
+    pub fn json(&self) -> String {
+        object(self.json_fields())
+    }
+
+    fn json_fields(&self) -> impl Iterator<Item = (&str, String)> {
+        self.fields.iter().zip(self.values.iter()).map(|(field, value)| match value {
+            Value::Str(digits) if field.is_decimal() => (field.name.as_str(), digits.to_string()),
+            value => (field.name.as_str(), json_value(value)),
+        })
+    }
+
+    /// Returns the JSON line for this row in a sink's table.
+    pub fn table_line(&self, sink: &str) -> String {
+        object([("sink", quoted(sink)), ("row", self.json())].into_iter()) + "\n"
+    }
+
+    /// Returns the JSON line for a change that a sink published.
+    pub fn change_line(&self, sink: &str, at: Instant, kind: RowKind) -> String {
+        let (time, change) = (at.nanos().to_string(), quoted(kind.name()));
+        let all =
+            [("sink", quoted(sink)), ("time_ns", time), ("change", change), ("row", self.json())];
+        object(all.into_iter()) + "\n"
+    }
+
+    /// Returns the normalized form used for comparison with expected rows.
+    fn normalized(&self) -> NormalizedRow {
+        let json = self.json();
+        normalize(&json::parse_with_nulls(&json).expect("rows are written as JSON"), &json)
+    }
+}
+
+impl Index<&str> for PublishedRow {
+    type Output = Value;
+
+    #[track_caller]
+    fn index(&self, field: &str) -> &Value {
+        let Some(value) = self.get(field) else {
+            let names = self.fields.iter().map(|field| field.name.as_str());
+            panic!("the row has no field `{field}`: {}", suggest(field, names, "fields"))
+        };
+        value
+    }
+}
+
+/// The values, separated by commas: `storm, 3`.
+impl fmt::Display for PublishedRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.cells().collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl fmt::Debug for PublishedRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", self.to_string())
+    }
+}
+
+/// Compares the values, separated by commas.
+impl PartialEq<&str> for PublishedRow {
+    fn eq(&self, other: &&str) -> bool {
+        self.cells().collect::<Vec<_>>().join(", ") == *other
+    }
+}
+
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+fn object<'a>(fields: impl Iterator<Item = (&'a str, String)>) -> String {
+    let fields: Vec<_> = fields.map(|(name, value)| format!("{}:{value}", quoted(name))).collect();
+    format!("{{{}}}", fields.join(","))
+}
+
+fn json_value(value: &Value) -> String {
+    match value {
+        Value::Str(text) => value
+            .as_json()
+            .filter(|text| json::parse_with_nulls(text).is_ok())
+            .map_or_else(|| quoted(text), String::from),
+        Value::Float(number) if !number.is_finite() => quoted(&number.to_string()),
+        Value::Bytes(bytes) => {
+            quoted(&bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+        }
+        Value::List(all) => {
+            format!("[{}]", all.iter().map(json_value).collect::<Vec<_>>().join(","))
+        }
+        Value::Null | Value::Bool(_) | Value::Int(_) | Value::Float(_) => value.to_string(),
+    }
+}
+
+/// Non-null fields of a row by name, each value in canonical form.
+type NormalizedRow = BTreeMap<String, String>;
+
+fn normalize(row: &TreeNode, json: &str) -> NormalizedRow {
+    let fields =
+        row.entries().iter().map(|entry| (entry.key.clone(), canonical_text(&entry.value, json)));
+    fields.filter(|(_, value)| value != "null").collect()
+}
+
+/// Returns the canonical text of a JSON value, so that `2`, `2.0` and `2.00` compare equal.
+fn canonical_text(value: &TreeNode, json: &str) -> String {
+    let written = &json[value.span.clone()];
+    match &value.tree {
+        SettingsTree::Text(text) => quoted(text),
+        SettingsTree::Whole(number) => number.to_string(),
+        SettingsTree::Real(number) if *number == 0.0 => "0".to_string(),
+        SettingsTree::Real(number) if written.contains(['e', 'E']) => number.to_string(),
+        SettingsTree::Real(_) if written.contains('.') => {
+            written.trim_end_matches('0').trim_end_matches('.').to_string()
+        }
+        SettingsTree::List(all) => {
+            format!(
+                "[{}]",
+                all.iter().map(|item| canonical_text(item, json)).collect::<Vec<_>>().join(",")
+            )
+        }
+        SettingsTree::Table(_) if written != "null" => format!("{:?}", normalize(value, json)),
+        _ => written.to_string(),
+    }
+}
+
+/// The value of `expected-rows` for a table that must be empty.
+pub const NO_ROWS: &str = "none";
+
+/// The rows that the table of a sink must have at the end of each run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExpectedRows {
+    /// Name of the sink.
+    pub sink: String,
+    /// File name as written in the scenario.
+    pub file: String,
+    /// Source text and expected count of each row.
+    rows: BTreeMap<NormalizedRow, (String, i64)>,
+}
+
+/// The difference between a table and the expected one. Rows are JSON objects, in order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RowDifference {
+    /// Expected rows that the table lacks, with the number of missing copies.
+    pub missing: Vec<(String, u64)>,
+    /// Unexpected rows of the table, with their counts.
+    pub unexpected: Vec<(String, u64)>,
+    /// Expected rows that occur too often, with the number of extra copies.
+    pub repeated: Vec<(String, u64)>,
+}
+
+impl ExpectedRows {
+    /// Reads the files of expected rows that a scenario names.
+    ///
+    /// # Errors
+    /// If a sink does not exist, or a file is unreadable or invalid.
+    pub fn load(
+        scenario: &Scenario,
+        topology: &Topology,
+        loader: &Loader<'_>,
+    ) -> Result<Vec<ExpectedRows>, Diagnostic> {
+        let read = |(name, file): (&String, &String)| {
+            let error =
+                |message| scenario.origin.error_at_value(&format!("expected-rows.{name}"), message);
+            let Some(sink) = topology.sinks().find(|sink| sink.name == name) else {
+                let help = suggest(name, topology.sinks().map(|sink| sink.name.as_str()), "sinks");
+                return Err(error(format!("the topology has no sink `{name}`")).help(help));
+            };
+            if file == NO_ROWS {
+                return Ok(ExpectedRows {
+                    sink: name.clone(),
+                    file: file.clone(),
+                    rows: BTreeMap::new(),
+                });
+            }
+            let text = loader(file).and_then(|content| content.into_text(file)).map_err(|why| {
+                error(why).help(format!(
+                    "write the rows by hand; or create an empty file, fill it with `run SCENARIO \
+                     --rows {file} --final`, and check that its rows are right"
+                ))
+            })?;
+            let rows = read_lines(&text, topology, sink);
+            let rows = rows.map_err(|mistake| json::diagnostic(&text, file, mistake))?;
+            Ok(ExpectedRows { sink: name.clone(), file: file.clone(), rows })
+        };
+        scenario.expected_rows.iter().map(read).collect()
+    }
+
+    /// Compares the expected rows with a table, given as a count per row. A row that was retracted
+    /// more often than added is unexpected.
+    pub fn compare(&self, table: &BTreeMap<PublishedRow, i64>) -> RowDifference {
+        let mut found: BTreeMap<NormalizedRow, (&PublishedRow, i64)> = BTreeMap::new();
+        for (row, times) in table {
+            found.entry(row.normalized()).or_insert((row, 0)).1 += times;
+        }
+        let mut difference = RowDifference::default();
+        for (row, (written, expected)) in &self.rows {
+            let times = found.remove(row).map_or(0, |(_, times)| times);
+            let entry = (written.clone(), times.abs_diff(*expected));
+            match times.cmp(expected) {
+                std::cmp::Ordering::Less => difference.missing.push(entry),
+                std::cmp::Ordering::Greater => difference.repeated.push(entry),
+                std::cmp::Ordering::Equal => {}
+            }
+        }
+        let others = found.into_values().filter(|(_, times)| *times != 0);
+        difference.unexpected = others.map(|(row, n)| (row.json(), n.unsigned_abs())).collect();
+        difference
+    }
+}
+
+/// Reads the rows of one sink from JSON lines.
+fn read_lines(
+    text: &str,
+    topology: &Topology,
+    sink: &Component,
+) -> Result<BTreeMap<NormalizedRow, (String, i64)>, SettingsError> {
+    let fields = sink.inputs.iter().flat_map(|input| RowField::for_input(topology, input));
+    let fields: Vec<String> = fields.map(|field| field.name).collect();
+    let (mut rows, mut start) = (BTreeMap::new(), 0);
+    for line in text.split_inclusive('\n') {
+        let offset = start;
+        start += line.len();
+        if line.trim().is_empty() {
+            continue;
+        }
+        let row = read_line(line.trim_end(), topology, sink, &fields).map_err(|mistake| {
+            SettingsError {
+                span: mistake.span.start + offset..mistake.span.end + offset,
+                ..mistake
+            }
+        })?;
+        if let Some(row) = row {
+            let written = line[row.span.clone()].to_string();
+            rows.entry(normalize(&row, line)).or_insert((written, 0)).1 += 1;
+        }
+    }
+    Ok(rows)
+}
+
+/// Parses the row in a line. Returns `None` if the row belongs to another sink.
+fn read_line(
+    line: &str,
+    topology: &Topology,
+    sink: &Component,
+    fields: &[String],
+) -> Result<Option<TreeNode>, SettingsError> {
+    let is_object = |node: &TreeNode| matches!(node.tree, SettingsTree::Table(_));
+    let root = json::parse_with_nulls(line)?;
+    if !is_object(&root) {
+        let help = "write one row per line, such as {\"word\":\"storm\",\"count\":3}";
+        return Err(root.error("a row must be a JSON object", help));
+    }
+    let row = match root.get("row").filter(|row| is_object(&row.value)) {
+        None => &root,
+        Some(row) => {
+            let mut keys = root.entries().iter();
+            if let Some(other) = keys.find(|entry| entry.key != "sink" && entry.key != "row") {
+                let message = format!("a row of a table has no `{}`", other.key);
+                let help = "write the table instead of its changes: `--rows FILE --final`";
+                return Err(SettingsError::new(other.key_span.clone(), message, help));
+            }
+            if let Some(named) = root.get("sink") {
+                let name = named.value.as_text().unwrap_or_default();
+                let names = || topology.sinks().map(|sink| sink.name.as_str());
+                // The sinks of submitted topologies are called `TOPOLOGY/SINK`.
+                if !name.contains('/') && names().all(|known| known != name) {
+                    let message = format!("the topology has no sink `{name}`");
+                    return Err(named.value.error(message, suggest(name, names(), "sinks")));
+                }
+                if name != sink.name {
+                    return Ok(None);
+                }
+            }
+            &row.value
+        }
+    };
+    if let Some(unknown) = row.entries().iter().find(|entry| !fields.contains(&entry.key)) {
+        let message = format!("the rows of `{}` have no field `{}`", sink.name, unknown.key);
+        let help = suggest(&unknown.key, fields.iter().map(String::as_str), "fields");
+        return Err(SettingsError::new(unknown.key_span.clone(), message, help));
+    }
+    Ok(Some(row.clone()))
+}
