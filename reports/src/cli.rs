@@ -1,19 +1,20 @@
 //! The command line: arguments, exit codes, and handling of internal errors.
 
 use std::ffi::OsString;
-use std::io::{ErrorKind, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
+pub use stormglass_harness::campaign::args::MergeArgs;
+pub use stormglass_harness::shrink::ShrinkArgs;
 pub(crate) use stormglass_harness::values;
 use stormglass_multilang::Programs;
 use stormglass_topologies::Registry;
 
 pub use crate::command::bugs::BugsArgs;
-pub use crate::command::campaign::args::{CampaignArgs, MergeArgs};
+pub use crate::command::campaign::CampaignArgs;
 pub use crate::command::explain::ExplainArgs;
 pub use crate::command::flink::check::CheckArgs;
 pub use crate::command::flink::import::{ImportArgs, ImportCommand};
@@ -26,14 +27,13 @@ pub use crate::command::plan::PlanArgs;
 pub use crate::command::replay::ReplayArgs;
 pub use crate::command::result::{CommandResult, Error, ExitStatus};
 pub use crate::command::run::RunArgs;
-pub use crate::command::shrink::ShrinkArgs;
 pub use crate::command::sql::SqlArgs;
 pub use crate::command::studies::advise::{AdviseArgs, JobNumbers};
 pub use crate::command::studies::calibrate::CalibrateArgs;
 pub use crate::command::studies::compare::CompareArgs;
 pub use crate::command::studies::sweep::SweepArgs;
 use crate::files;
-use crate::stderr::{self, note};
+use crate::stderr::note;
 use crate::{command, page};
 
 pub(crate) mod script;
@@ -228,24 +228,12 @@ fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>)
     }
     let allowing = cli.allow_programs.then(|| registry.clone().with_programs(Programs::Allowed));
     match execute(&cli.command, allowing.as_ref().unwrap_or(registry)) {
-        Ok(result) => print_result(result),
+        Ok(result) => result.print(),
         Err(Error { problem, exit }) => {
             note!("{}", format_error(&problem));
             exit
         }
     }
-}
-
-fn print_result(mut result: CommandResult) -> ExitStatus {
-    match std::io::stdout().lock().write_all(result.text.as_bytes()) {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            let path = std::path::Path::new("standard output");
-            result.record_write_error(Err(files::unwritable(path, &error)));
-        }
-        _ => {}
-    }
-    stderr::write(format_args!("{}", result.notes));
-    result.exit
 }
 
 /// Formats an error with long lines wrapped. Quoted source lines are not wrapped.
@@ -316,7 +304,7 @@ fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, 
         CliCommand::Explain(args) => Ok(command::explain::explain(args, registry)?),
         CliCommand::Pin(args) => command::pin::pin(args, registry),
         CliCommand::Campaign(args) => command::campaign::campaign(args, registry),
-        CliCommand::Merge(args) => command::campaign::merge::merge(args, registry),
+        CliCommand::Merge(args) => command::campaign::merge(args, registry),
         CliCommand::Sweep(args) => command::studies::sweep::sweep(args, registry),
         CliCommand::Compare(args) => command::studies::compare::compare(args, registry),
         CliCommand::Import(ImportCommand::Flink(args)) => {

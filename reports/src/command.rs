@@ -5,7 +5,6 @@ pub mod bugs;
 pub mod campaign;
 pub mod explain;
 pub mod flink;
-mod folder;
 pub mod list;
 pub mod new;
 pub(crate) mod panics;
@@ -16,7 +15,6 @@ mod rescale;
 pub mod result;
 pub mod run;
 pub mod shrink;
-mod signals;
 pub mod sql;
 pub mod studies;
 
@@ -24,6 +22,8 @@ use std::path::Path;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::campaign::job_count;
+use stormglass_harness::output::to_json;
 pub(crate) use stormglass_harness::progress;
 use stormglass_studies::planted_bugs as planted;
 
@@ -51,14 +51,4 @@ fn create_output_folder(folder: &Path) -> Result<(), Error> {
         Err(_) => std::fs::create_dir_all(folder)
             .map_err(|error| Error::unwritable(files::unwritable(folder, &error))),
     }
-}
-
-/// Formats a value as indented JSON with a trailing newline.
-fn to_json(value: &impl serde::Serialize) -> String {
-    serde_json::to_string_pretty(value).expect("reports are plain data") + "\n"
-}
-
-/// Returns the number of parallel runs: the requested one, or the number of CPUs.
-fn job_count(requested: Option<usize>) -> usize {
-    requested.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from))
 }

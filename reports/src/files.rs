@@ -6,6 +6,8 @@ use std::path::{Component, Path, PathBuf};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_generators::jobs;
+use stormglass_harness::campaign::manifest::SavedScenario;
+use stormglass_harness::case_file::{self, RUNS_FOLDER};
 use stormglass_harness::output::{self, Unwritable};
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::catalog;
@@ -20,9 +22,6 @@ pub mod version;
 
 pub(crate) use stormglass_format::scenario::folder_of;
 pub(crate) use stormglass_harness::output::{Output, STDOUT, describe_io_error};
-
-/// Default folder of case files.
-pub const RUNS_DIR: &str = "stormglass-runs";
 
 /// Location of a scenario's input files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -213,7 +212,13 @@ pub(crate) fn read_case(path: &Path) -> Result<Case, Diagnostic> {
 /// # Errors
 /// If it cannot be written.
 pub fn write_case(case: &Case, path: &Path) -> Result<(), Diagnostic> {
-    write_as_is(&Case { program: version::program(), ..case.clone() }, path)
+    write_as_is(&stamped(case), path)
+}
+
+pub(crate) fn stamped(case: &Case) -> Case {
+    let mut case = case.clone();
+    case.header.program = version::program();
+    case
 }
 
 /// Writes a case without changing it, and creates its folder.
@@ -221,28 +226,25 @@ pub fn write_case(case: &Case, path: &Path) -> Result<(), Diagnostic> {
 /// # Errors
 /// If it cannot be written.
 pub(crate) fn write_as_is(case: &Case, path: &Path) -> Result<(), Diagnostic> {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    folder
-        .map_or(Ok(()), std::fs::create_dir_all)
-        .map_err(|error| unwritable(path, &error))
-        .and_then(|()| write(path, case.to_json().as_bytes()))
+    case_file::write(path, &case.to_json()).map_err(diagnostic)
 }
 
-/// Returns the default path of a run's case: `stormglass-runs/SCENARIO-SEED.case.json`, with the
-/// names of planted bugs after the seed.
+/// Returns the default path of a run's case.
 pub fn case_path(outcome: &RunOutcome) -> PathBuf {
-    let sanitize = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '-' };
-    let name: String = outcome.scenario.chars().map(sanitize).collect();
-    let bugs: String = outcome.bugs.iter().map(|bug| format!("-{bug}")).collect();
-    Path::new(RUNS_DIR).join(format!("{name}-{}{bugs}.case.json", outcome.seed))
+    Path::new(RUNS_FOLDER).join(case_file::name(&outcome.scenario, outcome.seed, &outcome.bugs))
 }
 
-/// Returns the default path of a shrunk case, next to the original.
-pub fn shrunk_case_path(case: &Path) -> PathBuf {
-    let name = case.file_name().map(|name| name.to_string_lossy().into_owned());
-    let name = name.unwrap_or_default();
-    let stem = name.strip_suffix(".case.json").or(name.strip_suffix(".json")).unwrap_or(&name);
-    case.with_file_name(format!("{stem}.min.case.json"))
+/// Returns a scenario as the manifest of a run folder records it.
+pub(crate) fn saved_scenario(scenario: &Scenario) -> Result<SavedScenario, Diagnostic> {
+    let Some((text, settings)) = scenario.origin.text_and_settings() else {
+        return Err(Diagnostic::new("", "a scenario built in Rust cannot be saved"));
+    };
+    Ok(SavedScenario {
+        name: scenario.name.clone(),
+        source: scenario.origin.source().to_string(),
+        settings: settings.to_vec(),
+        text: text.to_string(),
+    })
 }
 
 /// Sets the source file of an error that has none.

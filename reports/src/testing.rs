@@ -29,6 +29,7 @@ use std::sync::Arc;
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
@@ -106,7 +107,7 @@ impl Simulation {
             files,
             registry: Registry::default(),
             bugs: Vec::new(),
-            cases_dir: PathBuf::from(files::RUNS_DIR),
+            cases_dir: PathBuf::from(RUNS_FOLDER),
         }
     }
 
@@ -186,7 +187,7 @@ impl Simulation {
     /// Loads the case that [`REPLAY`] names, if it belongs to this scenario.
     fn replay_case(&self) -> Result<Option<(PathBuf, Case)>, Diagnostic> {
         let Some(path) = std::env::var_os(REPLAY).map(PathBuf::from) else { return Ok(None) };
-        let case = Case::from_json(&files::read(&path)?, &path.display().to_string())?;
+        let case = files::read_case(&path)?;
         let is_same_scenario = case.source == self.scenario.origin.source();
         Ok(is_same_scenario.then_some((path, case)))
     }

@@ -66,3 +66,57 @@ fn a_run_is_exported_in_each_format() {
     }
     run(folder, 74, "run --html no/page");
 }
+
+#[test]
+fn shards_merge_to_the_whole_campaign() {
+    let folder = &tempdir().unwrap();
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    let campaign = "campaign --seeds 12 --set clients=2";
+    let whole = run(folder, 0, &format!("{campaign} --out whole"));
+    for shard in 1..=2 {
+        run(folder, 0, &format!("{campaign} --shard {shard}/2 --out {shard}"));
+    }
+    assert_eq!(run(folder, 0, "merge 2 1 --out both"), whole);
+    assert_eq!(read("both/rows.jsonl"), read("whole/rows.jsonl"));
+    assert!(run(folder, 2, "merge 1 --out half").contains("no result of seeds 1, 3, 5"));
+    assert!(run(folder, 0, &format!("{campaign} --resume whole")).starts_with(&whole));
+    let other = run(folder, 64, "campaign --seeds 12 --resume whole");
+    assert!(other.contains("its settings of replicas are clients=2, not none"), "{other}");
+}
+
+#[test]
+fn a_failure_of_a_shard_is_in_junit_and_on_the_page() {
+    let folder = &tempdir().unwrap();
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    run(folder, 1, "campaign --bug no-sync --seeds 1 --no-shrink --shard 1/2 --out shard");
+    run(folder, 1, "merge shard --out all --junit junit.xml");
+    let (junit, name) = (read("junit.xml"), "linearizable after power-loss");
+    assert!(junit.contains(&format!(r#"<testcase name="{name}" classname="replicas""#)), "{junit}");
+    assert!(read("all/index.html").contains(name));
+    assert!(read("all/replicas-0-no-sync.min.html").contains("completes operation"));
+    run(folder, 1, "replay all/replicas-0-no-sync.min.case.json");
+}
+
+/// Without faults no write is repeated. Other shards may reach what one shard does not.
+#[test]
+fn only_the_whole_campaign_must_reach_each_sometimes() {
+    let folder = &tempdir().unwrap();
+    let campaign = "campaign --seeds 2 --no-faults";
+    run(folder, 0, &format!("{campaign} --shard 1/2 --out 1"));
+    run(folder, 0, &format!("{campaign} --shard 2/2 --out 2"));
+    let merged = run(folder, 1, "merge 1 2 --out both --junit junit.xml");
+    assert!(merged.starts_with("broken: `repeated-write` is not reached in 2 runs"), "{merged}");
+    let junit = std::fs::read_to_string(folder.path().join("junit.xml")).unwrap();
+    assert!(junit.contains("`repeated-write` is not reached"), "{junit}");
+}
+
+#[test]
+fn a_case_from_before_the_common_header_is_read() {
+    let folder = &tempdir().unwrap();
+    std::fs::write(folder.path().join("old.json"), include_str!("without-version.case.json"))
+        .unwrap();
+    replicas::harness().assert_pinned(folder);
+    let old = run(folder, 1, "replay old.json --case new.json");
+    assert!(!old.contains("differs"), "{old}");
+    assert_eq!(run(folder, 1, "replay new.json"), old);
+}

@@ -1,4 +1,11 @@
-//! Exit codes.
+//! The end of a command: its output or its error, and its exit code.
+
+use std::error::Error;
+use std::fmt::Display;
+use std::io::{ErrorKind, Write};
+
+use crate::output::Unwritable;
+use crate::text::page::Style;
 
 /// Exit status of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +29,15 @@ pub enum ExitStatus {
 }
 
 impl ExitStatus {
+    /// Returns the word for a verdict, and its style.
+    pub(crate) const fn word(self) -> (&'static str, Style) {
+        match self {
+            ExitStatus::Holds => ("holds", Style::Green),
+            ExitStatus::Broken => ("broken", Style::Red),
+            _ => ("not judged", Style::Yellow),
+        }
+    }
+
     /// Returns the exit code of the process.
     pub const fn code(self) -> u8 {
         match self {
@@ -34,5 +50,71 @@ impl ExitStatus {
             ExitStatus::Interrupted => 130,
             ExitStatus::Terminated => 143,
         }
+    }
+}
+
+/// The result of a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommandResult {
+    /// Text for standard output.
+    pub text: String,
+    pub exit: ExitStatus,
+    /// Text for standard error, printed after `text`.
+    pub notes: String,
+}
+
+impl CommandResult {
+    /// Creates a result without notes.
+    pub fn new(text: String, exit: ExitStatus) -> CommandResult {
+        CommandResult { text, exit, notes: String::new() }
+    }
+
+    /// Prints the text and the notes, and returns the exit status. A closed pipe is no error.
+    pub fn print(mut self) -> ExitStatus {
+        match std::io::stdout().lock().write_all(self.text.as_bytes()) {
+            Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+                self.record_write_error(Err(Unwritable::new("standard output".as_ref(), &error)));
+            }
+            _ => {}
+        }
+        crate::stderr::write(format_args!("{}", self.notes));
+        self.exit
+    }
+
+    /// Records the error, if any, from writing an output. A broken invariant still determines the
+    /// exit code.
+    pub fn record_write_error(&mut self, result: Result<(), impl Display>) {
+        if let Err(problem) = result {
+            self.notes.push_str(&format!("{problem}\n"));
+            if self.exit != ExitStatus::Broken {
+                self.exit = ExitStatus::Unwritable;
+            }
+        }
+    }
+}
+
+/// A reason why a command has no result.
+#[derive(Debug)]
+pub struct CommandError {
+    pub status: ExitStatus,
+    pub cause: Box<dyn Error + Send + Sync>,
+}
+
+impl CommandError {
+    pub fn new(status: ExitStatus, text: String) -> CommandError {
+        CommandError { status, cause: text.into() }
+    }
+}
+
+/// Any other error is a mistake in the arguments or in an input file.
+impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for CommandError {
+    fn from(mistake: E) -> Self {
+        CommandError { status: ExitStatus::Usage, cause: mistake.into() }
+    }
+}
+
+impl From<Unwritable> for CommandError {
+    fn from(error: Unwritable) -> Self {
+        CommandError::new(ExitStatus::Unwritable, error.to_string())
     }
 }

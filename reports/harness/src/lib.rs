@@ -4,13 +4,12 @@
 //! Import the [`prelude`], describe a [`System`](prelude::System), and pass it to a
 //! [`Harness`](prelude::Harness). `tests/it/echo.rs` is a whole test.
 //!
-//! - The harness of a [`protocol`] runs a [`campaign`], and keeps a failure in a [`case_file`].
+//! The harness is in [`protocol`]. The stream engine's program shares all other modules:
 //!
-//! The stream engine's program shares the other modules:
-//!
-//! - [`text`] for a terminal.
+//! - Commands: [`campaign`] and `shrink`, which save a failure in a [`case_file`].
 //! - Files: atomic [`output`], `html` pages, and `export` formats.
-//! - Programs: the `values` of arguments, [`shell`] commands, [`stderr`], `progress`, [`exit`].
+//! - Programs: the `values` of arguments, [`text`] for a terminal, [`shell`] commands, [`stderr`],
+//!   `progress`, `signals`, [`exit`].
 
 pub use {stormglass_runner as runner, stormglass_sim as sim};
 
@@ -26,6 +25,10 @@ pub mod output;
 pub mod progress;
 pub mod protocol;
 pub mod shell;
+#[cfg(feature = "cli")]
+pub mod shrink;
+#[cfg(feature = "cli")]
+pub mod signals;
 pub mod stderr;
 pub mod text;
 #[cfg(feature = "cli")]
@@ -39,6 +42,7 @@ pub mod prelude {
     pub use stormglass_runner::linearizability::clients::ModelClients;
     pub use stormglass_runner::linearizability::history::History;
     pub use stormglass_runner::linearizability::{Model, Register, RegisterAccess};
+    pub use stormglass_runner::parallel::Next;
     pub use stormglass_runner::record_log::{LogError, RecordLog};
     pub use stormglass_runner::system::System;
     pub use stormglass_sim::node::{

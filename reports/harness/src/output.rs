@@ -138,6 +138,24 @@ pub fn write(path: &Path, bytes: &[u8]) -> Result<(), Unwritable> {
     output.finish().map(|_| ())
 }
 
+/// Formats a value as indented JSON with a trailing newline.
+#[cfg(feature = "cli")]
+pub fn to_json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string_pretty(value).expect("reports are plain data") + "\n"
+}
+
+/// Reads a text file that an argument names.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn read(path: &Path) -> Result<String, String> {
+    fs::read_to_string(path).map_err(|error| unreadable(path, &error))
+}
+
+pub(crate) fn unreadable(path: &Path, error: &std::io::Error) -> String {
+    format!("{}: cannot be read: {}", path.display(), describe_io_error(error))
+}
+
 /// Resolves symlinks, so that the rename replaces the target and not the link.
 fn resolve_links(path: &Path) -> PathBuf {
     fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf())

@@ -8,25 +8,34 @@ use stormglass_runner::host::UserMessage;
 use stormglass_runner::outcome::ProtocolOutcome;
 use stormglass_runner::parallel::{self, Next};
 use stormglass_runner::run::Runner;
-use stormglass_runner::search::ShrinkBudget;
+use stormglass_runner::search::{ShrinkBudget, ShrinkProgress};
+use stormglass_runner::signature::Signature;
 use stormglass_runner::system::System;
 use stormglass_runner::{failure, repeat};
 use stormglass_sim::settings::suggest;
+use stormglass_sim::units::Share;
 
-use crate::campaign::SeedTally;
-use crate::case_file::{self, SUFFIX, SavedCase};
-use crate::exit::ExitStatus;
-use crate::output::{Unwritable, describe_io_error};
-use crate::protocol::report::{ProtocolReport, facts};
+use self::case::SavedCase;
+use self::coverage::CheckCoverage;
+use self::report::{ProtocolReport, facts};
+use crate::campaign::job_count;
+use crate::campaign::row::RunRow;
+use crate::campaign::summary::CampaignSummary;
+use crate::campaign::tally::{AfterRun, Tally};
+use crate::case_file::{self, RUNS_FOLDER};
+use crate::exit::{CommandError, ExitStatus};
+use crate::output::describe_io_error;
 use crate::text::page::Terminal;
 use crate::text::words::plural;
 
+mod case;
 #[cfg(feature = "cli")]
 mod cli;
+pub(crate) mod coverage;
 pub mod report;
+#[cfg(feature = "cli")]
+mod subject;
 
-/// Folder of the cases that campaigns save.
-pub(crate) const RUNS_FOLDER: &str = "stormglass-runs";
 /// Maximum number of runs for shrinking one failure.
 const SHRINK_RUNS: u64 = 3_000;
 /// Maximum number of events for shrinking one failure.
@@ -34,42 +43,47 @@ const SHRINK_EVENTS: u64 = 100_000_000;
 /// Number of further forks with which a pinned case runs, because changed code shifts its events.
 const PINNED_FORKS: u64 = 50;
 
-/// A reason why there is no result.
-#[derive(Clone, Debug)]
-pub struct HarnessError {
-    pub status: ExitStatus,
-    pub text: String,
-}
-
-impl From<String> for HarnessError {
-    fn from(mistake: String) -> Self {
-        HarnessError { status: ExitStatus::Usage, text: format!("error: {mistake}\n") }
-    }
-}
-
-impl From<Unwritable> for HarnessError {
-    fn from(error: Unwritable) -> Self {
-        HarnessError { status: ExitStatus::Unwritable, ..error.to_string().into() }
-    }
-}
-
 /// A protocol under test.
 #[derive(Clone)]
 pub struct Harness {
-    pub(crate) name: String,
-    pub(crate) runner: Runner,
+    name: String,
+    runner: Runner,
     /// The part of each case that is not drawn.
-    pub(crate) base: ProtocolCase,
-    pub(crate) jobs: usize,
-    pub(crate) terminal: Terminal,
+    base: ProtocolCase,
+    terminal: Terminal,
 }
 
 /// Fails a test with the text of an error.
 #[track_caller]
-fn or_fail<T>(result: Result<T, HarnessError>) -> T {
+fn or_fail<T>(result: Result<T, CommandError>) -> T {
     match result {
         Ok(value) => value,
-        Err(error) => panic!("\n{}", error.text),
+        Err(error) => panic!("\n{}", describe(&error)),
+    }
+}
+
+/// Returns the text of an error. One that is a verdict is complete already.
+fn describe(CommandError { status, cause }: &CommandError) -> String {
+    match status {
+        ExitStatus::Broken | ExitStatus::CouldNotJudge => cause.to_string(),
+        _ => format!("error: {cause}\n"),
+    }
+}
+
+/// A failure after shrinking.
+struct ShrunkRun {
+    /// The run, with its journal.
+    outcome: ProtocolOutcome,
+    runs: u64,
+    ended_early: bool,
+    /// The sizes before and after.
+    sizes: String,
+}
+
+impl ShrunkRun {
+    fn sentence(&self) -> String {
+        let limit = if self.ended_early { ", which is the limit" } else { "" };
+        format!("{}in {}{limit}", self.sizes, plural(self.runs, "run"))
     }
 }
 
@@ -79,12 +93,10 @@ impl Harness {
         name: &str,
         describe: impl Fn(&mut System<M>) + Send + Sync + 'static,
     ) -> Harness {
-        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         Harness {
             name: name.to_string(),
             runner: Runner::new(describe),
             base: ProtocolCase::default(),
-            jobs,
             terminal: Terminal::NONE,
         }
     }
@@ -108,19 +120,17 @@ impl Harness {
     /// # Panics
     /// Unless it holds. The first failure is shrunk, explained, and saved in `stormglass-runs`.
     #[track_caller]
-    pub fn assert_holds(&self, seeds: Range<u64>) -> SeedTally {
-        let tally = or_fail(self.campaign(seeds, 1, &mut |_| {}));
-        let (status, mut text) = tally.verdict(&self.name, self.terminal);
-        for (failed, _) in tally.failures.values() {
-            let (shrunk, line) = or_fail(self.shrink(failed, &mut |_, _| {}));
-            let path = self.case_path(RUNS_FOLDER.as_ref(), &shrunk);
-            let saved = case_file::write(&path, &self.name, &shrunk)
+    pub fn assert_holds(&self, seeds: Range<u64>) -> Tally {
+        let tally = or_fail(self.campaign(seeds, &|row| row.failure().is_some()));
+        let (status, mut text) = self.verdict(&tally);
+        for group in &tally.failures {
+            let shrunk = or_fail(self.shrink_seed(group.seed));
+            let name = case_file::name(&self.name, group.seed, &self.base.bugs);
+            let path = case_file::shrunk_path(&Path::new(RUNS_FOLDER).join(name));
+            let saved = case_file::write(&path, &case::to_json(&self.name, &shrunk.outcome))
                 .map_or_else(|error| error.to_string(), |()| path.display().to_string());
-            text += &format!(
-                "{}\n{}",
-                facts(&[("shrunk", line), ("case", saved)], self.terminal),
-                self.explain(&shrunk)
-            );
+            let lines = facts(&[("shrunk", shrunk.sentence()), ("case", saved)], self.terminal);
+            text += &format!("{lines}\n{}", self.explain(&shrunk.outcome));
         }
         assert!(status == ExitStatus::Holds, "\n{text}");
         tally
@@ -132,20 +142,16 @@ impl Harness {
     /// If it fails in no seed.
     #[track_caller]
     pub fn assert_breaks(&self, check: &str, seeds: Range<u64>) -> ProtocolOutcome {
-        let first = |tally: &SeedTally| {
-            tally
-                .failures
-                .values()
-                .map(|entry| &entry.0)
-                .find(|outcome| outcome.failure.iter().any(|failure| failure.check == check))
-                .cloned()
-        };
-        let tally =
-            or_fail(self.campaign_until(seeds, &|tally| first(tally).is_some(), &mut |_| {}));
-        match first(&tally) {
-            Some(failed) => or_fail(self.shrink(&failed, &mut |_, _| {})).0,
+        let breaks = |signature: &Signature| signature.invariant == check;
+        let tally = or_fail(self.campaign(seeds, &|row| row.failure().is_some_and(breaks)));
+        match tally.failures.iter().find(|group| breaks(&group.signature)) {
+            Some(group) => or_fail(self.shrink_seed(group.seed)).outcome,
             None => {
-                panic!("`{check}` should break\n{}", tally.verdict(&self.name, self.terminal).1)
+                let others = tally.failures.iter().map(|group| {
+                    ("broken", format!("{}, e.g. seed {}", group.signature, group.seed))
+                });
+                let others = facts(&Vec::from_iter(others), self.terminal);
+                panic!("`{check}` should break\n{}{others}", self.verdict(&tally).1)
             }
         }
     }
@@ -189,53 +195,69 @@ impl Harness {
         }
     }
 
-    /// Runs seeds in parallel, up to `max_broken` failures. The first seed runs twice before.
+    /// Runs seeds in parallel, and passes their outcomes to `on_run` in order, until it says stop.
+    /// The first seed runs twice before.
     ///
-    /// # Errors
-    /// If the system is invalid or does not repeat.
-    pub fn campaign(
-        &self,
-        seeds: Range<u64>,
-        max_broken: u64,
-        on_run: &mut dyn FnMut(&ProtocolOutcome),
-    ) -> Result<SeedTally, HarnessError> {
-        self.campaign_until(seeds, &|tally| tally.broken >= max_broken, on_run)
+    /// # Panics
+    /// If the system is invalid or does not repeat; not if a check fails.
+    #[track_caller]
+    pub fn for_each_run(&self, seeds: Range<u64>, on_run: &mut dyn FnMut(ProtocolOutcome) -> Next) {
+        or_fail(self.check_first(&seeds));
+        let mut next = Next::Continue;
+        or_fail(parallel::run(
+            &|seed| self.run_seed(seed),
+            job_count(None),
+            seeds,
+            &|_| true,
+            |run| {
+                next = if next == Next::Stop { next } else { on_run(run) };
+                next
+            },
+        ));
     }
 
-    fn campaign_until(
+    fn campaign(
         &self,
         seeds: Range<u64>,
-        is_enough: &dyn Fn(&SeedTally) -> bool,
-        on_run: &mut dyn FnMut(&ProtocolOutcome),
-    ) -> Result<SeedTally, HarnessError> {
-        if seeds.is_empty() {
-            return Err(format!("the range {seeds:?} has no seed").into());
-        }
-        self.checked(&self.case(seeds.start))?;
-        let mut tally = SeedTally::default();
-        let run = |seed| {
-            self.runner.run(&self.case(seed)).map_err(|mistake| format!("seed {seed}: {mistake}"))
-        };
-        let result = parallel::run(&run, self.jobs, seeds, &|_| true, |outcome| {
-            if !is_enough(&tally) {
-                on_run(&outcome);
-                tally.add(outcome);
-            }
-            if !is_enough(&tally) { Next::Continue } else { Next::Stop }
-        });
-        // The number of runs after the last failure depends on the threads, so they do not count.
-        if !is_enough(&tally) {
-            result?;
-        }
+        is_last: &dyn Fn(&RunRow) -> bool,
+    ) -> Result<Tally, CommandError> {
+        self.check_first(&seeds)?;
+        let mut tally =
+            Tally::new(&self.name, format!("{seeds:?}"), Box::<CheckCoverage>::default());
+        let mut on_row =
+            |row: &RunRow| if is_last(row) { AfterRun::Stop } else { AfterRun::Continue };
+        tally.run(&|seed| self.row(seed), job_count(None), seeds, &|_| true, &mut on_row)?;
         Ok(tally)
     }
 
-    pub(crate) fn case(&self, seed: u64) -> ProtocolCase {
+    fn verdict(&self, tally: &Tally) -> (ExitStatus, String) {
+        let summary =
+            CampaignSummary { tallies: vec![tally], stop_reason: None, max_unjudged: Share(0) };
+        (summary.verdict().0, summary.text(self.terminal) + &summary.coverage(self.terminal))
+    }
+
+    fn check_first(&self, seeds: &Range<u64>) -> Result<(), CommandError> {
+        let first = seeds.clone().next().ok_or(format!("the range {seeds:?} has no seed"))?;
+        self.checked(&self.case(first)).map(drop)
+    }
+
+    fn run_seed(&self, seed: u64) -> Result<ProtocolOutcome, CommandError> {
+        Ok(self
+            .runner
+            .run(&self.case(seed))
+            .map_err(|mistake| format!("seed {seed}: {mistake}"))?)
+    }
+
+    fn row(&self, seed: u64) -> Result<RunRow, CommandError> {
+        Ok(coverage::run_row(self.report(&self.run_seed(seed)?)))
+    }
+
+    fn case(&self, seed: u64) -> ProtocolCase {
         ProtocolCase { seed, ..self.base.clone() }
     }
 
-    pub(crate) fn load(&self, file: &Path) -> Result<SavedCase, HarnessError> {
-        let mut saved = case_file::read(file)?;
+    fn load(&self, file: &Path) -> Result<SavedCase, CommandError> {
+        let mut saved = case::read(file)?;
         if saved.protocol != self.name {
             return Err(format!(
                 "{} is a case of `{}`, not of `{}`",
@@ -255,10 +277,10 @@ impl Harness {
     }
 
     /// Runs a case, and makes sure that it repeats and that its settings exist.
-    pub(crate) fn checked(&self, case: &ProtocolCase) -> Result<ProtocolOutcome, HarnessError> {
+    fn checked(&self, case: &ProtocolCase) -> Result<ProtocolOutcome, CommandError> {
         if let Some(difference) = repeat::run_twice(&self.runner, case)? {
             let text = report::difference(&self.name, &difference, self.terminal);
-            return Err(HarnessError { status: ExitStatus::CouldNotJudge, text });
+            return Err(CommandError::new(ExitStatus::CouldNotJudge, text));
         }
         let outcome = self.runner.run(case)?;
         match case.settings.keys().find(|name| !outcome.defaults.contains_key(*name)) {
@@ -270,35 +292,33 @@ impl Harness {
         }
     }
 
-    pub(crate) fn traced(&self, case: &ProtocolCase) -> Result<ProtocolOutcome, HarnessError> {
+    fn traced(&self, case: &ProtocolCase) -> Result<ProtocolOutcome, CommandError> {
         Ok(self.runner.trace(&self.checked(case)?)?)
     }
 
-    /// Returns the shrunk run with its journal, and a sentence about it. `progress` receives the
-    /// numbers of runs and of remaining faults.
-    pub(crate) fn shrink(
+    fn shrink_seed(&self, seed: u64) -> Result<ShrunkRun, CommandError> {
+        let budget = ShrinkBudget { runs: SHRINK_RUNS, jobs: job_count(None) };
+        self.shrink(&self.run_seed(seed)?, budget, &mut |_| Next::Continue)
+    }
+
+    fn shrink(
         &self,
         failed: &ProtocolOutcome,
-        progress: &mut dyn FnMut(u64, usize),
-    ) -> Result<(ProtocolOutcome, String), HarnessError> {
+        mut budget: ShrinkBudget,
+        on_progress: &mut dyn FnMut(ShrinkProgress) -> Next,
+    ) -> Result<ShrunkRun, CommandError> {
         self.checked(&failed.case)?;
-        let budget = ShrinkBudget {
-            runs: (SHRINK_EVENTS / failed.events.max(1)).clamp(20, SHRINK_RUNS),
-            jobs: self.jobs,
-        };
-        let (case, runs) = failure::shrink(&self.runner, failed, budget, &mut |runs, _, best| {
-            progress(runs, best.plan().len());
-            Next::Continue
-        });
+        budget.runs = budget.runs.min((SHRINK_EVENTS / failed.events.max(1)).max(20));
+        let (case, runs) = failure::shrink(&self.runner, failed, budget, on_progress);
         let shrunk = self.runner.trace(&self.runner.run(&case)?)?;
-        if shrunk.reason() != failed.reason() {
+        if shrunk.signature() != failed.signature() {
             let text = format!(
                 "not judged: seed {} fails only sometimes; look for a `HashMap`, the real clock \
                  or a static variable\n\n{}",
                 case.seed,
                 self.report(failed).summary()
             );
-            return Err(HarnessError { status: ExitStatus::CouldNotJudge, text });
+            return Err(CommandError::new(ExitStatus::CouldNotJudge, text));
         }
         let changed = |outcome: &ProtocolOutcome| {
             outcome
@@ -316,17 +336,11 @@ impl Harness {
             .iter()
             .filter(|size| size.0 > 0)
             .map(|(from, to, noun)| format!("{} to {to}, ", plural(*from as u64, noun)));
-        let limit = if runs >= budget.runs { ", which is the limit" } else { "" };
-        Ok((shrunk, format!("{}in {}{limit}", String::from_iter(sizes), plural(runs, "run"))))
+        let ended_early = runs >= budget.runs;
+        Ok(ShrunkRun { sizes: sizes.collect(), outcome: shrunk, runs, ended_early })
     }
 
-    pub(crate) fn case_path(&self, folder: &Path, shrunk: &ProtocolOutcome) -> PathBuf {
-        let bugs = String::from_iter(shrunk.case.bugs.iter().map(|bug| format!("-{bug}")));
-        let name = format!("{}-{}{bugs}", self.name, shrunk.case.seed);
-        folder.join(name.replace(|c: char| !c.is_alphanumeric(), "-") + ".min" + SUFFIX)
-    }
-
-    fn check_folder(&self, folder: &Path) -> Result<(), HarnessError> {
+    fn check_folder(&self, folder: &Path) -> Result<(), CommandError> {
         let files =
             std::fs::read_dir(folder).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
         let mut files: Vec<PathBuf> = files
@@ -338,14 +352,13 @@ impl Harness {
         }
         files.iter().try_for_each(|file| {
             let result = self.check_pinned(&self.load(file)?);
-            result.map_err(|error| HarnessError {
-                text: format!("{}\n{}", file.display(), error.text),
-                ..error
+            result.map_err(|CommandError { status, cause }| {
+                CommandError::new(status, format!("{}\n{cause}", file.display()))
             })
         })
     }
 
-    fn check_pinned(&self, SavedCase { case, breaks, .. }: &SavedCase) -> Result<(), HarnessError> {
+    fn check_pinned(&self, SavedCase { case, header, .. }: &SavedCase) -> Result<(), CommandError> {
         self.checked(case)?;
         let (mut is_caught, mut has_effect) = (case.bugs.is_empty(), case.plan().is_empty());
         for fork in [case.fork].into_iter().chain(1..=PINNED_FORKS) {
@@ -355,15 +368,13 @@ impl Harness {
                     .runner
                     .run(&case)?
                     .failure
-                    .is_some_and(|failure| Some(failure.check) == breaks.as_deref());
+                    .is_some_and(|failure| Some(failure.check) == header.invariant.as_deref());
             case.bugs.clear();
             let outcome = self.runner.run(&case)?;
             has_effect |= outcome.effects.iter().any(|effect| effect.took_effect);
             if !outcome.holds() {
-                return Err(HarnessError {
-                    status: ExitStatus::Broken,
-                    text: self.explain(&self.runner.trace(&outcome)?),
-                });
+                let text = self.explain(&self.runner.trace(&outcome)?);
+                return Err(CommandError::new(ExitStatus::Broken, text));
             }
         }
         let problem = match (is_caught, has_effect || !case.bugs.is_empty()) {

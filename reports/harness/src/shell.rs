@@ -30,6 +30,11 @@ pub fn command(words: &[String]) -> String {
     std::iter::once(program()).chain(words).collect::<Vec<_>>().join(" ")
 }
 
+/// Returns the words `--NAME VALUE` for each value.
+pub fn options(name: &str, values: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
+    values.into_iter().flat_map(|value| [format!("--{name}"), value.to_string()]).collect()
+}
+
 /// Returns the command that replays a case.
 pub fn replay(case: &Path) -> String {
     command(&["replay".to_string(), case.display().to_string()])

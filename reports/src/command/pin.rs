@@ -38,8 +38,9 @@ pub struct PinArgs {
 pub fn pin(args: &PinArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let source = args.case.display().to_string();
     let mut case = files::read_case(&args.case)?;
-    let Some(invariant) = case.invariant.clone() else {
-        let message = format!("there is nothing to pin: it was recorded as `{}`", case.verdict);
+    let Some(invariant) = case.header.invariant.clone() else {
+        let message =
+            format!("there is nothing to pin: it was recorded as `{}`", case.header.verdict);
         return Err(Diagnostic::new(&source, message).help("pin the case of a broken run").into());
     };
     let path = pinned_path(args)?;

@@ -68,8 +68,8 @@ pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, E
     if args.json {
         result.text = super::to_json(&ReplayJson {
             reproduced,
-            recorded_digest: &case.digest,
-            recorded_verdict: &case.verdict,
+            recorded_digest: &case.header.digest,
+            recorded_verdict: &case.header.verdict,
             outcome: OutcomeJson::new(&outcome, &report.names()),
         });
     } else {
@@ -88,9 +88,9 @@ fn broken_invariant(outcome: &RunOutcome) -> Option<&'static str> {
 }
 
 fn is_reproduced(case: &Case, outcome: &RunOutcome) -> bool {
-    let same_verdict = case.verdict == outcome.verdict.name()
-        && case.invariant.as_deref() == broken_invariant(outcome);
-    same_verdict && case.digest == outcome.digest.to_string()
+    let same_verdict = case.header.verdict == outcome.verdict.name()
+        && case.header.invariant.as_deref() == broken_invariant(outcome);
+    same_verdict && case.header.digest == outcome.digest.to_string()
 }
 
 /// Describes whether the result matches the recorded one, and if not, what differs.
@@ -98,24 +98,24 @@ fn describe_reproduction(case: &Case, outcome: &RunOutcome, registry: &Registry)
     let name = |verdict: &str, invariant: Option<&str>| {
         invariant.map_or(verdict.to_string(), |invariant| format!("{verdict} ({invariant})"))
     };
-    let recorded = name(&case.verdict, case.invariant.as_deref());
+    let recorded = name(&case.header.verdict, case.header.invariant.as_deref());
     let current = name(outcome.verdict.name(), broken_invariant(outcome));
     let (program, digest) = (version::program(), outcome.digest.to_string());
     if is_reproduced(case, outcome) {
         return "reproduced: same digest, same verdict".to_string();
     }
-    if digest == case.digest {
+    if digest == case.header.digest {
         return format!(
             "not reproduced: the same run (same digest) has another verdict now\n  \
              recorded  {recorded}, by {}\n  now       {current}, by {program}",
-            case.program
+            case.header.program
         );
     }
     format!(
         "not reproduced: the code, or a file that the scenario reads, has changed since\n  \
          recorded  {}  {recorded}, by {}\n  now       {digest}  {current}, by {program}\n{}",
-        case.digest,
-        case.program,
+        case.header.digest,
+        case.header.program,
         replay_by_triggers(case, registry)
     )
 }
@@ -123,7 +123,7 @@ fn describe_reproduction(case: &Case, outcome: &RunOutcome, registry: &Registry)
 /// Reruns the case with faults fired by their triggers, and describes whether the same invariant
 /// still breaks. The recorded fault times are meaningless after a code change.
 fn replay_by_triggers(case: &Case, registry: &Registry) -> String {
-    let Some(recorded) = &case.invariant else { return String::new() };
+    let Some(recorded) = &case.header.invariant else { return String::new() };
     let files = Files::of_case(case);
     let load = |name: &str| files.load(name);
     let Ok(mut setup) = case.setup(registry, &load) else { return String::new() };

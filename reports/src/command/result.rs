@@ -1,7 +1,8 @@
 //! The output and exit status of a command, and its errors.
 
 use stormglass_format::problem::Diagnostic;
-pub use stormglass_harness::exit::ExitStatus;
+use stormglass_harness::exit::CommandError;
+pub use stormglass_harness::exit::{CommandResult, ExitStatus};
 use stormglass_scenarios::outcome::Verdict;
 
 /// Returns the exit status for a verdict.
@@ -10,34 +11,6 @@ pub const fn exit_status(verdict: &Verdict) -> ExitStatus {
         Verdict::Holds => ExitStatus::Holds,
         Verdict::Broken { .. } => ExitStatus::Broken,
         Verdict::CouldNotJudge(_) => ExitStatus::CouldNotJudge,
-    }
-}
-
-/// The result of a command.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommandResult {
-    /// Text for standard output.
-    pub text: String,
-    pub exit: ExitStatus,
-    /// Text for standard error, printed after `text`.
-    pub notes: String,
-}
-
-impl CommandResult {
-    /// Creates a result without notes.
-    pub fn new(text: String, exit: ExitStatus) -> CommandResult {
-        CommandResult { text, exit, notes: String::new() }
-    }
-
-    /// Records the error, if any, from writing an output. A broken invariant still determines the
-    /// exit code.
-    pub fn record_write_error(&mut self, result: Result<(), Diagnostic>) {
-        if let Err(problem) = result {
-            self.notes.push_str(&format!("{problem}\n"));
-            if self.exit != ExitStatus::Broken {
-                self.exit = ExitStatus::Unwritable;
-            }
-        }
     }
 }
 
@@ -58,5 +31,12 @@ impl Error {
 impl From<Diagnostic> for Error {
     fn from(problem: Diagnostic) -> Error {
         Error { problem: Box::new(problem), exit: ExitStatus::Usage }
+    }
+}
+
+impl From<CommandError> for Error {
+    fn from(CommandError { status, cause }: CommandError) -> Error {
+        let plain = |other: Box<_>| Box::new(Diagnostic::new("", format!("{other}")));
+        Error { problem: cause.downcast().unwrap_or_else(plain), exit: status }
     }
 }

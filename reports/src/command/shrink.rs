@@ -1,123 +1,139 @@
-//! `shrink`: finds the smallest run that fails for the same reason.
+//! `shrink`, and the failed runs of stream jobs.
 
-use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use serde_json::{Map, Value, json};
+use stormglass_api::topology::Topology;
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Scenario;
 use stormglass_generators::jobs::GENERATED_SCRIPT;
-use stormglass_studies::campaign::Next;
+use stormglass_harness::exit::CommandError;
+use stormglass_harness::shrink::{FailedRun, OnProgress, ShrinkArgs, ShrinkSummary, Shrunk};
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_studies::failure::case::Case;
-use stormglass_studies::failure::shrink::{self, ShrinkBudget, ShrinkProgress, ShrunkCase};
+use stormglass_studies::failure::explain::lives;
+use stormglass_studies::failure::shrink::{self, ShrinkBudget, ShrunkCase};
 use stormglass_topologies::Registry;
 
-use crate::cli::values;
 use crate::command::panics;
-use crate::command::progress::StatusLine;
-use crate::command::result::{CommandResult, Error, ExitStatus};
-use crate::command::signals::Signals;
-use crate::files::{self, Files, version};
+use crate::command::result::{CommandResult, Error};
+use crate::command::run::stdout_report;
+use crate::files::{self, Files};
+use crate::html;
 use crate::page::{Style, Terminal};
-use crate::shell;
 use crate::summary::{Report, failure};
-use crate::text::words::plural;
-
-/// Arguments of `shrink`.
-#[derive(Clone, Debug, clap::Args)]
-pub struct ShrinkArgs {
-    /// The case file of a failure
-    pub case: PathBuf,
-    /// Maximum number of smaller runs to try
-    #[arg(long, value_name = "N", default_value = "1000")]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-    pub runs: u64,
-    /// Parallel runs [default: number of CPUs]
-    #[arg(short, long, value_name = "N", value_parser = values::jobs)]
-    pub jobs: Option<usize>,
-    /// Write the shrunk case to this file [default: CASE with .min before its extension]
-    #[arg(long = "case", value_name = "FILE", alias = "out")]
-    pub small: Option<PathBuf>,
-    /// Print the shrunk case as JSON
-    #[arg(long)]
-    pub json: bool,
-}
+use crate::text::json::OutcomeJson;
+use crate::text::words::Names;
 
 /// Shrinks a case.
 ///
 /// # Errors
 /// If the case is not a failure, no longer fails, or cannot be written.
 pub fn shrink(args: &ShrinkArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    let source = args.case.display().to_string();
     let case = files::read_case(&args.case)?;
-    let budget = ShrinkBudget { runs: args.runs, jobs: super::job_count(args.jobs) };
-    let signals = Signals::listen();
-    let shrunk = shrink_with_progress(&case, registry, budget)
-        .map_err(|problem| files::with_source(problem, &source))?;
-    let out_path = args.small.clone().unwrap_or_else(|| files::shrunk_case_path(&args.case));
-    files::write_case(&shrunk.case, &out_path).map_err(Error::unwritable)?;
-    let text = match args.json {
-        true => shrunk.case.to_json(),
-        false => page(&shrunk, &out_path, Terminal::of_stdout()),
-    };
-    Ok(CommandResult::new(text, signals.exit_status().unwrap_or(ExitStatus::Broken)))
+    Ok(args.run(&|budget, on_progress| {
+        let shrunk = FailedJob::shrunk(&case, registry, budget, on_progress);
+        let source = args.case.display().to_string();
+        Ok(Box::new(shrunk.map_err(|problem| files::with_source(problem, &source))?))
+    })?)
 }
 
-/// Shrinks a case and shows the progress. After a signal, returns the smallest case found so far.
-///
-/// # Errors
-/// See [`shrink::shrink`].
-pub(super) fn shrink_with_progress(
-    case: &Case,
-    registry: &Registry,
-    budget: ShrinkBudget,
-) -> Result<ShrunkCase, Diagnostic> {
-    let files = Files::of_case(case);
-    let (status, signals) = (StatusLine::start(), Signals::listen());
-    let mut shrunk =
-        shrink::shrink(case, registry, &|name| files.load(name), budget, &mut |progress| {
-            let ShrinkProgress { runs, pass: trying, faults } = progress;
-            let faults = plural(faults as u64, "fault");
-            status.show(&format!("shrinking  {runs}/{}  {faults}, fewer {trying}", budget.runs));
-            if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
-        });
-    drop(status);
-    // Panics in the engine or in user code are already reported as verdicts.
-    let _ = panics::take_last();
-    if let Ok(shrunk) = &mut shrunk {
-        shrunk.case.program = version::program();
+/// A broken run of a stream job. The scenario has the settings that its seed drew.
+pub(super) struct FailedJob {
+    pub(super) registry: Registry,
+    pub(super) files: Files,
+    pub(super) case: Case,
+    pub(super) scenario: Arc<Scenario>,
+    pub(super) topology: Arc<Topology>,
+    pub(super) outcome: RunOutcome,
+}
+
+impl FailedJob {
+    fn shrunk(
+        case: &Case,
+        registry: &Registry,
+        budget: ShrinkBudget,
+        on_progress: OnProgress<'_>,
+    ) -> Result<FailedJob, Diagnostic> {
+        let files = Files::of_case(case);
+        let shrunk = shrink::shrink(case, registry, &|name| files.load(name), budget, on_progress);
+        // Panics in the engine or in user code are already reported as verdicts.
+        let _ = panics::take_last();
+        let ShrunkCase { case, scenario, topology, outcome, .. } = shrunk?;
+        Ok(FailedJob { registry: registry.clone(), files, case, scenario, topology, outcome })
     }
-    shrunk
+
+    fn report<'a>(&'a self, replay: &'a str, terminal: Terminal) -> Report<'a> {
+        let report = stdout_report(&self.scenario, &self.topology, &self.outcome, replay, false);
+        Report { terminal, shrunk: self.case.shrunk, ..report }
+    }
 }
 
-/// Renders the shrunk scenario, its failure, and the replay command.
-fn page(shrunk: &ShrunkCase, out_path: &Path, terminal: Terminal) -> String {
-    let ShrunkCase { case, shrinkage, scenario, topology, outcome, .. } = shrunk;
-    let repeat = &shell::replay(out_path);
-    let shrunk = Some(*shrinkage);
-    let report = Report {
-        scenario,
-        topology,
-        outcome,
-        rerun_command: repeat,
-        show_timeline: false,
-        terminal,
-        shrunk,
-    };
-    // Shrinking changes only a script that was generated.
-    let keys = case.scenario.lines().filter(|line| !line.starts_with("scripts."));
-    let script = scenario.origin.script().filter(|script| script.file == GENERATED_SCRIPT);
-    let keys = keys.chain(script.into_iter().flat_map(|script| script.text().lines()));
-    let scenario_text: String = keys.map(|line| format!("  {line}\n")).collect();
-    let parts = [
-        format!(
-            "{} {}\n",
-            terminal.styled(Style::Green, "shrunk:"),
-            failure::describe_shrinkage(shrinkage)
-        ),
-        format!("{}{scenario_text}", report.heading("Smallest scenario that fails")),
-        report.faults_section(),
-        report.operations_section(),
-        failure::page(&report),
-        report.footer(),
-    ];
-    let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
-    parts.join("\n")
+impl FailedRun for FailedJob {
+    fn digest(&self) -> String {
+        self.outcome.digest.to_string()
+    }
+
+    fn case(&self) -> String {
+        files::stamped(&self.case).to_json()
+    }
+
+    fn shrink(&self, budget: ShrinkBudget, on_progress: OnProgress<'_>) -> Shrunk {
+        let shrunk = FailedJob::shrunk(&self.case, &self.registry, budget, on_progress)?;
+        Ok(Box::new(FailedJob { files: self.files.clone(), ..shrunk }))
+    }
+
+    fn shrink_summary(&self) -> Option<ShrinkSummary> {
+        let effective = self.outcome.faults.iter().filter(|fault| fault.took_effect);
+        self.case.shrunk.map(|shrunk| ShrinkSummary {
+            runs: shrunk.runs,
+            ended_early: shrunk.ended_early,
+            faults: shrunk.after.faults,
+            input: shrunk.after.records,
+            fault_kinds: effective.map(|fault| fault.planned.action.name().into()).collect(),
+        })
+    }
+
+    fn text(&self, replay: &str, terminal: Terminal) -> String {
+        failure::page(&self.report(replay, terminal))
+    }
+
+    fn shrunk_text(&self, replay: &str, terminal: Terminal) -> String {
+        let (FailedJob { case, scenario, .. }, report) = (self, self.report(replay, terminal));
+        let shrinkage = case.shrunk.as_ref().expect("the run is the result of shrinking");
+        // Shrinking changes only a script that was generated.
+        let keys = case.scenario.lines().filter(|line| !line.starts_with("scripts."));
+        let script = scenario.origin.script().filter(|script| script.file == GENERATED_SCRIPT);
+        let keys = keys.chain(script.into_iter().flat_map(|script| script.text().lines()));
+        let scenario_text: String = keys.map(|line| format!("  {line}\n")).collect();
+        let parts = [
+            format!(
+                "{} {}\n",
+                terminal.styled(Style::Green, "shrunk:"),
+                failure::describe_shrinkage(shrinkage)
+            ),
+            format!("{}{scenario_text}", report.heading("Smallest scenario that fails")),
+            report.faults_section(),
+            report.operations_section(),
+            failure::page(&report),
+            report.footer(),
+        ];
+        let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+        parts.join("\n")
+    }
+
+    fn html(&self, replay: &str) -> Result<String, CommandError> {
+        let setup = self.case.setup(&self.registry, &|name| self.files.load(name))?;
+        let mut outcome = html::recording(setup.clone()).run();
+        lives::complete_trace(&setup, &mut outcome);
+        Ok(html::page(&stdout_report(&setup.scenario, &setup.topology, &outcome, replay, false)))
+    }
+
+    fn json(&self) -> Map<String, Value> {
+        let report = self.report("", Terminal::NONE);
+        let outcome =
+            json!(OutcomeJson::new(&self.outcome, &Names { trace: None, ..report.names() }));
+        let shrunk = self.case.shrunk.map(|shrunk| ("shrunk".to_string(), json!(shrunk)));
+        shrunk.into_iter().chain([("outcome".to_string(), outcome)]).collect()
+    }
 }

@@ -1,8 +1,6 @@
 //! Campaigns: many runs in parallel, one world per thread, with results in seed order.
 //!
-//! Each run is reduced to a [`row`]. A [`tally`] adds up rows, with a [`distribution`] of each
-//! number, the [`fault_coverage`] and the [`coverage`] of rare events. The [`manifest`] says what
-//! was requested, and [`merge`] combines shards.
+//! The [`coverage`] of a scenario is measured against the rare events that it can reach.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,12 +16,6 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 
 pub mod coverage;
-pub mod distribution;
-pub mod fault_coverage;
-pub mod manifest;
-pub mod merge;
-pub mod row;
-pub mod tally;
 
 /// A range of seeds to run for one scenario.
 #[derive(Clone, Debug)]

@@ -8,7 +8,8 @@ use crate::likelihood::{self, ForkResults};
 use crate::outcome::{FailureEvidence, ProtocolOutcome};
 use crate::parallel::Next;
 use crate::run::{RunMode, Runner};
-use crate::search::{Search, ShrinkBudget};
+use crate::search::{Search, ShrinkBudget, ShrinkProgress};
+use crate::signature::Signature;
 use crate::trial::{Failure, ForkableRun};
 
 /// Number of forks with which a simpler case is tried. Any change shifts all later events, so a
@@ -40,7 +41,8 @@ impl Failure for SameReason<'_> {
                 })
         };
         self.0.run(case).is_ok_and(|outcome| {
-            outcome.reason() == self.1.reason() && never_works(&outcome) == never_works(self.1)
+            outcome.signature() == self.1.signature()
+                && never_works(&outcome) == never_works(self.1)
         })
     }
 }
@@ -61,14 +63,18 @@ impl ProtocolCase {
 }
 
 /// Removes faults, resets settings and simplifies faults while the run fails for the same reason.
-/// Returns the smallest case and the number of runs, which `progress` also receives.
+/// Returns the smallest case and the number of runs.
 pub fn shrink(
     runner: &Runner,
     failed: &ProtocolOutcome,
     budget: ShrinkBudget,
-    progress: &mut dyn FnMut(u64, &'static str, &ProtocolCase) -> Next,
+    progress: &mut dyn FnMut(ShrinkProgress) -> Next,
 ) -> (ProtocolCase, u64) {
-    let mut search = Search::new(SameReason(runner, failed), failed.case.clone(), budget, progress);
+    let mut report = |runs, _, best: &ProtocolCase| {
+        progress(ShrinkProgress { runs, pass: "faults", faults: best.plan().len() })
+    };
+    let original = failed.case.clone();
+    let mut search = Search::new(SameReason(runner, failed), original, budget, &mut report);
     search.shrink_list(
         |case| case.plan().to_vec(),
         |case, kept| ProtocolCase { faults: Some(kept.to_vec()), ..case.clone() },
@@ -153,7 +159,7 @@ struct Replay<'a> {
 }
 
 impl ForkableRun for Replay<'_> {
-    type Reason = String;
+    type Reason = Signature;
 
     fn advance_to(&mut self, until: Instant) {
         self.at = until;
@@ -163,9 +169,12 @@ impl ForkableRun for Replay<'_> {
         Replay { fork, ..*self }
     }
 
-    fn first_failure(self) -> Option<String> {
+    fn first_failure(self) -> Option<Signature> {
         let mode = RunMode { branch: Some((self.at, self.fork)), ..RunMode::default() };
-        self.runner.run_as(self.case, mode).map_or_else(Some, |outcome| outcome.reason())
+        match self.runner.run_as(self.case, mode) {
+            Ok(outcome) => outcome.signature(),
+            Err(mistake) => Some(Signature { invariant: mistake, ..Signature::default() }),
+        }
     }
 }
 
@@ -183,5 +192,5 @@ pub fn failure_curve(
         points,
     );
     let replay = Replay { runner, case: &failed.case, at: Instant::ZERO, fork: 0 };
-    likelihood::curve(replay, &failure.reason(), &points, forks, || {})
+    likelihood::curve(replay, &failure.signature(), &points, forks, || {})
 }

@@ -10,12 +10,14 @@
 //! - After a [`failure`]: shrinking and branching; the [`story`] of its causes; a [`repeat`] that
 //!   finds hidden randomness.
 //! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the [`search`]
-//!   for a smaller input, the [`likelihood`] of a failure over time, and quiet [`panics`].
+//!   for a smaller input, the [`likelihood`] of a failure over time, its
+//!   [`signature`], the [`case_header`] of a saved run, and quiet [`panics`].
 
 // The lint cannot be allowed for a smaller scope than the crate.
 #![expect(clippy::disallowed_macros, reason = "`panics` keeps a message per thread, and prints")]
 
 pub mod case;
+pub mod case_header;
 pub mod disk;
 pub mod failure;
 pub mod fault;
@@ -30,6 +32,7 @@ pub mod record_log;
 pub mod repeat;
 pub mod run;
 pub mod search;
+pub mod signature;
 pub mod story;
 pub mod system;
 pub mod trial;

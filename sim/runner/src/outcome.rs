@@ -7,6 +7,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::case::ProtocolCase;
 use crate::journal::Journal;
+use crate::signature::Signature;
 
 #[derive(Clone, Debug)]
 pub struct ProtocolOutcome {
@@ -36,8 +37,8 @@ impl ProtocolOutcome {
         self.failure.is_none() && !self.is_undecided && self.counts.operations > 0
     }
 
-    pub fn reason(&self) -> Option<String> {
-        self.failure.as_ref().map(CheckFailure::reason)
+    pub fn signature(&self) -> Option<Signature> {
+        self.failure.as_ref().map(CheckFailure::signature)
     }
 }
 
@@ -118,11 +119,11 @@ pub struct ShownOperation {
 }
 
 impl CheckFailure {
-    /// Returns a name that failures of the same kind share.
-    pub fn reason(&self) -> String {
-        match &self.evidence {
-            FailureEvidence::Panic { location, .. } => format!("{} at {location}", self.check),
-            _ => self.check.to_string(),
-        }
+    pub fn signature(&self) -> Signature {
+        let component = match &self.evidence {
+            FailureEvidence::Panic { location, .. } => location.clone(),
+            _ => String::new(),
+        };
+        Signature { invariant: self.check.to_string(), component, phase: String::new() }
     }
 }

@@ -45,6 +45,12 @@ impl Shard {
     }
 }
 
+impl std::fmt::Display for Shard {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}/{}", self.number, self.total)
+    }
+}
+
 /// A callback's decision to continue or stop a campaign.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Next {

@@ -32,7 +32,10 @@ pub fn run_twice(runner: &Runner, case: &ProtocolCase) -> Result<Option<RunDiffe
     let run = || runner.run_as(case, RunMode { traced: 0..JOURNAL_EVENTS, branch: None });
     let runs = [run()?, run()?];
     let [one, other] = runs.each_ref().map(|run| &run.journal.entries);
-    if one == other && runs[0].digest == runs[1].digest && runs[0].reason() == runs[1].reason() {
+    if one == other
+        && runs[0].digest == runs[1].digest
+        && runs[0].signature() == runs[1].signature()
+    {
         return Ok(None);
     }
     let index = one.iter().zip(other).take_while(|(one, other)| one == other).count();

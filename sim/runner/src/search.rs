@@ -19,6 +19,17 @@ pub struct ShrinkBudget {
     pub jobs: usize,
 }
 
+/// Progress of shrinking.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShrinkProgress {
+    /// Number of candidates run so far.
+    pub runs: u64,
+    /// Name of the current pass, such as `faults`.
+    pub pass: &'static str,
+    /// Number of faults in the best candidate.
+    pub faults: usize,
+}
+
 /// State of the search for the smallest input that reproduces a failure.
 pub struct Search<'a, F: Failure> {
     pub failure: F,

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use stormglass_harness::prelude::Harness;
+use stormglass_harness::prelude::{Harness, Next};
 
 use crate::checker::CheckScope;
 use crate::harness;
@@ -32,11 +32,15 @@ fn min_activity(profile: Profile) -> &'static [(&'static str, u64)] {
 fn the_invariants_hold() {
     for &profile in Profile::ALL {
         let (harness, mut at_points) = (with_profile(harness(CheckScope::All), profile), 0);
-        let tally = harness.campaign(0..400, 1, &mut |run| {
+        let mut counts = BTreeMap::<&str, u64>::new();
+        harness.for_each_run(0..400, &mut |run| {
             assert!(run.holds(), "{}", harness.explain(&harness.run(run.case.seed)));
             at_points += run.effects.iter().filter(|effect| effect.event.is_some()).count() as u64;
+            for (name, count) in run.counts.sometimes {
+                *counts.entry(name).or_default() += count;
+            }
+            Next::Continue
         });
-        let mut counts: BTreeMap<_, _> = tally.unwrap().counts.sometimes;
         counts.insert("at-a-point", at_points);
         for (name, least) in
             min_activity(profile).iter().chain(&[("election", 200), ("commit", 1000)])

@@ -172,10 +172,10 @@ fn assert_replays(bug: &planted_bugs::Bug, seed: u64, by: &str) {
     let planted = Setup { bugs: vec![planted], ..setup(&scenario, seed) };
     let scenario = planted.scenario.clone();
     let case = Case::new(&scenario, &planted.run()).unwrap();
-    assert_eq!(case.invariant.as_deref(), Some(by), "{}", bug.name);
+    assert_eq!(case.header.invariant.as_deref(), Some(by), "{}", bug.name);
     let read = Case::from_json(&case.to_json(), "case.json").unwrap();
     let again = read.setup(&Registry::default(), &catalog::file).unwrap().run();
-    assert_eq!(again.digest.to_string(), case.digest, "{}", bug.name);
+    assert_eq!(again.digest.to_string(), case.header.digest, "{}", bug.name);
     assert_eq!(again.violations()[0].invariant().name(), by, "{}", bug.name);
 }
 

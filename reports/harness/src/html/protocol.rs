@@ -13,7 +13,7 @@ use super::player::{
     self, FaultBandJson, FaultJson, IncarnationJson, ObservationColumns, TimelineData,
     ViolationJson,
 };
-use crate::protocol::report::{ProtocolReport, verdict_word};
+use crate::protocol::report::ProtocolReport;
 use crate::text::lines::LifeLine;
 use crate::text::page::Align;
 use crate::text::words::{count, instant, plural};
@@ -73,7 +73,7 @@ impl ProtocolReport<'_> {
             Section::new("checks", "Settings and checks", &self.omission().unwrap_or_default())
                 .with_labelled(&self.fact_lines()),
         ]);
-        let (word, style) = verdict_word(status);
+        let (word, style) = status.word();
         let document = Document {
             title: format!("{}, seed {}", self.name, outcome.case.seed),
             verdict: Some((word.to_string(), class(style))),

@@ -8,16 +8,18 @@ use clap::Parser;
 use stormglass_runner::fault::ProtocolFault;
 use stormglass_runner::outcome::ProtocolOutcome;
 
+use super::{Harness, case, describe};
+use crate::campaign::args::{CampaignOptions, MergeArgs};
+use crate::campaign::command::CampaignCommand;
+use crate::campaign::merge::merge;
 use crate::case_file::{self, SUFFIX};
-use crate::exit::ExitStatus;
+use crate::exit::{CommandError, ExitStatus};
 use crate::export::{Export, parse_export};
 use crate::output::{self, STDOUT};
-use crate::progress::{self, Progress, StatusLine};
-use crate::protocol::report::facts;
-use crate::protocol::{Harness, HarnessError, RUNS_FOLDER};
+use crate::shrink::ShrinkArgs;
 use crate::stderr::{self, note};
 use crate::text::page::Terminal;
-use crate::{shell, values};
+use crate::{progress, shell, values};
 
 /// Runs a protocol under faults, in a deterministic simulation
 #[derive(clap::Parser)]
@@ -27,9 +29,6 @@ use crate::{shell, values};
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// Number of parallel runs [default: all cores]
-    #[arg(long, global = true, value_parser = values::jobs)]
-    jobs: Option<usize>,
     /// Show no progress
     #[arg(short, long, global = true)]
     quiet: bool,
@@ -48,22 +47,22 @@ enum Command {
         outputs: Outputs,
     },
     /// Run many seeds; shrink and save each kind of failure
+    #[command(mut_args(campaign_defaults))]
     Campaign {
         /// A number, a range such as 500..900, commit:HASH+100 or day:2026-12-31+100
         #[arg(long, default_value = "1000", value_parser = values::seeds)]
         seeds: Range<u64>,
-        /// Stop after this number of broken runs
-        #[arg(long, value_name = "N", default_value = "1")]
-        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-        max_fail: u64,
-        /// Folder for the cases
-        #[arg(long, value_name = "FOLDER", default_value = RUNS_FOLDER)]
-        out: PathBuf,
+        #[command(flatten)]
+        options: CampaignOptions,
         #[command(flatten)]
         inputs: Inputs,
     },
+    /// Combine the run folders of a campaign's shards
+    #[command(mut_args(campaign_defaults))]
+    Merge(MergeArgs),
     /// Remove the faults and settings that a failure does not need
-    Shrink { file: PathBuf },
+    #[command(mut_arg("runs", |runs| runs.default_value("3000")))]
+    Shrink(ShrinkArgs),
     /// Run a case file again
     Replay {
         file: PathBuf,
@@ -116,11 +115,22 @@ struct Outputs {
     export: Vec<Export>,
 }
 
+/// A campaign of a protocol stops at its first failure, demands a verdict on each run, and always
+/// shows what was checked.
+fn campaign_defaults(argument: clap::Arg) -> clap::Arg {
+    match argument.get_id().as_str() {
+        "max_fail" => argument.default_value("1"),
+        "max_unjudged" => argument.default_value("0%"),
+        "coverage" => argument.default_value("true").hide(true),
+        _ => argument,
+    }
+}
+
 fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
     text.split_once('=').map(|(name, value)| (name.into(), value.into())).ok_or("write NAME=VALUE")
 }
 
-fn print(text: &str) -> Result<(), HarnessError> {
+fn print(text: &str) -> Result<(), CommandError> {
     Ok(output::write(STDOUT.as_ref(), text.as_bytes())?)
 }
 
@@ -128,10 +138,11 @@ impl Harness {
     /// Runs the command that the arguments of the program name.
     pub fn main(mut self) -> ExitCode {
         let status = match Arguments::try_parse() {
-            Ok(Arguments { command, jobs, quiet }) => {
-                (self.jobs, self.terminal) = (jobs.unwrap_or(self.jobs), Terminal::of_stdout());
+            Ok(Arguments { command, quiet }) => {
+                self.terminal = Terminal::of_stdout();
                 quiet.then(progress::set_quiet);
-                self.execute(command).unwrap_or_else(|HarnessError { status, text }| {
+                self.execute(command).unwrap_or_else(|error| {
+                    let (status, text) = (error.status, describe(&error));
                     if status != ExitStatus::CouldNotJudge || print(&text).is_err() {
                         stderr::write(format_args!("{text}"));
                     }
@@ -146,7 +157,7 @@ impl Harness {
         status.code().into()
     }
 
-    fn execute(&mut self, command: Command) -> Result<ExitStatus, HarnessError> {
+    fn execute(&mut self, command: Command) -> Result<ExitStatus, CommandError> {
         if let Command::Run { inputs, .. } | Command::Campaign { inputs, .. } = &command {
             self.base.settings.extend(inputs.set.clone());
             self.base.bugs.extend(inputs.bug.clone());
@@ -157,47 +168,42 @@ impl Harness {
             Command::Run { seed, outputs, .. } => {
                 self.show(&self.traced(&self.case(seed))?, &outputs)
             }
-            Command::Replay { file, outputs } => self.show(&self.rerun(&file)?, &outputs),
-            Command::Campaign { seeds, max_fail, out, .. } => {
-                let mut progress = Progress::new(&self.name, seeds.end - seeds.start);
-                let tally = self.campaign(seeds, max_fail, &mut |outcome| {
-                    progress.record_run(outcome.case.seed, false, outcome.reason())
-                })?;
-                progress.finish();
-                let (status, text) = tally.verdict(&self.name, self.terminal);
-                print(&text)?;
-                for (failed, _) in tally.failures.values() {
-                    print("\n")?;
-                    self.shrink_to(failed, &self.case_path(&out, failed))?;
-                }
-                Ok(status)
+            Command::Replay { file, outputs } => self.show(&self.replay_file(&file)?, &outputs),
+            Command::Campaign { seeds, options, .. } => {
+                self.check_first(&seeds)?;
+                let (bugs, subject_arguments) =
+                    (Vec::from_iter(self.base.bugs.clone()), self.arguments());
+                let campaign =
+                    CampaignCommand { options: &options, seeds, bugs, subject_arguments };
+                Ok(campaign.run(vec![Box::new(self.clone())])?.print())
             }
-            Command::Shrink { file } => {
-                let name = file.to_string_lossy();
-                let stem = name
-                    .trim_end_matches(SUFFIX)
-                    .trim_end_matches(".json")
-                    .trim_end_matches(".min");
-                self.shrink_to(&self.failing(&file)?, format!("{stem}.min{SUFFIX}").as_ref())
+            Command::Merge(args) => {
+                Ok(merge(&args, &|saved, bugs| Ok(Box::new(self.restored(saved, bugs)?)))?.print())
+            }
+            Command::Shrink(args) => {
+                let failed = self.failing(&args.case)?;
+                Ok(args
+                    .run(&|budget, on_progress| self.shrink_run(&failed, budget, on_progress))?
+                    .print())
             }
             Command::Explain { file } => {
                 print(&self.explain(&self.failing(&file)?)).map(|()| ExitStatus::Broken)
             }
-            Command::Pin { file, name, dir } => self.pin(&self.rerun(&file)?, &name, &dir),
+            Command::Pin { file, name, dir } => self.pin(&self.replay_file(&file)?, &name, &dir),
         }
     }
 
-    fn rerun(&self, file: &Path) -> Result<ProtocolOutcome, HarnessError> {
+    fn replay_file(&self, file: &Path) -> Result<ProtocolOutcome, CommandError> {
         let saved = self.load(file)?;
         let outcome = self.traced(&saved.case)?;
-        if outcome.digest.to_string() != saved.digest {
+        if outcome.digest.to_string() != saved.header.digest {
             note!("note: the run differs from the saved one: the code or the file has changed");
         }
         Ok(outcome)
     }
 
-    fn failing(&self, file: &Path) -> Result<ProtocolOutcome, HarnessError> {
-        let outcome = Some(self.rerun(file)?).filter(|outcome| outcome.failure.is_some());
+    fn failing(&self, file: &Path) -> Result<ProtocolOutcome, CommandError> {
+        let outcome = Some(self.replay_file(file)?).filter(|outcome| outcome.failure.is_some());
         Ok(outcome.ok_or(format!(
             "{} does not fail; `replay --timeline` shows its events",
             file.display()
@@ -208,7 +214,7 @@ impl Harness {
         &self,
         outcome: &ProtocolOutcome,
         outputs: &Outputs,
-    ) -> Result<ExitStatus, HarnessError> {
+    ) -> Result<ExitStatus, CommandError> {
         let report = self.report(outcome);
         let mut paths = outputs
             .export
@@ -223,7 +229,7 @@ impl Harness {
             false => print(&text)?,
         }
         if let Some(path) = &outputs.case {
-            case_file::write(path, &self.name, outcome)?;
+            case_file::write(path, &case::to_json(&self.name, outcome))?;
         }
         if let Some(path) = &outputs.html {
             let command = shell::command(&Vec::from_iter(
@@ -238,24 +244,12 @@ impl Harness {
         Ok(report.verdict().0)
     }
 
-    fn shrink_to(&self, failed: &ProtocolOutcome, path: &Path) -> Result<ExitStatus, HarnessError> {
-        let status = StatusLine::start();
-        let (shrunk, line) = self.shrink(failed, &mut |runs, faults| {
-            status.show(&format!("shrinking: {faults} faults after {runs} runs"))
-        })?;
-        drop(status);
-        print(&(self.report(&shrunk).summary() + &facts(&[("shrunk", line)], self.terminal)))?;
-        case_file::write(path, &self.name, &shrunk)?;
-        print(&format!("\n{}\n", shell::command(&["explain".into(), path.display().to_string()])))?;
-        Ok(ExitStatus::Broken)
-    }
-
     fn pin(
         &self,
         outcome: &ProtocolOutcome,
         name: &str,
         folder: &Path,
-    ) -> Result<ExitStatus, HarnessError> {
+    ) -> Result<ExitStatus, CommandError> {
         let path = folder.join(format!("{name}{SUFFIX}"));
         if name.is_empty() || name.contains(std::path::is_separator) || path.exists() {
             return Err(format!(
@@ -274,7 +268,7 @@ impl Harness {
                 return Err("the case does not catch its planted bugs".to_string().into());
             }
         };
-        case_file::write(&path, &self.name, outcome)?;
+        case_file::write(&path, &case::to_json(&self.name, outcome))?;
         print(&format!(
             "Pinned as {}.\n`assert_pinned(\"{}\")` {demand}.\n",
             path.display(),

@@ -1,5 +1,6 @@
 //! A run of a protocol as text: its summary, its timeline, and the explanation of its failure.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
 use stormglass_runner::fault::FaultKind;
@@ -35,34 +36,27 @@ pub struct ProtocolReport<'a> {
     pub terminal: Terminal,
 }
 
-/// Returns the word for a verdict, and its style.
-pub(crate) fn verdict_word(status: ExitStatus) -> (&'static str, Style) {
-    match status {
-        ExitStatus::Holds => ("holds", Style::Green),
-        ExitStatus::Broken => ("broken", Style::Red),
-        _ => ("not judged", Style::Yellow),
-    }
-}
-
 /// Returns labelled lines about what was checked, and what was not.
-pub(crate) fn check_lines(counts: &CheckCounts) -> Vec<(&'static str, String)> {
-    let names = |counts: &BTreeMap<&'static str, u64>, is_counted| {
-        Vec::from_iter(
-            counts.iter().filter(|entry| (*entry.1 > 0) == is_counted).map(|entry| *entry.0),
-        )
-    };
-    let mut unchecked = names(&counts.checks, false);
-    unchecked.extend(
-        (!counts.checks.contains_key(PROGRESS))
-            .then_some("progress of clients (none calls `has_load`)"),
-    );
+pub(super) fn check_lines<Name: Borrow<str> + Ord>(
+    checks: &BTreeMap<Name, u64>,
+    sometimes: &BTreeMap<Name, u64>,
+    exits: u64,
+) -> Vec<(&'static str, String)> {
+    fn names<Name: Borrow<str>>(counts: &BTreeMap<Name, u64>, is_counted: bool) -> Vec<&str> {
+        let selected = counts.iter().filter(|(_, count)| (**count > 0) == is_counted);
+        selected.map(|(name, _)| name.borrow()).collect()
+    }
+    let mut unchecked = names(checks, false);
+    if !checks.contains_key(PROGRESS) {
+        unchecked.push("progress of clients (none calls `has_load`)");
+    }
     let lists = [
-        ("checked", names(&counts.checks, true)),
+        ("checked", names(checks, true)),
         ("not checked", unchecked),
-        ("reached", names(&counts.sometimes, true)),
-        ("not reached", names(&counts.sometimes, false)),
+        ("reached", names(sometimes, true)),
+        ("not reached", names(sometimes, false)),
     ];
-    let exits = (counts.exits > 0).then(|| ("exits", words::count(counts.exits)));
+    let exits = (exits > 0).then(|| ("exits", words::count(exits)));
     lists.into_iter().map(|(label, names)| (label, names.join(", "))).chain(exits).collect()
 }
 
@@ -123,11 +117,10 @@ impl ProtocolReport<'_> {
             ("settings", settings.join(", ")),
             ("planted", Vec::from_iter(case.bugs.clone()).join(", ")),
         ];
-        all.extend(
-            check_lines(&self.outcome.counts)
-                .into_iter()
-                .filter(|_| self.outcome.failure.is_none()),
-        );
+        let CheckCounts { checks, sometimes, exits, .. } = &self.outcome.counts;
+        if self.outcome.failure.is_none() {
+            all.extend(check_lines(checks, sometimes, *exits));
+        }
         all.push(("digest", self.outcome.digest.to_string()));
         all.retain(|line| !line.1.is_empty());
         all
@@ -136,7 +129,7 @@ impl ProtocolReport<'_> {
     /// Renders the verdict, the failure, the faults and the settings.
     pub fn summary(&self) -> String {
         let (terminal, (status, headline)) = (self.terminal, self.verdict());
-        let (word, style) = verdict_word(status);
+        let (word, style) = status.word();
         let mut out = format!("{}: {headline}\n{}\n", terminal.styled(style, word), self.lead());
         if let Some(failure) = &self.outcome.failure {
             out += &format!("\n{}", terminal.paragraph(&self.sentence(failure)));
@@ -416,7 +409,7 @@ impl ProtocolReport<'_> {
         let (mut needed, mut reactions) = (Vec::new(), Vec::new());
         for (_, number) in &injected {
             if let Ok(without) = runner.run(&outcome.case.replacing(number - 1, None))
-                && without.reason() != outcome.reason()
+                && without.signature() != outcome.signature()
             {
                 needed.push(number.to_string());
                 reactions.extend(

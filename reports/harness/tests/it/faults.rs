@@ -26,11 +26,14 @@ fn all_faults(system: &mut System<u64>) {
 #[test]
 fn every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
     let (mut at_first_start, mut at_leader) = (0, 0);
-    let tally = nodes(all_faults, gossip).campaign(0..300, 1, &mut |run| {
+    // The nodes have no stream to reset.
+    let mut kinds = BTreeSet::from([FaultKind::Reset]);
+    nodes(all_faults, gossip).for_each_run(0..300, &mut |run| {
         assert!(run.holds() && run.effects.len() <= 12, "{:?}", run.case);
         let mut down = Vec::new();
         for (fault, effect) in run.case.plan().iter().zip(&run.effects) {
             assert_eq!(ProtocolFault::parse(&fault.to_string()).as_ref(), Ok(fault));
+            kinds.extend(effect.took_effect.then_some(fault.kind));
             let Some(at) = effect.at else { continue };
             at_first_start += u64::from(fault.at == Instant::ZERO);
             at_leader += u64::from(fault.target == "leader");
@@ -49,9 +52,8 @@ fn every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
                 "{down:?}"
             );
         }
+        Next::Continue
     });
-    // The nodes have no stream to reset.
-    let kinds = BTreeSet::from_iter(tally.unwrap().faults.into_keys().chain([FaultKind::Reset]));
     assert_eq!(Vec::from_iter(kinds), FaultKind::ALL);
     assert!(at_first_start > 30 && at_leader > 100, "{at_first_start} {at_leader}");
 }
@@ -59,9 +61,10 @@ fn every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
 #[test]
 fn a_journal_does_not_change_the_run() {
     let harness = nodes(all_faults, gossip);
-    harness
-        .campaign(0..30, 1, &mut |run| assert_eq!(run.digest, harness.run(run.case.seed).digest))
-        .unwrap();
+    harness.for_each_run(0..30, &mut |run| {
+        assert_eq!(run.digest, harness.run(run.case.seed).digest);
+        Next::Continue
+    });
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
+use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::campaign::Next;
@@ -51,7 +52,7 @@ pub(super) fn prove(
     budget: ShrinkBudget,
     out: Option<&Path>,
 ) -> Result<Vec<Proof>, Error> {
-    let folder = out.map_or(PathBuf::from(files::RUNS_DIR), |out| out.join("cases"));
+    let folder = out.map_or(PathBuf::from(RUNS_FOLDER), |out| out.join("cases"));
     let mut proofs = Vec::new();
     for bug in &results.bugs {
         let BugSite::Bug(planted) = bug.site else { continue };
@@ -96,8 +97,8 @@ fn prove_case(bug: &Bug, case: &Case, budget: ShrinkBudget, path: &Path) -> Resu
         bug: bug.name,
         before: shrunk.shrinkage.before.faults,
         after: shrunk.shrinkage.after.faults,
-        replays: replayed.digest.to_string() == read.digest
-            && invariant == case.invariant.as_deref(),
+        replays: replayed.digest.to_string() == read.header.digest
+            && invariant == case.header.invariant.as_deref(),
         command: shell::replay(path),
     })
 }

@@ -3,16 +3,75 @@
 //! A cell is one character wide, so that all phases fit side by side. The exact counts are in
 //! `--json`.
 
-use stormglass_format::scenario::{Phase, ProtocolKind};
-use stormglass_studies::campaign::fault_coverage::FaultCoverage;
+use std::collections::BTreeMap;
 
+use serde::{Serialize, Serializer};
+use stormglass_format::scenario::{Phase, ProtocolKind, ProtocolRole};
+use stormglass_harness::campaign::summary::LABEL_WIDTH;
+
+use super::row::EffectiveFault;
 use crate::page::{Style, Terminal, columns, labelled};
 use crate::text::words::count;
 
-/// Width of the label column below the matrix.
-const LABEL_WIDTH: usize = 14;
 /// Column headings of the matrix, one letter per phase.
 const LETTERS: &str = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+
+/// Number of effective faults by action, target and phase.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FaultCoverage(BTreeMap<(String, &'static str), FaultCoverageRow>);
+
+/// Effective faults of one action on one protocol role.
+#[derive(Clone, Debug, Serialize)]
+struct FaultCoverageRow {
+    action: String,
+    /// Name of the target's role; `nobody` if it had none.
+    #[serde(rename = "part")]
+    role: &'static str,
+    faults: u64,
+    /// Number of faults by the name of the phase that they hit.
+    phases: BTreeMap<&'static str, u64>,
+}
+
+impl FaultCoverage {
+    /// Counts the faults of a run that took effect.
+    pub(super) fn add(&mut self, faults: &[EffectiveFault]) {
+        for EffectiveFault(action, role, phases) in faults {
+            let role = role.map_or("nobody", ProtocolRole::name);
+            let row = self.0.entry((action.clone(), role)).or_insert_with(|| FaultCoverageRow {
+                action: action.clone(),
+                role,
+                faults: 0,
+                phases: BTreeMap::new(),
+            });
+            row.faults += 1;
+            for phase in phases {
+                *row.phases.entry(phase.name()).or_default() += 1;
+            }
+        }
+    }
+
+    /// Whether no fault took effect.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the rows, sorted by action and role.
+    fn rows(&self) -> impl Iterator<Item = &FaultCoverageRow> {
+        self.0.values()
+    }
+}
+
+impl FaultCoverageRow {
+    fn faults_in(&self, phase: Phase) -> u64 {
+        self.phases.get(phase.name()).copied().unwrap_or(0)
+    }
+}
+
+impl Serialize for FaultCoverage {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.rows())
+    }
+}
 
 /// Renders the matrix and its legend, indented by two columns.
 pub(super) fn render(coverage: &FaultCoverage, terminal: Terminal) -> String {

@@ -8,13 +8,13 @@ use std::path::Path;
 use std::time::Instant;
 
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::signals::Signals;
 use stormglass_studies::campaign::{self, Next};
 use stormglass_topologies::Registry;
 
 use crate::command::panics;
 use crate::command::progress::Progress;
 use crate::command::result::{CommandResult, Error};
-use crate::command::signals::Signals;
 use crate::figure::table;
 use crate::page::Terminal;
 use crate::plot::{png, svg};

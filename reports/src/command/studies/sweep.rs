@@ -8,6 +8,10 @@ use std::sync::Arc;
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
+use stormglass_harness::campaign::folder::{self, FolderRow, RunFolder};
+use stormglass_harness::case_file::RUNS_FOLDER;
+use stormglass_harness::exit::CommandError;
+use stormglass_harness::signals::Signals;
 use stormglass_studies::campaign::{Next, Shard};
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
@@ -16,11 +20,9 @@ use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
-use crate::command::folder::{Folder, FolderRow};
 use crate::command::panics;
 use crate::command::progress::Progress;
 use crate::command::result::{CommandResult, Error, ExitStatus};
-use crate::command::signals::Signals;
 use crate::figure::{self, Drawing};
 use crate::files::{self, Files};
 use crate::shell;
@@ -120,16 +122,18 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     }
     let manifest = Manifest::new(&request, args.shard)?;
     let path = args.out.clone().or_else(|| args.resume.clone());
-    let path = path.unwrap_or_else(|| Path::new(files::RUNS_DIR).join(&request.name));
+    let path = path.unwrap_or_else(|| Path::new(RUNS_FOLDER).join(&request.name));
     let mut rows = Vec::new();
     let mut folder = match &args.out {
-        Some(out) => Folder::create(out, &manifest)?,
-        None => Folder::resume(&path, &manifest, |row| rows.push(row))?,
+        Some(out) => RunFolder::create(out, &manifest)?,
+        None => RunFolder::resume(&path, &manifest, |row| {
+            rows.push(row.0);
+            Ok(())
+        })?,
     };
     manifest.check_rows(&rows, &path)?;
     // Keep measuring as the folder's original request did, so that all rows are comparable.
-    sweep.recovery_time =
-        <Manifest as crate::command::folder::Manifest>::read(&path)?.needs_recovery_time();
+    sweep.recovery_time = <Manifest as folder::Manifest>::read(&path)?.needs_recovery_time();
     if let Some(last) = rows.last() {
         note!("{}: resuming, {} runs already recorded", path.display(), rows.len());
         check_reproducible(last, &sweep, &request.files, registry)?;
@@ -185,18 +189,12 @@ fn check_reproducible(
     sweep: &Sweep,
     files: &Files,
     registry: &Registry,
-) -> Result<(), Diagnostic> {
+) -> Result<(), Error> {
     let number = sweep.run_number(last.cell, last.seed);
     if sweep.run_one(registry, &|name| files.load(name), number)? == *last {
         return Ok(());
     }
-    let message = format!(
-        "{} with seed {} has another result now: the code, or a file that the scenario reads, has \
-         changed since the sweep began",
-        last.at.join(", "),
-        last.seed
-    );
-    Err(Diagnostic::new("", message).help("start a new sweep in another folder"))
+    Err(folder::changed_result::<Manifest>(&StoredRow(last.clone())).into())
 }
 
 /// Executes the runs that have no row yet. Returns the exit status of a received signal, if any.
@@ -206,7 +204,7 @@ fn run_missing(
     sweep: &Sweep,
     request: &SweepRequest,
     rows: &mut Vec<SweepRow>,
-    folder: &mut Folder<Manifest>,
+    folder: &mut RunFolder,
 ) -> Result<Option<ExitStatus>, Error> {
     let recorded: BTreeSet<u64> =
         rows.iter().map(|row| sweep.run_number(row.cell, row.seed)).collect();
@@ -222,7 +220,7 @@ fn run_missing(
         if write_error.is_some() {
             return Next::Stop;
         }
-        write_error = folder.append(&row).err();
+        write_error = folder.append(&StoredRow(row.clone())).err();
         let broken = ["broken", "hazard"].contains(&&*row.facts.verdict);
         progress.record_run(
             row.seed,
@@ -233,12 +231,20 @@ fn run_missing(
         if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
     })?;
     progress.finish();
-    write_error.map_or(Ok(signals.exit_status()), Err)
+    write_error.map_or(Ok(signals.exit_status()), |error| Err(CommandError::from(error).into()))
 }
 
-impl FolderRow for SweepRow {
+/// A row in the run folder.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct StoredRow(SweepRow);
+
+impl FolderRow for StoredRow {
     fn run_key(&self) -> (String, u64) {
-        (self.at.join(", "), self.seed)
+        (self.0.at.join(", "), self.0.seed)
+    }
+
+    fn position(&self) -> usize {
+        self.0.cell
     }
 }
 

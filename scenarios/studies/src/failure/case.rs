@@ -13,9 +13,12 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_generators::DrawScenario;
 use stormglass_inputs::file::Loader;
+use stormglass_runner::case_header::CaseHeader;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_sim::settings::{Schema, Settings, SettingsError, SettingsValue, TreeNode};
+use stormglass_sim::settings::{
+    Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeNode,
+};
 use stormglass_topologies::Registry;
 
 use crate::failure::shrink::Shrinkage;
@@ -28,16 +31,11 @@ const UPSTREAM_DIGEST: &str = "upstream:";
 #[cfg(test)]
 mod tests;
 
-/// Version of the case format that this program reads and writes.
-pub const VERSION: u32 = 1;
-
 /// One run as a file.
 #[derive(Clone, PartialEq, Debug, Settings)]
 pub struct Case {
-    /// Version of the format.
-    pub version: u32,
-    /// The program that wrote the case; for information only.
-    pub program: String,
+    #[setting(skip)]
+    pub header: CaseHeader,
     /// The scenario's TOML.
     pub scenario: Lines,
     /// Origin of the scenario: its name or path.
@@ -48,16 +46,9 @@ pub struct Case {
     pub bugs: Vec<String>,
     /// Seed and faults.
     pub plan: Plan,
-    /// Digest of the run.
-    pub digest: String,
     /// Digest of the input's records, if they were read from a file.
     #[setting(default)]
     pub input: Option<String>,
-    /// Name of the verdict.
-    pub verdict: String,
-    /// The invariant that broke first, if one did.
-    #[setting(default, key = "law")]
-    pub invariant: Option<String>,
     /// Sizes before and after shrinking, if the case was shrunk.
     #[setting(default)]
     pub shrunk: Option<Shrinkage>,
@@ -91,24 +82,18 @@ impl Case {
                 settings.push("unusual-settings=0%".to_string());
             }
         }
+        let invariant = outcome.violations().first().map(|violation| violation.invariant().name());
         Ok(Case {
-            version: VERSION,
-            program: format!("stormglass {}", env!("CARGO_PKG_VERSION")),
+            header: CaseHeader::new(outcome.digest.to_string(), outcome.verdict.name(), invariant),
             scenario: Lines(text.to_string()),
             source: scenario.origin.source().to_string(),
             settings,
             bugs: outcome.bugs.clone(),
             plan: outcome.plan.clone(),
-            digest: outcome.digest.to_string(),
             input: outcome.input.digest.map(|digest| match outcome.topic {
                 Some(_) => format!("{UPSTREAM_DIGEST}{digest}"),
                 None => digest.to_string(),
             }),
-            verdict: outcome.verdict.name().to_string(),
-            invariant: outcome
-                .violations()
-                .first()
-                .map(|violation| violation.invariant().name().to_string()),
             shrunk: None,
             story: None,
             answers: Some(outcome.children.answers()).filter(|all| !all.is_empty()),
@@ -178,7 +163,7 @@ impl Case {
 
     /// Returns the case as human-readable JSON.
     pub fn to_json(&self) -> String {
-        json::to_pretty(self)
+        self.header.to_json(&json::to_pretty(self))
     }
 
     /// Parses the output of [`Case::to_json`].
@@ -186,7 +171,15 @@ impl Case {
     /// # Errors
     /// If `json` is not a case, or has another format version.
     pub fn from_json(json: &str, source_name: &str) -> Result<Case, Diagnostic> {
-        stormglass_format::plan::read_versioned(json, source_name, VERSION, "case")
+        let mut tree =
+            json::parse(json).map_err(|mistake| json::diagnostic(json, source_name, mistake))?;
+        let (header, input) =
+            CaseHeader::from_json(json).map_err(|message| Diagnostic::new(source_name, message))?;
+        // The tree, unlike `input`, knows the place of each value.
+        if let SettingsTree::Table(entries) = &mut tree.tree {
+            entries.retain(|entry| input.contains_key(&entry.key));
+        }
+        Ok(Case { header, ..json::read(&tree, json, source_name)? })
     }
 }
 

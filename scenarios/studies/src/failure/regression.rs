@@ -81,7 +81,7 @@ pub fn check(
 /// Checks the run with planted bugs. Returns `None` if it broke the recorded invariant, as
 /// expected.
 fn check_planted_run(case: &Case, outcome: &RunOutcome) -> Option<RegressionResult> {
-    let recorded = Name(case.invariant.clone().unwrap_or_default());
+    let recorded = Name(case.header.invariant.clone().unwrap_or_default());
     if let Some(violation) = outcome.violations().first() {
         let violation = violation.clone();
         let is_different = violation.invariant().name() != recorded.0;

@@ -29,8 +29,9 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::DrawScenario;
 use stormglass_inputs::rows::NO_ROWS;
-use stormglass_runner::search::Search;
 pub use stormglass_runner::search::ShrinkBudget;
+use stormglass_runner::search::{Search, ShrinkProgress};
+use stormglass_runner::signature::Signature;
 use stormglass_runner::trial::Failure;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Instant;
@@ -38,7 +39,7 @@ use stormglass_topologies::Registry;
 
 use crate::campaign::{Next, SharedLoader};
 use crate::failure::case::Case;
-use crate::failure::signature::{FailureKey, Signature};
+use crate::failure::signature::{FailureKey, signature};
 use crate::planted_bugs;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
@@ -88,17 +89,6 @@ pub struct Shrinkage {
 }
 
 json::in_rows!(Shrinkage);
-
-/// Progress report of a shrink in progress.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ShrinkProgress {
-    /// Number of candidates run so far.
-    pub runs: u64,
-    /// Name of the current pass, such as `faults`.
-    pub pass: &'static str,
-    /// Number of faults in the best candidate.
-    pub faults: usize,
-}
 
 /// A shrunk case and its run.
 #[derive(Clone, Debug)]
@@ -175,19 +165,20 @@ fn reproduce(
     loader: &SharedLoader<'_>,
 ) -> Result<(Arc<Scenario>, RunOutcome), Diagnostic> {
     let no_failure = |message: String, help: &str| Err(Diagnostic::new("", message).help(help));
-    if case.invariant.is_none() {
-        let message =
-            format!("there is nothing to shrink: the case was recorded as `{}`", { &case.verdict });
+    if case.header.invariant.is_none() {
+        let message = format!("there is nothing to shrink: the case was recorded as `{}`", {
+            &case.header.verdict
+        });
         return no_failure(message, "shrink the case of a broken run");
     }
     let scenario = Arc::new(case.scenario()?);
     let outcome = case.setup(registry, &|file| loader(file))?.run();
     if outcome.violations().is_empty() {
-        let invariant = case.invariant.as_deref().unwrap_or_default();
+        let invariant = case.header.invariant.as_deref().unwrap_or_default();
         let message = format!(
             "the case broke `{invariant}` when it was recorded by {}, and now the run is judged \
              `{}`",
-            case.program,
+            case.header.program,
             outcome.verdict.name()
         );
         return no_failure(message, "`stormglass replay` shows what is different");
@@ -367,7 +358,7 @@ impl Shrinker<'_> {
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let outcome = setup.run();
         // Only this run checks that child processes repeat.
-        let signature = Signature::of(&outcome).ok_or_else(|| {
+        let signature = signature(&outcome).ok_or_else(|| {
             Diagnostic::new(
                 "",
                 format!("the shrunk run does not fail again: {}", outcome.verdict.summary()),

@@ -1,43 +1,19 @@
 //! Failure signatures, by which failures are grouped: the first broken invariant, the component
 //! that broke it, and the phase of the run.
 
-use std::fmt;
-
-use serde::{Deserialize, Serialize};
+use stormglass_runner::signature::Signature;
 use stormglass_scenarios::checkers::finding::{Finding, Invariant, Subject, Violation};
 use stormglass_scenarios::outcome::RunOutcome;
 
-/// Key that groups failures of the same kind.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Signature {
-    /// The invariant that broke first.
-    #[serde(rename = "law")]
-    pub invariant: String,
-    /// The component that broke the invariant. If there is none, the role of the responsible
-    /// processes, or `cluster`.
-    pub component: String,
-    /// Phase of the run: `calm` before the first fault; the name of the restart phase during a
-    /// restart; `lull` after the last fault and all restarts; otherwise `storm`. For thresholds and
-    /// expected rows, which cover the whole run, it is `run`.
-    pub phase: String,
-}
-
-impl fmt::Display for Signature {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} in {}", self.invariant, self.component, self.phase)
-    }
-}
-
-impl Signature {
-    /// Returns the signature of the run's first violation, if there is one.
-    pub fn of(outcome: &RunOutcome) -> Option<Signature> {
-        let violation = outcome.violations().first()?;
-        Some(Signature {
-            invariant: violation.invariant().name().to_string(),
-            component: violation.subject.to_string(),
-            phase: phase(violation, outcome).to_string(),
-        })
-    }
+/// Returns the signature of the run's first violation. If no component is at fault, it names the
+/// role of the responsible processes, or `cluster`.
+pub fn signature(outcome: &RunOutcome) -> Option<Signature> {
+    let violation = outcome.violations().first()?;
+    Some(Signature {
+        invariant: violation.invariant().name().to_string(),
+        component: violation.subject.to_string(),
+        phase: phase(violation, outcome).to_string(),
+    })
 }
 
 /// A signature without the phase. Shrinking compares these, because the phase in which a checker
@@ -63,7 +39,9 @@ impl FailureKey {
     }
 }
 
-/// Returns the phase of the run in which the violation occurred.
+/// Returns the phase of the run in which the violation occurred: `calm` before the first fault;
+/// the phase of a restart; `lull` after the last fault and all restarts; otherwise `storm`. For
+/// thresholds and expected rows, which cover the whole run, it is `run`.
 fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
     if matches!(
         violation.invariant(),

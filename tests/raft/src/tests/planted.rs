@@ -3,6 +3,7 @@
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_engine::raft::bugs;
+use stormglass_harness::prelude::Next;
 
 use super::with_profile;
 use crate::checker::{CheckScope, RaftInvariant};
@@ -57,19 +58,18 @@ fn assert_caught(all: &[Planted], scope: CheckScope, seeds: u64) {
     let is_caught = |Planted { bug, invariants, profiles }: &Planted| {
         profiles.iter().any(|profile| {
             let sound = with_profile(harness(scope), *profile);
-            let (faulty, mut seeds) =
-                (sound.clone().bug(bug.name()), 0..seeds / profiles.len() as u64);
-            while !seeds.is_empty()
-                && let Some((check, (run, _))) =
-                    faulty.campaign(seeds.clone(), 1, &mut |_| {}).unwrap().failures.pop_first()
-            {
-                if invariants.iter().any(|invariant| invariant.name() == check) {
-                    println!("{:<30} {check} in seed {} of {profile:?}", bug.name(), run.case.seed);
-                    return sound.run(run.case.seed).holds();
-                }
-                seeds.start = run.case.seed + 1;
-            }
-            false
+            let (faulty, mut caught) = (sound.clone().bug(bug.name()), None);
+            faulty.for_each_run(0..seeds / profiles.len() as u64, &mut |run| {
+                let check = run.failure.map(|failure| failure.check);
+                let check = check
+                    .filter(|check| invariants.iter().any(|invariant| invariant.name() == *check));
+                caught = check.map(|check| (check, run.case.seed));
+                if caught.is_some() { Next::Stop } else { Next::Continue }
+            });
+            caught.is_some_and(|(check, seed)| {
+                println!("{:<30} {check} in seed {seed} of {profile:?}", bug.name());
+                sound.run(seed).holds()
+            })
         })
     };
     let missed = Vec::from_iter(

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use stormglass_format::plan::{Fork, Trigger};
 use stormglass_format::scenario::{EventKind, EventTrigger, Role, Scenario, TriggerEvent};
+use stormglass_runner::signature::Signature;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::Why;
@@ -13,7 +14,7 @@ use stormglass_studies::campaign::Next;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::failure::regression::{self, RegressionResult};
 use stormglass_studies::failure::shrink::{ShrinkBudget, ShrunkCase, shrink};
-use stormglass_studies::failure::signature::Signature;
+use stormglass_studies::failure::signature::{Signature, signature};
 use stormglass_studies::planted_bugs;
 use stormglass_tests::runs::{scenario, setup};
 use stormglass_topologies::Registry;
@@ -28,7 +29,7 @@ fn failure_of(scenario: &Arc<Scenario>, bug: &str) -> (Signature, Case) {
         let mut setup = setup(scenario, seed);
         setup.bugs = vec![planted_bugs::find_engine_bug(bug).expect("a planted bug")];
         let outcome = setup.run();
-        if let Some(signature) = Signature::of(&outcome) {
+        if let Some(signature) = signature(&outcome) {
             return (signature, Case::new(scenario, &outcome).expect("it has a text"));
         }
     }
@@ -145,7 +146,8 @@ fn a_stale_pinned_case_reports_why() {
     let fixed = Case { bugs: Vec::new(), ..small.clone() };
     assert_eq!(check(&fixed), RegressionResult::Passed, "the clean engine holds");
 
-    let other = Case { invariant: Some("fencing".to_string()), ..small.clone() };
+    let mut other = small.clone();
+    other.header.invariant = Some("fencing".to_string());
     let RegressionResult::OtherInvariant { violation, .. } = check(&other) else {
         panic!("{:?}", check(&other))
     };

@@ -5,14 +5,15 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::campaign::folder::{self, VERSION};
+use stormglass_harness::campaign::manifest::SavedScenario;
+use stormglass_runner::case_header::PROGRAM;
 use stormglass_studies::campaign::Shard;
-use stormglass_studies::campaign::manifest::SavedScenario;
 use stormglass_studies::sweep::SweepRow;
 use stormglass_studies::sweep::grid::Grid;
 
-use super::SweepRequest;
+use super::{StoredRow, SweepRequest};
 use crate::cli::values;
-use crate::command::folder::{self, VERSION};
 use crate::figure::Drawing;
 
 /// The request that the folder belongs to.
@@ -42,14 +43,14 @@ impl Manifest {
     pub(super) fn new(request: &SweepRequest, shard: Shard) -> Result<Manifest, Diagnostic> {
         Ok(Manifest {
             version: VERSION,
-            program: format!("stormglass {}", env!("CARGO_PKG_VERSION")),
+            program: PROGRAM.to_string(),
             figure: request.figure.clone(),
-            scenario: SavedScenario::from_scenario(&request.scenario)?,
+            scenario: crate::files::saved_scenario(&request.scenario)?,
             grid: request.grid.clone(),
             seeds: format!("{}..{}", request.seeds.start, request.seeds.end),
             drawing: request.drawing.clone(),
             command: request.command(),
-            shard: format!("{}/{}", shard.number, shard.total),
+            shard: shard.to_string(),
         })
     }
 
@@ -117,7 +118,7 @@ impl Manifest {
 
 impl folder::Manifest for Manifest {
     const KIND: &'static str = "sweep";
-    type Row = SweepRow;
+    type Row = StoredRow;
 
     fn version(&self) -> u32 {
         self.version

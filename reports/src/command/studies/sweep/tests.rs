@@ -1,8 +1,8 @@
+use stormglass_harness::campaign::folder::Manifest as _;
 use stormglass_studies::campaign::Shard;
 
 use super::*;
 use crate::cli;
-use crate::command::folder::Manifest as _;
 
 fn args(words: &[&str]) -> SweepArgs {
     use clap::Parser;

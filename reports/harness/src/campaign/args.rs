@@ -1,0 +1,67 @@
+//! Arguments of `campaign` and `merge` that do not depend on the subject.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use stormglass_runner::parallel::Shard;
+use stormglass_sim::units::Share;
+
+use crate::values;
+
+#[derive(Clone, Debug, Args)]
+pub struct CampaignOptions {
+    /// Parallel runs [default: number of CPUs]
+    #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    pub jobs: Option<usize>,
+    /// Write each verdict into a new run folder
+    #[arg(short, long, value_name = "DIR", conflicts_with = "resume")]
+    pub out: Option<PathBuf>,
+    /// Resume the campaign in this run folder, or start it there
+    #[arg(long, value_name = "DIR")]
+    pub resume: Option<PathBuf>,
+    /// Run shard K of N, to spread a campaign over machines (see `merge`)
+    #[arg(long, value_name = "K/N", default_value = "1/1", hide_default_value = true)]
+    #[arg(value_parser = values::shard)]
+    pub shard: Shard,
+    /// Start no new runs after this long, e.g. 10m
+    #[arg(long, value_name = "TIME", alias = "until", value_parser = values::wall)]
+    pub time_limit: Option<Duration>,
+    /// Stop after this many broken runs
+    #[arg(long, value_name = "N", visible_alias = "fail-fast")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    pub max_fail: Option<u64>,
+    #[command(flatten)]
+    pub report: ReportArgs,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct MergeArgs {
+    /// Run folders of one campaign or sweep
+    #[arg(required = true, value_name = "DIR")]
+    pub folders: Vec<PathBuf>,
+    /// Write the merged results into a new run folder
+    #[arg(short, long, value_name = "DIR")]
+    pub out: PathBuf,
+    #[command(flatten)]
+    pub report: ReportArgs,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct ReportArgs {
+    /// Maximum share of unjudged runs that still gives exit code 0
+    #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
+    pub max_unjudged: Share,
+    /// Do not shrink failures
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// Also write the results as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+    /// Show how often each fault hit each protocol phase, and which rare events occurred
+    #[arg(long, conflicts_with = "json")]
+    pub coverage: bool,
+    /// Print the results as JSON
+    #[arg(long)]
+    pub json: bool,
+}

@@ -1,0 +1,45 @@
+//! Distribution of a per-run number over many runs: median, minimum and maximum.
+
+use std::collections::BTreeMap;
+
+#[cfg(test)]
+mod tests;
+
+/// Number of runs for each value. Memory grows with the number of distinct values.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RunDistribution(BTreeMap<u64, u64>);
+
+impl RunDistribution {
+    /// Adds the value of one run.
+    pub fn add(&mut self, number: u64) {
+        *self.0.entry(number).or_default() += 1;
+    }
+    fn runs(&self) -> u64 {
+        self.0.values().sum()
+    }
+    /// Returns the lower median.
+    pub fn median(&self) -> Option<u64> {
+        let (all, mut seen) = (self.runs(), 0);
+        let mut from_median = self.0.iter().skip_while(|(_, runs)| {
+            seen += **runs;
+            2 * seen < all
+        });
+        from_median.next().map(|(number, _)| *number)
+    }
+    pub fn min(&self) -> Option<u64> {
+        self.0.keys().next().copied()
+    }
+    pub fn max(&self) -> Option<u64> {
+        self.0.keys().next_back().copied()
+    }
+}
+
+#[cfg(feature = "cli")]
+impl serde::Serialize for RunDistribution {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (median, min, max) = (self.median(), self.min(), self.max());
+        let json =
+            serde_json::json!({ "runs": self.runs(), "median": median, "min": min, "max": max });
+        json.serialize(serializer)
+    }
+}

@@ -1,0 +1,116 @@
+//! Post-processing of a campaign's failures. The smallest run of each kind is repeated, shrunk and
+//! saved as a case. Kinds that are identical after shrinking are merged.
+
+use std::path::Path;
+
+use stormglass_runner::search::ShrinkBudget;
+
+use super::subject::{ReportedFailure, Subject, SubjectResults};
+use crate::case_file::{self, RUNS_FOLDER};
+use crate::exit::{CommandError, ExitStatus};
+use crate::shrink::{FailedRun, show_progress};
+use crate::stderr::note;
+use crate::{output, shell};
+
+/// All failures together may take as many runs for shrinking as this number of single ones. Bounds
+/// the time of a campaign in which every run fails.
+const SHRINK_BUDGETS: u64 = 5;
+
+/// Repeats, shrinks and saves failed runs. The campaign keeps no outcomes, so that its memory does
+/// not grow with the number of runs.
+pub(super) struct Reproducer<'a> {
+    /// Names of the planted bugs.
+    pub(super) bugs: &'a [String],
+    /// Run folder to which cases and their pages are written.
+    pub(super) folder: Option<&'a Path>,
+    pub(super) shrinks: bool,
+    pub(super) jobs: usize,
+    /// Whether no more runs may start.
+    pub(super) is_interrupted: &'a dyn Fn() -> bool,
+}
+
+impl Reproducer<'_> {
+    /// Fills in the failures of all results. Reports problems on standard error.
+    ///
+    /// # Errors
+    /// If the runs of a subject turn out to have no verdict.
+    pub(super) fn run(&self, all: &mut [SubjectResults]) -> Result<(), CommandError> {
+        let max_runs = all.iter().map(|results| results.subject.max_shrink_runs()).max();
+        let mut runs_left = max_runs.filter(|_| self.shrinks).unwrap_or(0) * SHRINK_BUDGETS;
+        for SubjectResults { subject, tally, failures, .. } in all {
+            for group in tally.failures.iter().cloned() {
+                let replay = shell::command(&subject.run_arguments(group.seed));
+                let mut failure =
+                    ReportedFailure { group, replay, case: None, page: None, run: None };
+                self.attempt(|| self.reproduce(&**subject, &mut failure, &mut runs_left))?;
+                add_by_name(failures, failure);
+            }
+            for failure in failures.iter_mut().filter(|_| self.folder.is_some()) {
+                self.attempt(|| write_page(failure))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn attempt(&self, step: impl FnOnce() -> Result<(), CommandError>) -> Result<(), CommandError> {
+        match (!(self.is_interrupted)()).then(step) {
+            Some(Err(error)) if error.status == ExitStatus::CouldNotJudge => return Err(error),
+            Some(Err(error)) => note!("{}", error.cause),
+            Some(Ok(())) | None => {}
+        }
+        Ok(())
+    }
+
+    fn reproduce(
+        &self,
+        subject: &dyn Subject,
+        failure: &mut ReportedFailure,
+        runs_left: &mut u64,
+    ) -> Result<(), CommandError> {
+        let (name, seed) = (subject.name(), failure.group.seed);
+        let run = subject.rerun(seed)?;
+        if run.digest() != failure.group.digest {
+            return Err(
+                format!("{name}: seed {seed} had another result when it was run again").into()
+            );
+        }
+        let folder = self.folder.unwrap_or(RUNS_FOLDER.as_ref());
+        let path = folder.join(case_file::name(name, seed, self.bugs));
+        let written = case_file::write(&path, &run.case());
+        let run: &dyn FailedRun = &**failure.run.insert(run);
+        written?;
+        (failure.replay, failure.case) = (shell::replay(&path), Some(path.clone()));
+        let budget =
+            ShrinkBudget { runs: subject.max_shrink_runs().min(*runs_left), jobs: self.jobs };
+        if budget.runs > 0 {
+            let shrunk = run.shrink(budget, &mut show_progress(budget))?;
+            let path = case_file::shrunk_path(&path);
+            case_file::write(&path, &shrunk.case())?;
+            *runs_left -= shrunk.shrink_summary().map_or(0, |summary| summary.runs);
+            (failure.replay, failure.case, failure.run) =
+                (shell::replay(&path), Some(path), Some(shrunk));
+        }
+        Ok(())
+    }
+}
+
+/// Writes the page of a failure beside its case.
+fn write_page(failure: &mut ReportedFailure) -> Result<(), CommandError> {
+    let (Some(case), Some(run)) = (&failure.case, &failure.run) else { return Ok(()) };
+    let path = case.with_extension("").with_extension("html");
+    output::write(&path, run.html(&failure.replay)?.as_bytes())?;
+    failure.page = path.file_name().map(|name| name.to_string_lossy().into_owned());
+    Ok(())
+}
+
+/// Adds a failure. Of those with the same name the smaller one stays, with the seeds of both.
+fn add_by_name(failures: &mut Vec<ReportedFailure>, failure: ReportedFailure) {
+    let Some(kept) = failures.iter_mut().find(|kept| kept.name() == failure.name()) else {
+        return failures.push(failure);
+    };
+    let seeds = kept.group.seeds + failure.group.seeds;
+    if failure.size() < kept.size() {
+        *kept = failure;
+    }
+    kept.group.seeds = seeds;
+}

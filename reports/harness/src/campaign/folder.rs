@@ -1,0 +1,325 @@
+//! Run folders: the request of a campaign or sweep, and one line per run.
+//!
+//! The manifest, e.g. `campaign.json`, holds the request. `rows.jsonl` holds the results, which do
+//! not depend on the machine, and `times.jsonl` the wall-clock times. `end.json` exists only if the
+//! command ended normally; without it, runs that have no row are missing. Each line is written in
+//! one piece when its run ends, so a killed process leaves at most the last line incomplete.
+
+use std::collections::BTreeMap;
+use std::fs::{File, OpenOptions};
+use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::exit::CommandError;
+use crate::output::{self, Unwritable};
+
+/// Version of the folder format that this program writes and reads.
+pub const VERSION: u32 = 1;
+const ROWS_FILE: &str = "rows.jsonl";
+const TIMES_FILE: &str = "times.jsonl";
+const END_FILE: &str = "end.json";
+/// Maximum time to wait for another process to release the folder's lock.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The request that a run folder belongs to.
+pub trait Manifest: Serialize + DeserializeOwned {
+    /// `campaign` or `sweep`; also the stem of the manifest's file name.
+    const KIND: &'static str;
+    /// Result of one run.
+    type Row: FolderRow;
+
+    /// Returns the format version; see [`VERSION`].
+    fn version(&self) -> u32;
+    /// Describes the difference that prevents resuming this folder with the request `other`, if
+    /// any.
+    fn resume_conflict(&self, other: &Self) -> Option<String>;
+
+    /// Reads the manifest of a folder.
+    ///
+    /// # Errors
+    /// If the manifest is missing, malformed, or has another version.
+    fn read(folder: &Path) -> Result<Self, CommandError> {
+        if folder.is_file() {
+            let help = "name the run folders, as written by --out or --resume";
+            return Err(refusal(folder, "this is a file", help));
+        }
+        let path = folder.join(manifest_file_name::<Self>());
+        let problem =
+            |message: String| CommandError::from(format!("{}: {message}", path.display()));
+        let manifest: Self = serde_json::from_str(&output::read(&path)?)
+            .map_err(|error| problem(format!("not the manifest of a {}: {error}", Self::KIND)))?;
+        match manifest.version() {
+            VERSION => Ok(manifest),
+            other => Err(problem(format!("it has version {other}, this program reads {VERSION}"))),
+        }
+    }
+}
+
+/// Result of one run, stored as a line of `rows.jsonl`.
+pub trait FolderRow: Serialize + DeserializeOwned {
+    /// Returns the scenario or grid cell, and the seed.
+    fn run_key(&self) -> (String, u64);
+
+    /// Returns a number by which merged rows are sorted before their keys.
+    fn position(&self) -> usize {
+        0
+    }
+
+    /// Serializes the row as JSON, with a trailing newline.
+    fn to_line(&self) -> String {
+        serde_json::to_string(self).expect("rows are plain data") + "\n"
+    }
+}
+
+fn manifest_file_name<M: Manifest>() -> String {
+    format!("{}.json", M::KIND)
+}
+
+/// A run folder that is open and locked for writing.
+pub struct RunFolder {
+    path: PathBuf,
+    rows: File,
+    times: File,
+    opened_at: Instant,
+}
+
+#[derive(Serialize, Deserialize)]
+struct RunTiming {
+    scenario: String,
+    seed: String,
+    /// Wall-clock time from opening the folder to the end of the run.
+    after_ms: u64,
+}
+
+/// Reason why a command ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CommandEnd {
+    /// All runs are done.
+    Complete,
+    /// The time limit was reached.
+    TimeLimit,
+    /// The maximum number of broken runs was reached.
+    MaxFail,
+}
+
+impl RunFolder {
+    /// Creates a new folder.
+    ///
+    /// # Errors
+    /// If the folder already has runs, or cannot be written.
+    pub fn create<M: Manifest>(path: &Path, manifest: &M) -> Result<Self, CommandError> {
+        if is_started::<M>(path) {
+            let message = format!("this folder already has a {}", M::KIND);
+            return Err(refusal(path, &message, "--resume continues it"));
+        }
+        std::fs::create_dir_all(path).map_err(|error| Unwritable::new(path, &error))?;
+        output::write(&path.join(manifest_file_name::<M>()), output::to_json(manifest).as_bytes())?;
+        RunFolder::open(path)
+    }
+
+    /// Creates a new folder with the rows of `shards`, sorted and without repeats.
+    ///
+    /// # Errors
+    /// If the shards disagree on a run, or a folder cannot be read or written.
+    pub fn merge<M: Manifest>(
+        path: &Path,
+        manifest: &M,
+        shards: &[PathBuf],
+    ) -> Result<Self, CommandError> {
+        let (mut lines, mut conflict) = (BTreeMap::new(), None);
+        for shard in shards {
+            read_rows(shard, |row: M::Row, line| {
+                let entry = lines.entry((row.position(), row.run_key()));
+                let (known, earlier) = entry.or_insert_with(|| (line.to_string(), shard));
+                if known != line {
+                    conflict.get_or_insert((row.run_key(), *earlier));
+                }
+                Ok(())
+            })?;
+            if let Some(((name, seed), earlier)) = conflict {
+                let earlier = earlier.display();
+                let message =
+                    format!("{name} with seed {seed} has another result here than in {earlier}");
+                let help = "the folders were written by different versions of the program";
+                return Err(refusal(shard, &message, help));
+            }
+        }
+        let mut merged = RunFolder::create(path, manifest)?;
+        lines.values().try_for_each(|(line, _)| merged.append_lines(line))?;
+        Ok(merged)
+    }
+
+    /// Reopens a folder and passes each stored row to `on_row`, or creates the folder if it has no
+    /// runs. Removes an incomplete last line.
+    ///
+    /// # Errors
+    /// If the folder belongs to another request, or cannot be read or written.
+    pub fn resume<M: Manifest>(
+        path: &Path,
+        manifest: &M,
+        mut on_row: impl FnMut(M::Row) -> Result<(), serde_json::Error>,
+    ) -> Result<Self, CommandError> {
+        if !is_started::<M>(path) {
+            return RunFolder::create(path, manifest);
+        }
+        let stored = M::read(path)?;
+        if let Some(conflict) = stored.resume_conflict(manifest) {
+            let message = format!("this folder has another {}: {conflict}", M::KIND);
+            let help = "repeat the same request, or name another folder";
+            return Err(refusal(path, &message, help));
+        }
+        let folder = RunFolder::open(path)?;
+        let end = path.join(END_FILE);
+        if end.exists() {
+            std::fs::remove_file(&end).map_err(|error| Unwritable::new(&end, &error))?;
+        }
+        let valid_len = read_rows(path, |row, _| on_row(row))?;
+        truncate(&folder.rows, valid_len)
+            .map_err(|error| Unwritable::new(&path.join(ROWS_FILE), &error))?;
+        let times_len = read_complete_lines(&path.join(TIMES_FILE), &mut |_, _| Ok(()))?;
+        truncate(&folder.times, times_len)
+            .map_err(|error| Unwritable::new(&path.join(TIMES_FILE), &error))?;
+        Ok(folder)
+    }
+
+    fn open(path: &Path) -> Result<Self, CommandError> {
+        let open = |name: &str| {
+            let path = path.join(name);
+            let file = OpenOptions::new().create(true).append(true).open(&path);
+            file.map_err(|error| Unwritable::new(&path, &error))
+        };
+        let (rows, times) = (open(ROWS_FILE)?, open(TIMES_FILE)?);
+        // A process that was just killed may still hold the lock.
+        let wait_start = Instant::now();
+        while rows.try_lock().is_err() {
+            if wait_start.elapsed() > LOCK_TIMEOUT {
+                return Err(format!("{}: another process is writing to it", path.display()).into());
+            }
+            std::thread::sleep(LOCK_TIMEOUT / 20);
+        }
+        let (path, opened_at) = (path.to_path_buf(), Instant::now());
+        Ok(RunFolder { path, rows, times, opened_at })
+    }
+
+    /// Appends a row and its wall-clock time.
+    ///
+    /// # Errors
+    /// If a file cannot be written.
+    pub fn append(&mut self, row: &impl FolderRow) -> Result<(), Unwritable> {
+        let after_ms = self.opened_at.elapsed().as_millis() as u64;
+        let (scenario, seed) = row.run_key();
+        let time = RunTiming { scenario, seed: seed.to_string(), after_ms };
+        let time = serde_json::to_string(&time).expect("times are plain data") + "\n";
+        self.append_lines(&row.to_line())?;
+        let written = self.times.write_all(time.as_bytes());
+        written.map_err(|error| Unwritable::new(&self.path.join(TIMES_FILE), &error))
+    }
+
+    fn append_lines(&mut self, lines: &str) -> Result<(), Unwritable> {
+        let written = self.rows.write_all(lines.as_bytes());
+        written.map_err(|error| Unwritable::new(&self.path.join(ROWS_FILE), &error))
+    }
+
+    /// Records that the command ended normally.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn write_end(&self, end: CommandEnd) -> Result<(), Unwritable> {
+        output::write(&self.path.join(END_FILE), output::to_json(&end).as_bytes())
+    }
+}
+
+/// Returns how the folder's command ended, or `None` if it was killed or interrupted.
+pub(super) fn read_end(folder: &Path) -> Option<CommandEnd> {
+    serde_json::from_str(&output::read(&folder.join(END_FILE)).ok()?).ok()
+}
+
+/// Returns the wall-clock time that the folder's runs took, per scenario.
+///
+/// # Errors
+/// If the times cannot be read.
+pub(super) fn read_times(folder: &Path) -> Result<BTreeMap<String, Duration>, CommandError> {
+    let (mut times, mut previous_ms) = (BTreeMap::<String, Duration>::new(), 0);
+    read_complete_lines(&folder.join(TIMES_FILE), &mut |_, line| {
+        if let Ok(RunTiming { scenario, after_ms, .. }) = serde_json::from_slice(line) {
+            // A resumed command counts from 0 again.
+            let took = after_ms.checked_sub(previous_ms).unwrap_or(after_ms);
+            *times.entry(scenario).or_default() += Duration::from_millis(took);
+            previous_ms = after_ms;
+        }
+        Ok(())
+    })?;
+    Ok(times)
+}
+
+/// Whether the folder has a manifest of type `M`, or any rows file.
+fn is_started<M: Manifest>(path: &Path) -> bool {
+    path.join(manifest_file_name::<M>()).exists() || path.join(ROWS_FILE).exists()
+}
+
+/// Passes each row and its raw line to `on_row`, and returns the number of bytes read. Ignores an
+/// incomplete last line.
+///
+/// # Errors
+/// If the file cannot be read, a line is not a row, or `on_row` rejects it.
+pub fn read_rows<R: FolderRow>(
+    folder: &Path,
+    mut on_row: impl FnMut(R, &str) -> Result<(), serde_json::Error>,
+) -> Result<u64, CommandError> {
+    let path = folder.join(ROWS_FILE);
+    read_complete_lines(&path, &mut |number, line| {
+        let row = serde_json::from_slice(line);
+        let read = row.and_then(|row| on_row(row, &String::from_utf8_lossy(line)));
+        Ok(read.map_err(|error| format!("{}:{number}: not a row: {error}", path.display()))?)
+    })
+}
+
+/// Passes each complete line and its number to `on_line`, and returns the number of bytes read.
+fn read_complete_lines(
+    path: &Path,
+    on_line: &mut dyn FnMut(u64, &[u8]) -> Result<(), CommandError>,
+) -> Result<u64, CommandError> {
+    let unreadable = |error| output::unreadable(path, &error);
+    let file = match File::open(path) {
+        Ok(file) => file,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(0),
+        Err(error) => return Err(unreadable(error).into()),
+    };
+    let (mut reader, mut line) = (BufReader::new(file), Vec::new());
+    let (mut bytes, mut number) = (0, 0);
+    loop {
+        line.clear();
+        reader.read_until(b'\n', &mut line).map_err(unreadable)?;
+        if line.last() != Some(&b'\n') {
+            return Ok(bytes);
+        }
+        (bytes, number) = (bytes + line.len() as u64, number + 1);
+        on_line(number, &line)?;
+    }
+}
+
+fn truncate(file: &File, len: u64) -> std::io::Result<()> {
+    match file.metadata()?.len() > len {
+        true => file.set_len(len),
+        false => Ok(()),
+    }
+}
+
+fn refusal(folder: &Path, message: &str, help: &str) -> CommandError {
+    format!("{}: {message}\nhelp: {help}", folder.display()).into()
+}
+
+/// Returns the error for a recorded run, of a scenario or a cell, whose result has changed. Rows of
+/// different versions of the code must not be mixed.
+pub fn changed_result<M: Manifest>(row: &M::Row) -> CommandError {
+    let ((name, seed), kind) = (row.run_key(), M::KIND);
+    CommandError::from(format!(
+        "{name} with seed {seed} has another result now: the code, or a file that the scenario \
+         reads, has changed since the {kind} began\nhelp: start a new {kind} in another folder"
+    ))
+}

@@ -1,0 +1,101 @@
+//! The request of a campaign, as stored with its results.
+
+use serde::{Deserialize, Serialize};
+use stormglass_runner::case_header::PROGRAM;
+
+use super::folder::{FolderRow, Manifest, VERSION};
+use super::row::RunRow;
+
+#[cfg(test)]
+mod tests;
+
+/// Parameters of a campaign, which must match to resume it or to merge its shards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CampaignManifest {
+    /// Version of the folder format.
+    pub(super) version: u32,
+    /// Name and version of the program that ran the campaign.
+    pub(super) program: String,
+    pub(super) scenarios: Vec<SavedScenario>,
+    /// Names of the enabled planted bugs.
+    pub(super) bugs: Vec<String>,
+    /// Ranges of seeds in order, e.g. `0..100`.
+    pub(super) seeds: Vec<String>,
+    /// The shard of these seeds, e.g. `1/3`.
+    pub(super) shard: String,
+}
+
+/// A scenario or a protocol, with its overrides.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SavedScenario {
+    pub name: String,
+    /// Name of the file from which the scenario was read.
+    pub source: String,
+    /// Setting overrides, as `key=value`.
+    pub settings: Vec<String>,
+    /// The scenario's TOML, or the faults that a protocol was given.
+    pub text: String,
+}
+
+impl CampaignManifest {
+    pub(super) fn new(
+        scenarios: Vec<SavedScenario>,
+        mut bugs: Vec<String>,
+        seeds: String,
+        shard: String,
+    ) -> Self {
+        bugs.sort_unstable();
+        let (program, seeds) = (PROGRAM.to_string(), vec![seeds]);
+        CampaignManifest { version: VERSION, program, scenarios, bugs, seeds, shard }
+    }
+
+    /// Describes the first difference from `other`, ignoring seeds and shard.
+    pub(super) fn difference(&self, other: &Self) -> Option<String> {
+        let names = |manifest: &Self| {
+            Vec::from_iter(manifest.scenarios.iter().map(|saved| saved.name.clone()))
+        };
+        let in_scenario = |(ours, others): (&SavedScenario, &SavedScenario)| {
+            let name = &ours.name;
+            contrast(&format!("its settings of {name}"), &ours.settings, &others.settings).or_else(
+                || {
+                    (ours.text != others.text)
+                        .then(|| format!("its scenario {name} is written differently"))
+                },
+            )
+        };
+        let (ours, others) = (&self.program, &other.program);
+        contrast("its scenarios", &names(self), &names(other))
+            .or_else(|| self.scenarios.iter().zip(&other.scenarios).find_map(in_scenario))
+            .or_else(|| (ours != others).then(|| format!("it is of {ours}, not of {others}")))
+            .or_else(|| contrast("its planted bugs", &self.bugs, &other.bugs))
+    }
+}
+
+fn contrast(subject: &str, ours: &[String], others: &[String]) -> Option<String> {
+    let text = |list: &[String]| if list.is_empty() { "none".to_string() } else { list.join(", ") };
+    (ours != others).then(|| format!("{subject} are {}, not {}", text(ours), text(others)))
+}
+
+impl Manifest for CampaignManifest {
+    const KIND: &'static str = "campaign";
+    type Row = RunRow;
+
+    fn version(&self) -> u32 {
+        self.version
+    }
+
+    fn resume_conflict(&self, other: &Self) -> Option<String> {
+        let seeds = |m: &Self| format!("{} (shard {})", m.seeds.join(", "), m.shard);
+        let (ours, others) = (seeds(self), seeds(other));
+        let difference = (ours != others).then(|| format!("its seeds are {ours}, not {others}"));
+        self.difference(other).or(difference)
+    }
+}
+
+impl FolderRow for RunRow {
+    fn run_key(&self) -> (String, u64) {
+        (self.scenario.clone(), self.seed)
+    }
+}

@@ -1,0 +1,167 @@
+//! The command `merge`: combines the run folders of a campaign that ran in shards.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::PathBuf;
+
+use stormglass_runner::parallel::Shard;
+
+use super::args::MergeArgs;
+use super::failures::Reproducer;
+use super::folder::{self, CommandEnd, Manifest as _, RunFolder};
+use super::manifest::{CampaignManifest, SavedScenario};
+use super::subject::{Subject, SubjectResults};
+use super::{job_count, page};
+use crate::exit::{CommandError, CommandResult};
+use crate::values;
+
+#[cfg(test)]
+mod tests;
+
+/// Loads the subject of a manifest, with the planted bugs of these names.
+pub type LoadSubject<'a> =
+    dyn Fn(&SavedScenario, &[String]) -> Result<Box<dyn Subject>, CommandError> + 'a;
+
+/// The campaign that all shards together were to run.
+struct MergedCampaign {
+    manifest: CampaignManifest,
+    seeds: MergedSeeds,
+    /// Limit at which a shard stopped, if any: the time limit or the maximum number of broken runs.
+    limit_reached: Option<CommandEnd>,
+}
+
+/// Merges run folders.
+///
+/// # Errors
+/// If the folders belong to different campaigns, disagree on a run, or cannot be read or written.
+pub fn merge(args: &MergeArgs, load: &LoadSubject<'_>) -> Result<CommandResult, CommandError> {
+    let MergedCampaign { manifest, seeds, limit_reached } = MergedCampaign::read(&args.folders)?;
+    let mut all = Vec::new();
+    for saved in &manifest.scenarios {
+        let subject = load(saved, &manifest.bugs)?;
+        all.push(SubjectResults::new(subject, manifest.seeds.join(", "), seeds.count()));
+    }
+    let merged = RunFolder::merge(&args.out, &manifest, &args.folders)?;
+    folder::read_rows(&args.out, |row, _| SubjectResults::add(&mut all, row))?;
+    args.folders.iter().try_for_each(|folder| SubjectResults::add_times(&mut all, folder))?;
+    let reproducer = Reproducer {
+        bugs: &manifest.bugs,
+        folder: Some(&args.out),
+        shrinks: !args.report.no_shrink,
+        jobs: job_count(None),
+        is_interrupted: &|| false,
+    };
+    reproducer.run(&mut all)?;
+    let mut missing = String::new();
+    for SubjectResults { tally, seeds: recorded, .. } in &mut all {
+        tally.missing = format_seed_ranges(&seeds.missing(recorded));
+        if !tally.missing.is_empty() {
+            missing += &format!("missing: {}: {}\n", tally.scenario, tally.missing);
+        }
+    }
+    let stop_reason = limit_reached.map(|end| match end {
+        CommandEnd::MaxFail => "stopped at the maximum number of broken runs".to_string(),
+        _ => "stopped by the time limit".to_string(),
+    });
+    let mut result = page::report(&all, &args.report, stop_reason, Some(&args.out));
+    result.notes += &missing;
+    if missing.is_empty() {
+        merged.write_end(limit_reached.unwrap_or(CommandEnd::Complete))?;
+    }
+    Ok(result)
+}
+
+impl MergedCampaign {
+    fn read(folders: &[PathBuf]) -> Result<MergedCampaign, CommandError> {
+        let mut first: Option<CampaignManifest> = None;
+        let (mut all_seeds, mut limit_reached) = (MergedSeeds::default(), None);
+        for folder in folders {
+            let manifest = CampaignManifest::read(folder)?;
+            let problem = |message| format!("{}: {message}", folder.display());
+            if let Some(differs) = first.as_ref().and_then(|whole| manifest.difference(whole)) {
+                let message =
+                    format!("not of the same campaign as {}: {differs}", folders[0].display());
+                return Err(problem(message).into());
+            }
+            let shard = values::shard(&manifest.shard).map_err(problem)?;
+            let end = folder::read_end(folder);
+            limit_reached = limit_reached.or(end.filter(|end| *end != CommandEnd::Complete));
+            for text in &manifest.seeds {
+                all_seeds.add(values::seeds(text).map_err(problem)?, shard, end.is_some());
+            }
+            first.get_or_insert(manifest);
+        }
+        let mut manifest = first.expect("the command line requires a folder");
+        manifest.seeds = all_seeds.ranges.iter().map(|range| format!("{range:?}")).collect();
+        manifest.shard = Shard::WHOLE.to_string();
+        Ok(MergedCampaign { manifest, seeds: all_seeds, limit_reached })
+    }
+}
+
+/// Seeds that all shards together were to run.
+#[derive(Clone, Debug, Default)]
+struct MergedSeeds {
+    /// Sorted and disjoint.
+    ranges: Vec<Range<u64>>,
+    /// Seeds of the shards that ended without interruption. A limit may have kept some of them
+    /// from running, but they are not missing.
+    ended: Vec<(Range<u64>, Shard)>,
+}
+
+impl MergedSeeds {
+    /// Adds a range of seeds of which `shard` was to run its share.
+    fn add(&mut self, seeds: Range<u64>, shard: Shard, has_ended: bool) {
+        self.ended.extend(has_ended.then(|| (seeds.clone(), shard)));
+        self.ranges.push(seeds);
+        self.ranges = coalesce(std::mem::take(&mut self.ranges));
+    }
+
+    fn count(&self) -> u64 {
+        self.ranges.iter().map(|range| range.end - range.start).sum()
+    }
+
+    /// Returns the seeds that an interrupted or absent shard did not run.
+    fn missing(&self, recorded: &BTreeSet<u64>) -> Vec<Range<u64>> {
+        let mut gaps: Vec<Range<u64>> = Vec::new();
+        let is_ended = |seed: u64| {
+            self.ended.iter().any(|(range, shard)| range.contains(&seed) && shard.contains(seed))
+        };
+        for seed in self.ranges.iter().cloned().flatten() {
+            if recorded.contains(&seed) || is_ended(seed) {
+                continue;
+            }
+            match gaps.last_mut() {
+                Some(gap) if gap.end == seed => gap.end += 1,
+                _ => gaps.push(seed..seed + 1),
+            }
+        }
+        gaps
+    }
+}
+
+/// Sorts ranges, and merges those that touch or overlap.
+fn coalesce(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
+    ranges.sort_by_key(|range| (range.start, range.end));
+    let mut out: Vec<Range<u64>> = Vec::new();
+    for range in ranges {
+        match out.last_mut() {
+            Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+            _ => out.push(range),
+        }
+    }
+    out
+}
+
+/// Formats seed ranges, at most ten of them: `3, 5..9 and 20 more`.
+fn format_seed_ranges(gaps: &[Range<u64>]) -> String {
+    const MAX_RANGES: usize = 10;
+    let format_range = |gap: &Range<u64>| match gap.end - gap.start {
+        1 => gap.start.to_string(),
+        _ => format!("{}..{}", gap.start, gap.end),
+    };
+    let first = gaps.iter().take(MAX_RANGES).map(format_range).collect::<Vec<_>>().join(", ");
+    match gaps.iter().skip(MAX_RANGES).map(|gap| gap.end - gap.start).sum::<u64>() {
+        0 => first,
+        rest => format!("{first} and {rest} more"),
+    }
+}

@@ -1,0 +1,110 @@
+//! One run as a line of a run folder: its verdict and the counts that a campaign aggregates.
+//!
+//! A row contains nothing machine-dependent: the same run gives a byte-identical line. All output
+//! of a campaign is computed from rows, so it is the same whether the runs come from this process,
+//! a resumed folder or another machine.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value};
+use stormglass_runner::signature::Signature;
+
+/// Result of one run.
+#[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
+pub struct RunRow {
+    pub scenario: String,
+    #[cfg_attr(feature = "cli", serde(with = "text"))]
+    pub seed: u64,
+    #[cfg_attr(feature = "cli", serde(flatten))]
+    pub verdict: RowVerdict,
+    pub digest: String,
+    /// Whether the run should have had faults, but none took effect.
+    pub vacuous: bool,
+    pub effective_faults: u64,
+    /// The subject's own counts, for its [`Coverage`](super::tally::Coverage).
+    #[cfg_attr(feature = "cli", serde(flatten, deserialize_with = "own_keys"))]
+    pub counts: Map<String, Value>,
+    /// Number of times that each planted bug's code was reached.
+    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "BTreeMap::is_empty"))]
+    pub reached: BTreeMap<String, u64>,
+    /// For a run that holds: messages by name, for each kind of warning and for each reason why a
+    /// table was not compared with the whole input.
+    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "BTreeMap::is_empty"))]
+    pub warnings: BTreeMap<String, String>,
+}
+
+/// Verdict of a run, as stored in its row.
+#[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "cli", serde(rename_all = "kebab-case", tag = "verdict"))]
+pub enum RowVerdict {
+    Holds,
+    Broken {
+        #[cfg_attr(feature = "cli", serde(flatten, with = "SignatureKeys"))]
+        signature: Signature,
+        /// Description of the first violation.
+        sentence: String,
+    },
+    CouldNotJudge(UnjudgedReason),
+}
+
+/// Why a run has no verdict.
+#[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
+pub struct UnjudgedReason {
+    /// Category of the reason.
+    pub cause: String,
+    /// Machine-readable name of the reason.
+    #[cfg_attr(feature = "cli", serde(default))]
+    pub reason: String,
+    /// The reason as a sentence.
+    pub why: String,
+    /// Descriptions of permanently lost data, if that is the reason.
+    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "Vec::is_empty"))]
+    pub proofs: Vec<String>,
+}
+
+impl RunRow {
+    /// Returns the failure signature, if the run is broken.
+    pub fn failure(&self) -> Option<&Signature> {
+        match &self.verdict {
+            RowVerdict::Broken { signature, .. } => Some(signature),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(feature = "cli")]
+#[derive(serde::Serialize, serde::Deserialize)]
+#[serde(remote = "Signature")]
+pub(super) struct SignatureKeys {
+    #[serde(rename = "law")]
+    invariant: String,
+    component: String,
+    phase: String,
+}
+
+/// Reads the subject's keys. The verdict leaves its own among them, as any flattened enum does.
+#[cfg(feature = "cli")]
+fn own_keys<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Map<String, Value>, D::Error> {
+    let mut keys: Map<String, Value> = serde::Deserialize::deserialize(from)?;
+    let verdict =
+        ["verdict", "law", "component", "phase", "sentence", "cause", "reason", "why", "proofs"];
+    keys.retain(|key, _| !verdict.contains(&key.as_str()));
+    Ok(keys)
+}
+
+/// A `u64` as a string, because JSON has no 64-bit integers.
+#[cfg(feature = "cli")]
+pub(super) mod text {
+    use serde::{Deserialize, Deserializer, Serializer, de};
+
+    pub(crate) fn serialize<S: Serializer>(n: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&n.to_string())
+    }
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        text.parse().map_err(|_| de::Error::custom(format!("`{text}` is no number")))
+    }
+}

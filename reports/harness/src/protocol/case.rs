@@ -1,0 +1,69 @@
+//! A case of a protocol as a JSON file that people can edit.
+
+use std::path::Path;
+
+use serde_json::json;
+use stormglass_runner::case::ProtocolCase;
+use stormglass_runner::case_header::CaseHeader;
+use stormglass_runner::fault::ProtocolFault;
+use stormglass_runner::outcome::ProtocolOutcome;
+
+use crate::output;
+
+/// A case, with the result that it had when it was saved.
+#[derive(Clone, Debug)]
+pub(super) struct SavedCase {
+    pub(super) protocol: String,
+    pub(super) case: ProtocolCase,
+    pub(super) header: CaseHeader,
+}
+
+pub(super) fn to_json(protocol: &str, outcome: &ProtocolOutcome) -> String {
+    let case = &outcome.case;
+    let input = json!({
+        "protocol": protocol,
+        "seed": case.seed,
+        "fork": case.fork,
+        "settings": case.settings,
+        "bugs": case.bugs,
+        "faults": Vec::from_iter(case.plan().iter().map(ToString::to_string)),
+    });
+    let check = outcome.failure.as_ref().map(|failure| failure.check);
+    let verdict = match check {
+        Some(_) => "broken",
+        None if outcome.holds() => "holds",
+        None => "could-not-judge",
+    };
+    CaseHeader::new(outcome.digest.to_string(), verdict, check).to_json(&format!("{input:#}"))
+}
+
+/// Reads a case.
+///
+/// # Errors
+/// If the file cannot be read, or a key is missing, unknown or invalid.
+pub(super) fn read(path: &Path) -> Result<SavedCase, String> {
+    parse(&output::read(path)?).map_err(|problem| format!("{}: {problem}", path.display()))
+}
+
+/// Uses no derive macro, which would lengthen the first build of a test by a tenth.
+fn parse(text: &str) -> Result<SavedCase, String> {
+    let (header, mut keys) = CaseHeader::from_json(text)?;
+    macro_rules! take {
+        ($key:literal) => {
+            serde_json::from_value(keys.remove($key).ok_or(concat!("`", $key, "` is missing"))?)
+                .map_err(|error| format!("`{}`: {error}", $key))?
+        };
+    }
+    let (protocol, faults): (String, Vec<String>) = (take!("protocol"), take!("faults"));
+    let faults =
+        Some(faults.iter().map(|line| ProtocolFault::parse(line)).collect::<Result<_, _>>()?);
+    let case = ProtocolCase {
+        seed: take!("seed"),
+        fork: take!("fork"),
+        settings: take!("settings"),
+        bugs: take!("bugs"),
+        faults,
+    };
+    let saved = SavedCase { protocol, case, header };
+    keys.keys().next().map_or(Ok(saved), |key| Err(format!("unknown key `{key}`; remove it")))
+}

@@ -1,0 +1,119 @@
+//! The row of a protocol's run, and what many runs have exercised.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value, json};
+
+use super::report::{ProtocolReport, check_lines, facts};
+use crate::campaign::row::{RowVerdict, RunRow, UnjudgedReason};
+use crate::campaign::tally::{Coverage, Tally};
+use crate::exit::ExitStatus;
+use crate::text::page::Terminal;
+use crate::text::words::count;
+
+pub(super) fn run_row(report: ProtocolReport<'_>) -> RunRow {
+    let (outcome, counts) = (report.outcome, &report.outcome.counts);
+    let verdict = match &outcome.failure {
+        Some(failure) => RowVerdict::Broken {
+            signature: failure.signature(),
+            sentence: report.sentence(failure),
+        },
+        None if outcome.holds() => RowVerdict::Holds,
+        None => RowVerdict::CouldNotJudge(UnjudgedReason {
+            cause: if outcome.is_undecided { "undecided" } else { "vacuous" }.to_string(),
+            reason: if outcome.is_undecided { "too-many-orders" } else { "no-operation" }
+                .to_string(),
+            why: report.verdict().1,
+            proofs: Vec::new(),
+        }),
+    };
+    let counts = [
+        ("operations", json!(counts.operations)),
+        ("exits", json!(counts.exits)),
+        ("checks", json!(counts.checks)),
+        ("sometimes", json!(counts.sometimes)),
+        ("faults", json!(fault_kinds(report))),
+    ];
+    RunRow {
+        scenario: report.name.to_string(),
+        seed: outcome.case.seed,
+        verdict,
+        digest: outcome.digest.to_string(),
+        vacuous: false,
+        effective_faults: outcome.effects.iter().filter(|effect| effect.took_effect).count() as u64,
+        counts: Map::from_iter(counts.map(|(key, value)| (key.to_string(), value))),
+        reached: BTreeMap::new(),
+        warnings: BTreeMap::new(),
+    }
+}
+
+/// Returns the kinds of faults that took effect.
+pub(super) fn fault_kinds(ProtocolReport { outcome, .. }: ProtocolReport<'_>) -> BTreeSet<String> {
+    let faults = outcome.case.plan().iter().zip(&outcome.effects);
+    faults
+        .filter(|(_, effect)| effect.took_effect)
+        .map(|(fault, _)| fault.kind.to_string())
+        .collect()
+}
+
+/// The sums of the counts of all runs.
+#[derive(Debug, Default)]
+pub(crate) struct CheckCoverage {
+    operations: u64,
+    exits: u64,
+    checks: BTreeMap<String, u64>,
+    sometimes: BTreeMap<String, u64>,
+    /// Number of runs in which each kind of fault took effect.
+    faults: BTreeMap<String, u64>,
+}
+
+impl Coverage for CheckCoverage {
+    fn add(&mut self, row: &RunRow) -> Result<(), serde_json::Error> {
+        let value = |key| row.counts.get(key).cloned().unwrap_or_default();
+        self.operations += serde_json::from_value::<u64>(value("operations"))?;
+        self.exits += serde_json::from_value::<u64>(value("exits"))?;
+        for (sums, key) in [(&mut self.checks, "checks"), (&mut self.sometimes, "sometimes")] {
+            for (name, count) in serde_json::from_value::<BTreeMap<String, u64>>(value(key))? {
+                *sums.entry(name).or_default() += count;
+            }
+        }
+        for kind in serde_json::from_value::<Vec<String>>(value("faults"))? {
+            *self.faults.entry(kind).or_default() += 1;
+        }
+        Ok(())
+    }
+
+    fn text(&self, tally: &Tally, terminal: Terminal) -> String {
+        let faults = self.faults.iter().map(|(kind, runs)| format!("{kind} {}", count(*runs)));
+        let mut lines = vec![
+            ("operations", count(self.operations)),
+            ("runs with", Vec::from_iter(faults).join(", ")),
+        ];
+        if tally.broken == 0 {
+            lines.extend(check_lines(&self.checks, &self.sometimes, self.exits));
+        }
+        facts(&lines, terminal)
+    }
+
+    fn json(&self, _: &Tally) -> Value {
+        let CheckCoverage { operations, exits, checks, sometimes, faults } = self;
+        json!({
+            "operations": operations, "exits": exits, "checks": checks, "sometimes": sometimes,
+            "faults": faults,
+        })
+    }
+
+    /// Each `sometimes` must be reached, and each monitor and history must get something to check.
+    fn gap(&self) -> Option<(ExitStatus, String)> {
+        let unused = |counts: &BTreeMap<String, u64>| {
+            counts.iter().find(|(_, count)| **count == 0).map(|(name, _)| name.clone())
+        };
+        match unused(&self.sometimes) {
+            Some(name) => Some((ExitStatus::Broken, format!("`{name}` is not reached"))),
+            None => Some((
+                ExitStatus::CouldNotJudge,
+                format!("`{}` gets nothing of its type", unused(&self.checks)?),
+            )),
+        }
+    }
+}

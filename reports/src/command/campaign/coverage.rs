@@ -1,0 +1,151 @@
+//! What the runs of a scenario have exercised.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use stormglass_engine::names::Probe;
+use stormglass_format::scenario::Scenario;
+use stormglass_generators::jobs::SEPARATOR;
+use stormglass_harness::campaign::distribution::RunDistribution;
+use stormglass_harness::campaign::row::{RowVerdict, RunRow};
+use stormglass_harness::campaign::tally::{Coverage, Tally};
+use stormglass_runner::signature::Signature;
+use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_scenarios::outcome::{Cause, Skipped};
+use stormglass_studies::campaign::coverage::reachable_probes;
+
+use super::fault_matrix::FaultCoverage;
+use super::row::RunCounts;
+use crate::page::Terminal;
+
+mod page;
+
+/// The sum of the [`RunCounts`] of one scenario.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct JobCoverage {
+    /// Runs in which a state update or output was duplicated.
+    with_duplicates: u64,
+    /// Runs in which data was lost, as their guarantee allows.
+    with_losses: u64,
+    /// Number of runs by number of coordinators.
+    coordinators: BTreeMap<u16, u64>,
+    /// Results for each alternative that the seeds drew, by name and label.
+    drew: BTreeMap<String, BTreeMap<String, AlternativeCounts>>,
+    /// Number of aborted checkpoints per run.
+    aborted_checkpoints: RunDistribution,
+    /// Number of restored checkpoints per run.
+    restored_checkpoints: RunDistribution,
+    /// Number of coordinator leader changes per run.
+    leader_changes: RunDistribution,
+    /// Median time without a leader, for each run that lost one.
+    leaderless_ns: RunDistribution,
+    /// Total number of times that a worker was suspected.
+    suspicions: u64,
+    /// Total number of suspicions of workers that were alive and reachable.
+    wrong_suspicions: u64,
+    /// Median time to detect a failed worker, for each run that detected one.
+    detection_ns: RunDistribution,
+    /// Total number of metadata operations that received a reply.
+    answered: u64,
+    /// Total number of metadata operations that clients requested.
+    asked: u64,
+    /// Run counts for each kind of fault, by name.
+    faults: BTreeMap<String, FaultCounts>,
+    /// Faults by action, target and protocol phase.
+    coverage: FaultCoverage,
+    /// Rare events that the scenario can cause.
+    within_reach: Vec<&'static str>,
+    /// Number of runs in which each rare event occurred.
+    rare_events: BTreeMap<String, u64>,
+}
+
+/// Numbers of runs in which a kind of fault was planned and took effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+struct FaultCounts {
+    planned: u64,
+    /// Runs in which such a fault took effect at least once.
+    effective: u64,
+}
+
+/// Results of the runs that drew one alternative.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+struct AlternativeCounts {
+    runs: u64,
+    holds: u64,
+    disturbed: u64,
+}
+
+impl JobCoverage {
+    pub(super) fn new(scenario: &Scenario) -> JobCoverage {
+        JobCoverage {
+            within_reach: reachable_probes(scenario).iter().map(|p| p.name()).collect(),
+            rare_events: Probe::ALL.iter().map(|probe| (probe.name().to_string(), 0)).collect(),
+            ..JobCoverage::default()
+        }
+    }
+}
+
+impl Coverage for JobCoverage {
+    fn add(&mut self, row: &RunRow) -> Result<(), serde_json::Error> {
+        let run = RunCounts::deserialize(&row.counts)?;
+        self.with_duplicates += u64::from(run.duplicates);
+        self.with_losses += u64::from(run.losses);
+        *self.coordinators.entry(run.coordinators).or_default() += 1;
+        self.aborted_checkpoints.add(run.aborted_checkpoints);
+        self.restored_checkpoints.add(run.restored_checkpoints);
+        self.leader_changes.add(run.leader_changes);
+        self.answered += run.answered;
+        self.asked += run.asked;
+        self.suspicions += run.suspicions;
+        self.wrong_suspicions += run.wrong_suspicions;
+        run.leaderless_ns.into_iter().for_each(|n| self.leaderless_ns.add(n));
+        run.detection_ns.into_iter().for_each(|n| self.detection_ns.add(n));
+        for (kind, took_effect) in &run.faults {
+            let counts = self.faults.entry(kind.clone()).or_default();
+            counts.planned += 1;
+            counts.effective += u64::from(*took_effect);
+        }
+        self.coverage.add(&run.struck);
+        for name in &run.seen {
+            *self.rare_events.entry(name.clone()).or_default() += 1;
+        }
+        for (name, labels) in &run.drew {
+            for label in labels.split(SEPARATOR) {
+                let counts =
+                    self.drew.entry(name.clone()).or_default().entry(label.into()).or_default();
+                counts.runs += 1;
+                counts.holds += u64::from(row.verdict == RowVerdict::Holds);
+                counts.disturbed += u64::from(row.effective_faults > 0);
+            }
+        }
+        Ok(())
+    }
+
+    fn text(&self, tally: &Tally, terminal: Terminal) -> String {
+        page::render(self, tally, terminal)
+    }
+
+    fn json(&self, tally: &Tally) -> Value {
+        let mut json = json!(self);
+        for (key, cause) in [("out_of_budget", Cause::OutOfBudget), ("vacuous", Cause::Vacuous)] {
+            let groups = tally.unjudged.iter().filter(|group| group.reason.cause == cause.name());
+            json[key] = groups.map(|group| group.seeds).sum::<u64>().into();
+        }
+        json
+    }
+
+    fn caveats(&self, tally: &Tally) -> Vec<(u64, &'static str)> {
+        let runs = |name: &&str| tally.warnings.get(*name).map_or(0, |warning| warning.seeds);
+        let allowed = runs(&"hazard-allowed");
+        let uncompared = Skipped::NAMES.iter().map(runs).sum::<u64>() - allowed;
+        vec![
+            (uncompared, "with a result that was not compared"),
+            (allowed, "with an allowed hazard"),
+        ]
+    }
+
+    fn is_hazard(&self, signature: &Signature) -> bool {
+        signature.invariant == Invariant::Hazard.name()
+    }
+}

@@ -1,0 +1,139 @@
+//! The row of a stream job's run.
+
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario};
+use stormglass_generators::DrawScenario;
+use stormglass_harness::campaign::row::{RowVerdict, RunRow, UnjudgedReason};
+use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
+use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_studies::failure::signature::signature;
+use stormglass_topologies::Registry;
+
+use crate::text::describe_proof;
+use crate::text::words::Names;
+
+#[cfg(test)]
+mod tests;
+
+/// The counts of one run that its row keeps.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct RunCounts {
+    pub(super) coordinators: u16,
+    /// Alternatives that the seed drew, as a map from name to label.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) drew: BTreeMap<String, String>,
+    /// For each kind of fault in the plan, whether one took effect.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) faults: BTreeMap<String, bool>,
+    /// The faults that took effect, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) struck: Vec<EffectiveFault>,
+    /// Whether any state update or output was duplicated.
+    pub(super) duplicates: bool,
+    /// Whether any data was lost, as the guarantee allows.
+    #[serde(default)]
+    pub(super) losses: bool,
+    pub(super) aborted_checkpoints: u64,
+    pub(super) restored_checkpoints: u64,
+    pub(super) leader_changes: u64,
+    /// Median time without a leader, in nanoseconds; `None` if no leader was lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) leaderless_ns: Option<u64>,
+    pub(super) suspicions: u64,
+    pub(super) wrong_suspicions: u64,
+    /// Median time to detect a failed worker, in nanoseconds; `None` if none was detected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) detection_ns: Option<u64>,
+    /// Number of metadata operations that clients requested.
+    pub(super) asked: u64,
+    /// Number of metadata operations that received a reply.
+    pub(super) answered: u64,
+    /// Names of the rare events that occurred.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) seen: Vec<String>,
+}
+
+/// A fault that took effect: its action, the role of its target if it has one, and the phases that
+/// the protocols were in.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct EffectiveFault(
+    pub(super) String,
+    pub(super) Option<ProtocolRole>,
+    pub(super) Vec<Phase>,
+);
+
+/// Returns the row of a run. `scenario` is as written, before a seed drew its alternatives.
+pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, registry: &Registry) -> RunRow {
+    // Drawing takes time, and most rows have no sentence.
+    let drawn = LazyCell::new(|| scenario.drawn(outcome.seed));
+    let topology = LazyCell::new(|| drawn.topology(registry).expect("it has run"));
+    let names = || Names { places: ClusterLayout::new(&drawn), topology: &topology, trace: None };
+    let verdict = match &outcome.verdict {
+        Verdict::Holds => RowVerdict::Holds,
+        Verdict::Broken { violations } => RowVerdict::Broken {
+            signature: signature(outcome).expect("a broken run has a signature"),
+            sentence: names().finding(&violations[0].finding),
+        },
+        Verdict::CouldNotJudge(unjudged) => RowVerdict::CouldNotJudge(UnjudgedReason {
+            cause: unjudged.cause.name().to_string(),
+            reason: unjudged.why.name().to_string(),
+            why: names().unjudged_reason(&unjudged.why),
+            proofs: unjudged.proofs.iter().map(describe_proof).collect(),
+        }),
+    };
+    let has_warnings = !outcome.warnings.is_empty() || outcome.uncompared().is_some();
+    let counts = serde_json::to_value(RunCounts::new(outcome)).and_then(serde_json::from_value);
+    RunRow {
+        scenario: outcome.scenario.clone(),
+        seed: outcome.seed,
+        verdict,
+        digest: outcome.digest.to_string(),
+        vacuous: outcome.is_vacuous(),
+        effective_faults: outcome.effective_faults() as u64,
+        counts: counts.expect("counts are plain data"),
+        reached: outcome.reached.iter().map(|(name, n)| (name.to_string(), *n)).collect(),
+        warnings: if has_warnings { names().warnings(outcome) } else { BTreeMap::new() },
+    }
+}
+
+impl RunCounts {
+    fn new(outcome: &RunOutcome) -> RunCounts {
+        let mut faults: BTreeMap<String, bool> = BTreeMap::new();
+        for fault in &outcome.faults {
+            *faults.entry(fault.planned.kind()).or_default() |= fault.took_effect;
+        }
+        let effective = outcome.faults.iter().filter(|fault| fault.took_effect).map(|fault| {
+            let action = fault.planned.action.name().to_string();
+            EffectiveFault(
+                action,
+                fault.part,
+                fault.phases.into_iter().flat_map(ProtocolPhases::all).collect(),
+            )
+        });
+        let RunOutcome { leaders, detection, duplicates, .. } = outcome;
+        let median =
+            |quantiles: &Quantiles| (quantiles.count > 0).then(|| quantiles.p50.as_nanos());
+        let seen = outcome.probes.iter().filter(|(_, times)| *times > 0);
+        RunCounts {
+            coordinators: outcome.coordinators,
+            drew: outcome.drew.clone(),
+            faults,
+            struck: effective.collect(),
+            duplicates: duplicates.updates + duplicates.outputs > 0,
+            losses: duplicates.lost > 0,
+            aborted_checkpoints: outcome.aborted_checkpoints(),
+            restored_checkpoints: outcome.restored_checkpoints(),
+            leader_changes: leaders.changes,
+            leaderless_ns: median(&leaders.leaderless),
+            suspicions: detection.suspicions,
+            wrong_suspicions: detection.wrong,
+            detection_ns: median(&detection.delay),
+            asked: leaders.operations,
+            answered: leaders.answered,
+            seen: seen.map(|(name, _)| name.to_string()).collect(),
+        }
+    }
+}

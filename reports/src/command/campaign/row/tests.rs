@@ -1,0 +1,76 @@
+use std::sync::Arc;
+
+use stormglass_api::planted::PlantedBug;
+use stormglass_format::scenario::Role;
+use stormglass_harness::campaign::folder::FolderRow;
+use stormglass_scenarios::catalog;
+use stormglass_scenarios::checkers::finding::Subject;
+use stormglass_scenarios::outcome::Cause;
+use stormglass_scenarios::run::Setup;
+use stormglass_studies::planted_bugs;
+use stormglass_topologies::Registry;
+
+use super::*;
+
+/// Runs ten virtual seconds of flights, with a crash and a planted bug that every restore reaches.
+fn broken_run() -> (Setup, RunOutcome) {
+    let settings =
+        ["input.csv.limit=2000", "checkpoint.interval=500ms", "fault.4.slow-disk.for=1s"];
+    let scenario = Arc::new(catalog::load("flight-delays", &settings).unwrap());
+    let bug: PlantedBug = planted_bugs::find_engine_bug("restore-one-too-far").unwrap();
+    let mut setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 7).unwrap();
+    setup.bugs.push(bug);
+    (setup.clone(), setup.run())
+}
+
+#[test]
+fn a_row_is_read_as_it_was_written() {
+    let (setup, outcome) = broken_run();
+    let row = run_row(&outcome, &setup.scenario, &Registry::default());
+    let line = row.to_line();
+    assert_eq!(line.matches('\n').count(), 1);
+    assert!(line.starts_with(r#"{"scenario":"flight-delays","seed":"7","verdict":"broken","#));
+    let again: RunRow = serde_json::from_str(&line).unwrap();
+    assert_eq!(again, row);
+    assert_eq!(again.to_line(), line);
+    let unjudged = RowVerdict::CouldNotJudge(UnjudgedReason {
+        cause: Cause::OutOfBudget.name().to_string(),
+        reason: "outputs-destroyed".to_string(),
+        why: "gone".to_string(),
+        proofs: vec!["all of it".to_string()],
+    });
+    for verdict in [RowVerdict::Holds, unjudged] {
+        let row = RunRow { verdict, ..row.clone() };
+        assert_eq!(serde_json::from_str::<RunRow>(&row.to_line()).unwrap(), row);
+    }
+}
+
+#[test]
+fn a_signature_has_invariant_component_and_phase() {
+    let (setup, mut outcome) = broken_run();
+    let signature = |outcome: &RunOutcome| {
+        run_row(outcome, &setup.scenario, &Registry::default()).failure().unwrap().clone()
+    };
+    let first = signature(&outcome);
+    assert_eq!((first.invariant.as_str(), first.component.as_str()), ("legal-order", "flights"));
+    let Verdict::Broken { violations } = &mut outcome.verdict else { unreachable!() };
+    violations[0].subject = Subject::Role(Role::Worker);
+    assert_eq!(signature(&outcome).component, "worker");
+
+    let began = outcome.restarts[0].began;
+    let last = outcome.faults.iter().filter(|f| f.took_effect).filter_map(|f| f.at).max().unwrap();
+    outcome.restarts.truncate(1);
+    let end = outcome.restarts[0].end();
+    let after = stormglass_sim::time::Span::secs(1_000);
+    let phases = [
+        (stormglass_sim::time::Instant::ZERO, "calm"),
+        (began, "detection"),
+        (end, "storm"),
+        (last + after, "lull"),
+    ];
+    for (at, phase) in phases {
+        let Verdict::Broken { violations } = &mut outcome.verdict else { unreachable!() };
+        violations[0].at = at;
+        assert_eq!(signature(&outcome).phase, phase);
+    }
+}

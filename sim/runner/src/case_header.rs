@@ -1,0 +1,75 @@
+//! The header of a case file.
+//!
+//! A case file of a stream job or of a protocol is one JSON object. Its first keys are the header:
+//! the version of the format, and the result that the run had. All other keys are the input of the
+//! run, such as its seed and its faults, and belong to the subject.
+
+use serde_json::{Map, Value};
+
+/// Version of the format that this program reads and writes.
+const VERSION: u64 = 1;
+/// Name and version of the program, as files record them.
+pub const PROGRAM: &str = concat!("stormglass ", env!("CARGO_PKG_VERSION"));
+
+/// The result that a run had when its case was saved.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CaseHeader {
+    /// The program that wrote the case; for information only.
+    pub program: String,
+    pub digest: String,
+    /// Name of the verdict.
+    pub verdict: String,
+    /// The invariant that broke first, if one did.
+    pub invariant: Option<String>,
+}
+
+impl CaseHeader {
+    pub fn new(digest: String, verdict: &str, invariant: Option<&str>) -> CaseHeader {
+        let (verdict, invariant) = (verdict.to_string(), invariant.map(String::from));
+        CaseHeader { program: PROGRAM.to_string(), digest, verdict, invariant }
+    }
+
+    /// Returns the text of a case file. `input` is an indented JSON object with at least one key.
+    pub fn to_json(&self, input: &str) -> String {
+        let CaseHeader { program, digest, verdict, invariant } = self;
+        let keys = [("program", program), ("digest", digest), ("verdict", verdict)];
+        let keys = keys.into_iter().chain(invariant.iter().map(|name| ("law", name)));
+        let lines: String =
+            keys.map(|(key, text)| format!("\n  \"{key}\": {},", Value::from(&**text))).collect();
+        format!("{{\n  \"version\": {VERSION},{lines}{}\n", &input.trim_end()[1..])
+    }
+
+    /// Reads a case file, and returns its header and the keys of its input.
+    ///
+    /// # Errors
+    /// If the text is no case, or has another version.
+    pub fn from_json(text: &str) -> Result<(CaseHeader, Map<String, Value>), String> {
+        let mut keys: Map<String, Value> =
+            serde_json::from_str(text).map_err(|error| format!("this is not a case: {error}"))?;
+        match keys.remove("version") {
+            Some(version) if version == VERSION => {}
+            Some(version) => {
+                return Err(format!(
+                    "the case has version {version}, this program reads {VERSION}\nhelp: run its \
+                     seed again to write a case of this version"
+                ));
+            }
+            // The first cases of protocols had only `digest` and `breaks`.
+            None => {
+                let law = keys.remove("breaks").ok_or("this is not a case: it has no `version`")?;
+                let verdict = if law.is_null() { "holds" } else { "broken" };
+                let implied = [("program", "".into()), ("verdict", verdict.into()), ("law", law)];
+                keys.extend(implied.map(|(key, value)| (key.to_string(), value)));
+            }
+        }
+        let mut optional = |key: &str| {
+            let value = keys.remove(key).unwrap_or_default();
+            serde_json::from_value::<Option<String>>(value)
+                .map_err(|error| format!("`{key}`: {error}"))
+        };
+        let invariant = optional("law")?;
+        let mut text = |key| optional(key)?.ok_or(format!("`{key}` is missing"));
+        let (program, digest, verdict) = (text("program")?, text("digest")?, text("verdict")?);
+        Ok((CaseHeader { program, digest, verdict, invariant }, keys))
+    }
+}
