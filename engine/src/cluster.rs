@@ -334,7 +334,6 @@ impl LoadSettings {
 /// Replication of the metadata among the coordinators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RaftSettings {
-    /// Settings of the Raft protocol.
     pub protocol: raft::ReplicaSettings,
     /// Number of applied log entries after which the log is compacted into a snapshot.
     pub snapshot_after: u32,

@@ -232,6 +232,11 @@ pub trait BoundConnector {
     fn settings<C: Connector>(&self) -> Option<&C> {
         (self.connector() as &dyn Any).downcast_ref()
     }
+
+    /// Whether the connector has the type `C`.
+    fn is<C: Connector>(&self) -> bool {
+        self.settings::<C>().is_some()
+    }
 }
 
 impl BoundConnector for ServiceBinding {

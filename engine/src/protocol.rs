@@ -11,7 +11,6 @@ use crate::message::Message;
 use crate::names::{Probe, Site};
 use crate::observation::Observation;
 
-/// The protocol of a cluster.
 #[derive(Clone, Copy, Debug)]
 pub enum ClusterProtocol {}
 

@@ -508,7 +508,7 @@ impl Worker {
                 drop(self.cancel(&spared, cx));
             }
             Message::Cancel { .. } => {}
-            Message::StartSources { generation } => self.on_go(generation, cx),
+            Message::StartSources { generation } => self.on_start_sources(generation, cx),
             Message::Credit(credits) => self.on_credit(&credits, cx),
             Message::Data(data) => {
                 if !data.credits.is_empty() {
@@ -739,7 +739,7 @@ impl Worker {
         }
     }
 
-    fn on_go(&mut self, generation: Generation, cx: &mut Cx) {
+    fn on_start_sources(&mut self, generation: Generation, cx: &mut Cx) {
         self.regions
             .iter_mut()
             .for_each(|region| region.is_running |= region.generation == generation);

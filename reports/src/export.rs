@@ -99,8 +99,8 @@ impl OutputArgs {
                 }
                 for (_, output) in outputs.iter_mut().filter(|(format, _)| *format == Format::Jsonl)
                 {
-                    told.iter().for_each(|(at, what)| {
-                        output.write(jsonl::line(at, what, &names).as_bytes())
+                    told.iter().for_each(|(at, observation)| {
+                        output.write(jsonl::line(at, observation, &names).as_bytes())
                     });
                 }
             });
@@ -117,7 +117,7 @@ impl OutputArgs {
                     output.write(&perfetto::trace(&input));
                 }
                 (Format::Shiviz, Some(past)) => {
-                    let events = buffered.iter().map(|(at, what)| (*at, names.observation(what)));
+                    let events = buffered.iter().map(|(at, observation)| (*at, names.observation(observation)));
                     output.write(
                         shiviz::log(past, &Vec::from_iter(events), |node| names.node(node))
                             .as_bytes(),

@@ -603,9 +603,9 @@ impl Metrics {
         load: &LoadSampler,
         now: Instant,
     ) -> Option<Obstacle> {
-        let stalled = |what, since| {
+        let stalled = |activity, since| {
             (now.since(since) >= STALL_THRESHOLD)
-                .then_some(Obstacle::Stalled { activity: what, since })
+                .then_some(Obstacle::Stalled { activity, since })
         };
         let decision = self
             .leaders

@@ -132,7 +132,6 @@ enum TriggerCondition {
 /// A checkpoint event after which the driver inspects the stores' disks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CheckpointStorageEvent {
-    /// A checkpoint completed.
     Completed,
     /// This attempt of a task acknowledged the checkpoint.
     Acked(CheckpointId, TaskId, Attempt),

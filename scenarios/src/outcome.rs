@@ -207,7 +207,6 @@ pub struct SubmittedFacts {
     /// Records that came too late for one of its bolts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub late: Vec<LateRecord>,
-    /// Number of restarts.
     pub restarts: usize,
     /// The verdict, with its reason.
     pub verdict: String,
@@ -419,12 +418,10 @@ pub struct InputFacts {
     /// All counts and rates of an outcome are those of simulated records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scale: Option<u64>,
-    /// Number of records.
     pub records: u64,
     /// Time until the last record arrives.
     #[serde(rename = "duration_ns", serialize_with = "span")]
     pub duration: Span,
-    /// Number of partitions.
     pub partitions: u16,
     /// Digest of the records, if they were read from a file.
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "optional_text")]
@@ -464,7 +461,6 @@ pub struct FaultOutcome {
 /// Checkpoints of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CheckpointFacts {
-    /// Number of triggered checkpoints.
     pub triggered: u64,
     /// Number of completed checkpoints, including savepoints.
     pub completed: u64,
@@ -569,7 +565,6 @@ pub struct LateRecord {
 pub struct ComponentFacts {
     /// Name of the component.
     pub component: String,
-    /// Number of tasks.
     pub tasks: u16,
     /// All tasks together: counts are summed, `busy` and `wait` are averaged, and `back_pressured`
     /// is the maximum.

@@ -270,7 +270,6 @@ pub enum DiskReply {
     Done,
     /// A file's contents.
     Data(Payload),
-    /// Names of files.
     Names(Vec<FileName>),
 }
 

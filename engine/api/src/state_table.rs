@@ -402,7 +402,6 @@ fn panic_undeclared(slot: u16) -> ! {
 /// Rule for the simulated size of rows in snapshots.
 #[derive(Clone, Debug)]
 enum RowSizes {
-    /// The size of the encoding.
     Encoded,
     /// The sizes given by the declared cells, at least one of which has a weight.
     Cells(Arc<[Cell]>),

@@ -134,7 +134,6 @@ pub struct Input {
     pub key: Vec<u16>,
 }
 
-/// Kind of a component.
 #[derive(Clone, Debug)]
 pub enum ComponentKind {
     /// Reads the input.

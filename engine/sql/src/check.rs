@@ -159,7 +159,7 @@ impl SinkCheck {
             let is_new = |new| self.findings.iter().all(|old| kind(old) != new);
             if is_new(subject.kind_of(&case, &comparison)) {
                 let finding =
-                    Some(subject.explain(text, case, comparison)).filter(|of| is_new(kind(of)));
+                    Some(subject.explain(text, case, comparison)).filter(|finding| is_new(kind(finding)));
                 self.findings.extend(finding);
             }
         }

@@ -44,7 +44,6 @@ const ROWS_PER_ENTITY: usize = 3;
 /// Number of rows that are drawn in search of one on which no expression fails.
 const ATTEMPTS: usize = 20;
 
-/// A generated record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GeneratedRecord {
     pub key: Option<Vec<u8>>,

@@ -10,7 +10,6 @@ use crate::settings::{FlinkVersion, ScriptSettings};
 pub use crate::syntax::OnConflict;
 use crate::syntax::{Ident, Query};
 
-/// A query as it is written.
 #[derive(Debug)]
 pub(crate) struct WrittenQuery {
     pub(crate) query: Query,

@@ -102,7 +102,6 @@ impl PendingRecords {
         expired.into_keys().collect()
     }
 
-    /// Returns the number of records in flight.
     pub fn in_flight_count(&self) -> usize {
         self.in_flight.len()
     }

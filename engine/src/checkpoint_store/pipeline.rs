@@ -96,7 +96,6 @@ impl Upload {
         }
     }
 
-    /// Sets the number of the first pipeline.
     #[must_use]
     pub fn with_first_pipeline(self, pipeline: u32) -> Self {
         Upload { pipeline: pipeline - 1, ..self }

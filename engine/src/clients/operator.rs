@@ -18,7 +18,6 @@ use crate::protocol::Cx;
 pub enum Workload {
     /// Reads and changes random registers until `until`.
     Registers {
-        /// Number of registers.
         registers: u16,
         /// Maximum pause between two operations.
         pause: Span,

@@ -11,7 +11,6 @@ use stormglass_api::ids::{CheckpointId, Root};
 /// End positions of the current and the next batch. All vectors are in partition order.
 #[derive(Clone, Debug, Default)]
 pub struct BatchEnds {
-    /// End of the current batch.
     current_end: Vec<Root>,
     /// Positions up to which the source has fetched.
     fetched: Vec<Root>,

@@ -17,7 +17,6 @@ use crate::model::files::{FileId, FileRef, Replicas, checksum};
 /// Number of records in a file; the last one of a partition can have fewer.
 pub const RECORDS_PER_FILE: u64 = 1_000;
 
-/// The files of the input.
 #[derive(Clone, Debug, Default)]
 pub struct InputFiles {
     /// Files of each partition, in offset order.

@@ -34,7 +34,6 @@ pub enum Detail {
         request: (ClientId, u32, u32),
         /// Incarnation of the node.
         incarnation: u32,
-        /// Key of the counter.
         counter: RowKey,
         /// Amount to add.
         number: i64,

@@ -16,7 +16,6 @@ use stormglass_sim::time::Span;
 use super::{OperationId, RegisterOp};
 use crate::raft::{Index, ReplicaId, Term};
 
-/// A kind of observation.
 #[derive(Clone, Copy, Debug)]
 pub struct ObservationKind {
     /// Name in kebab-case.

@@ -46,7 +46,6 @@ pub enum SnapshotScope {
     Restored,
 }
 
-/// One step of a task.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TaskStep {
     pub task: TaskId,

@@ -57,7 +57,6 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         self.writing.is_some()
     }
 
-    /// Returns the durable value.
     pub(crate) const fn get(&self) -> &T {
         &self.value
     }

@@ -94,7 +94,6 @@ impl Log {
 /// Point up to which a log is replayed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplayTarget {
-    /// The marker of this checkpoint.
     At(CheckpointMarker),
     /// The last valid frame. The resulting state need not match any checkpoint.
     Newest,

@@ -8,7 +8,6 @@ use stormglass_api::tuple::Head;
 /// Pending tuples, by sequence number within this task and generation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeldTuples {
-    /// Number of tuples executed.
     executed: u64,
     held: BTreeMap<u64, HeldTuple>,
 }

@@ -22,7 +22,6 @@ use crate::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
 use crate::state_backend::snapshot::Snapshot;
 use crate::task::bugs;
 
-/// Download of a set of files.
 #[derive(Clone, Debug)]
 pub(crate) struct FileDownload {
     task: TaskId,

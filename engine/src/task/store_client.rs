@@ -47,7 +47,6 @@ pub(crate) struct Stores {
 }
 
 impl Stores {
-    /// Connects to all stores.
     pub(crate) fn connect(cluster: &Cluster, cx: &mut Cx) -> Self {
         let links = cluster.stores.iter().map(|node| Link::connect(*node, cx)).collect();
         let retries = cluster.checkpoint.retries;

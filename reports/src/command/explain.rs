@@ -330,8 +330,8 @@ impl Explanation<'_> {
         for (number, link) in self.chain.links.iter().enumerate() {
             let process = link.node.map(|node| names.node(node)).unwrap_or_default();
             let event = match (&link.event, link.node) {
-                (ChainEvent::Observed(what), Some(node)) => names.observation_in_words(node, what),
-                (what, _) => self.describe_event(&names, what),
+                (ChainEvent::Observed(event), Some(node)) => names.observation_in_words(node, event),
+                (event, _) => self.describe_event(&names, event),
             };
             let mut causes: Vec<String> =
                 link.predecessors.iter().map(|at| (at + 1).to_string()).collect();
@@ -372,8 +372,8 @@ impl Explanation<'_> {
         out
     }
 
-    fn describe_event(&self, names: &Names<'_>, what: &ChainEvent) -> String {
-        match what {
+    fn describe_event(&self, names: &Names<'_>, event: &ChainEvent) -> String {
+        match event {
             ChainEvent::Fault(index) => {
                 let fault = &self.report.outcome.faults[*index];
                 let damage = match fault.files_damaged {

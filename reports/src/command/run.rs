@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_api::topology::Topology;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
@@ -153,7 +154,7 @@ fn save_case(
 
 /// Prints the location of a panic in the engine or in user code. The outcome has only the message.
 pub(super) fn print_panic_location(outcome: &RunOutcome) {
-    let panicked = outcome.violations().iter().any(|v| v.invariant().name() == "no-panic");
+    let panicked = outcome.violations().iter().any(|found| found.invariant() == Invariant::NoPanic);
     if let Some(panic) = panics::take_last().filter(|_| panicked) {
         note!("note: {panic}\nnote: RUST_BACKTRACE=1 shows a backtrace");
     }

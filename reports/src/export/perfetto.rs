@@ -184,8 +184,8 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
             continue;
         };
         // All tuples that a task executes in one simulator event form a batch.
-        let in_batch = |(other, what): &&(Stamp, Observation)| {
-            let other_task = match what {
+        let in_batch = |(other, observation): &&(Stamp, Observation)| {
+            let other_task = match observation {
                 Observation::Executed { task, .. } => Some(*task),
                 Observation::Ended { task, .. } | Observation::Answered { task, .. } => Some(*task),
                 _ => None,
@@ -196,7 +196,7 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
         let (batch, after) = rest.split_at(length);
         rest = after;
         let is_tuple =
-            |(_, what): &&(Stamp, Observation)| matches!(what, Observation::Executed { .. });
+            |(_, observation): &&(Stamp, Observation)| matches!(observation, Observation::Executed { .. });
         let tuples = batch.iter().filter(is_tuple).count() as u64;
         let cpu = input.names.topology.component_of(task).cpu;
         let duration = (cpu * tuples).max(MIN_BATCH_DURATION);

@@ -6,7 +6,6 @@ use stormglass_studies::sweep::grid::GridAxis;
 
 #[derive(Clone, Copy, Debug)]
 pub struct FigureInput<'a> {
-    /// Results of the sweep.
     pub swept: &'a SweepResults,
     /// Scenario of the first cell.
     pub scenario: &'a Scenario,

@@ -13,7 +13,6 @@ pub struct Page<'a> {
     /// Question that the figure answers, if it is a shipped figure.
     pub question: Option<&'a str>,
     pub plot: &'a Plot,
-    /// Results of the sweep.
     pub swept: &'a SweepResults,
     /// Columns of the table.
     pub measures: &'a [Measure],

@@ -20,7 +20,6 @@ mod tests;
 /// Useful work as measured and as predicted by the formulas.
 #[derive(Clone, Debug)]
 pub struct MeasuredWork {
-    /// Assumptions of the formulas.
     pub assumptions: FormulaParameters,
     /// Measurement and prediction at each interval, shortest first.
     pub compared: Vec<UsefulWorkComparison>,

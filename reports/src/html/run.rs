@@ -96,7 +96,7 @@ pub fn page(report: &Report<'_>) -> String {
 fn lead(report: &Report<'_>) -> String {
     let outcome = report.outcome;
     let mut parts = vec![outcome.scenario.clone(), format!("seed {}", outcome.seed)];
-    parts.extend(outcome.drew.iter().map(|(what, label)| format!("{what} {label}")));
+    parts.extend(outcome.drew.iter().map(|(choice, label)| format!("{choice} {label}")));
     parts.extend(outcome.bugs.iter().map(|bug| format!("planted bug {bug}")));
     format!(
         "{}; {} of virtual time. Digest {}",

@@ -142,7 +142,7 @@ impl<'a> LifeWriter<'a> {
                 label.as_ref().map_or_else(|| self.value(value), |label| label.1.to_string());
             let (name, value) = label.unwrap_or((name, value.clone()));
             match value.as_str().and_then(RowKind::named) {
-                Some(change) if (at, name) == (0, "change") => kind = format!("{} ", change.name()),
+                Some(change) if (at, name) == (0, RowKind::FIELD) => kind = format!("{} ", change.name()),
                 _ if name == HIDDEN_FIELD => {}
                 _ if has_names && !name.is_empty() => parts.push(format!("{name}={text}")),
                 _ => parts.push(text),

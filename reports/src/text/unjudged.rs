@@ -152,9 +152,9 @@ fn describe_obstacle(obstacle: &Obstacle) -> String {
         Obstacle::Aborted { times: n, reason, .. } => {
             format!("{} failed: {}", in_a_row(n), reason.text())
         }
-        Obstacle::Stalled { activity: what, since } => {
+        Obstacle::Stalled { activity, since } => {
             let since = instant(since);
-            match what {
+            match activity {
                 StalledActivity::Decision => {
                     format!(
                         "a decision that the leading coordinator made at {since} was never \

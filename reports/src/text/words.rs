@@ -63,7 +63,6 @@ impl Names<'_> {
         }
     }
 
-    /// Returns the name of a component.
     pub fn component(&self, component: ComponentId) -> &str {
         &self.topology.component(component).name
     }

@@ -36,7 +36,7 @@ impl RowField {
     /// Whether the tuples of a sink's input are changes of a table: their first field is `change`.
     pub fn has_changes(topology: &Topology, input: &Input) -> bool {
         let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
-        stream.fields.index_of("change") == Some(0)
+        stream.fields.has_changes()
     }
 
     /// Returns the fields of the tuples of a sink's input.

@@ -38,12 +38,12 @@ fn leads(term: u32) -> O {
 struct Measured(LeaderMetrics, LeaderTracker);
 
 impl Measured {
-    fn on_observation(&mut self, at: Stamp, what: &O) {
-        match *what {
+    fn on_observation(&mut self, at: Stamp, observation: &O) {
+        match *observation {
             O::Raft(point) => self.1.on_raft_event(at.node, point),
-            _ => self.1.on_observation(at.node, what),
+            _ => self.1.on_observation(at.node, observation),
         }
-        self.0.on_observation(at, what, &self.1);
+        self.0.on_observation(at, observation, &self.1);
     }
     fn on_fault(&mut self, now: Instant, fault: &Fault) {
         self.0.on_fault(now, fault, &self.1);
@@ -56,8 +56,8 @@ impl Measured {
 /// Returns metrics in which A leads term 1 and has committed.
 fn with_leader() -> Measured {
     let mut leaders = Measured::default();
-    for (at, what) in [(1, elected(1)), (2, committed(1, 1)), (3, leads(1))] {
-        leaders.on_observation(stamp(at, A), &what);
+    for (at, observation) in [(1, elected(1)), (2, committed(1, 1)), (3, leads(1))] {
+        leaders.on_observation(stamp(at, A), &observation);
     }
     leaders
 }
@@ -69,9 +69,9 @@ fn a_leader_is_lost_until_the_next_one_commits() {
     leaders.on_fault(second(10), &Fault::Crash { node: B });
     leaders.on_fault(second(11), &Fault::Crash { node: A });
     // Neither a follower's commit nor the election ends the leaderless time.
-    for (at, what) in [(13, elected(2)), (14, committed(2, 2)), (15, leads(2)), (16, leads(2))] {
+    for (at, observation) in [(13, elected(2)), (14, committed(2, 2)), (15, leads(2)), (16, leads(2))] {
         leaders.on_observation(stamp(at, A), &committed(9, 7));
-        leaders.on_observation(stamp(at, B), &what);
+        leaders.on_observation(stamp(at, B), &observation);
     }
     let facts = leaders.facts();
     assert_eq!((facts.elections, facts.changes), (2, 1));

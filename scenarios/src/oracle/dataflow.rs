@@ -435,7 +435,7 @@ fn java_hash_slow(value: &Value) -> i32 {
 /// Whether a sink writes to a distributed table. That has no fencing: it acknowledges the write of
 /// a zombie, but keeps the row of the later generation.
 pub(crate) fn last_write_wins(topology: &Topology, sink: &Component) -> bool {
-    sink.service.is_some_and(|id| topology.service(id).settings::<TableSettings>().is_some())
+    sink.service.is_some_and(|id| topology.service(id).is::<TableSettings>())
 }
 
 /// Returns the settings of the queue broker that a component uses, if it uses one.

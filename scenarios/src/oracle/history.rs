@@ -73,7 +73,6 @@ pub(crate) struct StateRead {
 pub(crate) struct ChannelState {
     pub(crate) from: TaskId,
     pub(crate) to: TaskId,
-    /// Number of tuples.
     pub(crate) tuples: u32,
     /// Fingerprint of the tuple ids, in order.
     pub(crate) fingerprint: u64,
@@ -266,7 +265,7 @@ impl History {
             && let Some(history) = self.current_mut(task, generation)
         {
             history.snapshot_events.extend(
-                batch.iter().map(|&what| (Witness { at, node, observation: what }, checkpoint)),
+                batch.iter().map(|&observation| (Witness { at, node, observation }, checkpoint)),
             );
         }
     }

@@ -79,7 +79,6 @@ pub(crate) struct KeyLookup<'a> {
 pub(crate) struct KeyRow<'a> {
     /// All cells; nulls if there is no row.
     pub(crate) cells: &'a mut [Value],
-    /// Whether the row exists.
     pub(crate) exists: &'a mut bool,
     /// Receives the timers that are added to the cells.
     pub(crate) new_timers: &'a mut Vec<(TimeDomain, i64)>,
@@ -110,7 +109,6 @@ impl KeyRow<'_> {
 
 #[derive(Clone, Debug, Default)]
 struct GroupState {
-    /// Number of keys in the group.
     keys: u32,
     /// Fingerprint of the encoding; `None` if rows have changed since it was computed.
     fingerprint: Option<u64>,

@@ -78,7 +78,7 @@ pub(crate) fn compare(
     let full_finding =
         pass.compare_state(state).filter(|_| reversed.is_some() || pass.failure.is_some());
     match full_finding.or(reversed_finding) {
-        Some(what) => findings.report(dataflow.subject_of(what.0), what.1, []),
+        Some(failure) => findings.report(dataflow.subject_of(failure.0), failure.1, []),
         None => pass.check_comparable()?,
     }
     Ok(())

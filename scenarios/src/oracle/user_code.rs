@@ -56,7 +56,6 @@ pub(crate) struct TaskInput<'a> {
     /// Whether the input is grouped by fields.
     pub(crate) is_keyed: bool,
     pub(crate) key_fields: &'a [u16],
-    /// Whether the input carries watermarks.
     pub(crate) carries_watermarks: bool,
     /// The fields that all tuples of the input have in common.
     template: Tuple<'a>,

@@ -22,7 +22,7 @@ use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_inputs::rows::RowField;
 use stormglass_sql::HazardKind;
 
-use super::dataflow::Dataflow;
+use super::dataflow::{Dataflow, last_write_wins};
 use super::hazards;
 use super::order_free::event_times;
 use super::results::SinkResults;
@@ -90,7 +90,7 @@ impl WholeInputCheck {
             });
             let result = found.map(|found| {
                 let subject = || self.dataflow.subject_of(sink.id);
-                found.into_iter().for_each(|what| findings.report(subject(), what, []));
+                found.into_iter().for_each(|finding| findings.report(subject(), finding, []));
             });
             findings
                 .checks
@@ -246,7 +246,7 @@ impl WholeInputCheck {
         wrong: &mut Vec<Vec<Value>>,
     ) {
         let (topology, input) = (&self.dataflow.topology, &sink.inputs[0]);
-        if sink.service.is_some_and(|id| topology.service(id).kind == "cassandra")
+        if last_write_wins(topology, sink)
             && !RowField::has_changes(topology, input)
         {
             let key = |row: &Vec<Value>| {

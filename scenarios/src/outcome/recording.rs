@@ -107,7 +107,6 @@ pub struct GenerationHistory {
     pub granted: Instant,
     /// Time at which all tasks were running; `None` if that never happened.
     pub running: Option<Instant>,
-    /// The checkpoint that it restored.
     pub restore: Option<CheckpointId>,
     /// Assignment of tasks to workers.
     pub tasks: Vec<(TaskId, NodeId)>,

@@ -15,7 +15,6 @@ use super::{abort_name, instant, span, suspicion_name};
 /// One restart: a generation after the first. Its phases follow one another from `began`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RestartFacts {
-    /// The new generation.
     pub generation: u32,
     #[serde(flatten)]
     pub reason: RestartReason,
@@ -61,7 +60,6 @@ impl RestartFacts {
     }
 }
 
-/// Reason for a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestartReason {
     /// The coordinator suspected this worker.

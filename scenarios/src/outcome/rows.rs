@@ -24,7 +24,6 @@ pub enum RowRecording {
     None,
     /// The first [`FIRST_ROWS`] of each sink.
     First,
-    /// All rows.
     All,
 }
 

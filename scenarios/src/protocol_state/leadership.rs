@@ -13,7 +13,6 @@ pub(crate) struct LeaderTracker {
     pub(crate) leader: Option<NodeId>,
     /// Newest term in which a leader has served.
     term: Term,
-    /// Number of leader changes.
     pub(crate) changes: u64,
     /// The coordinator that was elected last.
     pub(crate) elected: Option<(NodeId, Term)>,

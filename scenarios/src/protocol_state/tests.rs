@@ -30,8 +30,8 @@ fn worker(task: u16) -> NodeId {
 }
 
 impl ProtocolTracker {
-    fn observe(&mut self, what: Observation) -> &mut Self {
-        self.on_observation(Instant::ZERO, LEADER, &what);
+    fn observe(&mut self, observation: Observation) -> &mut Self {
+        self.on_observation(Instant::ZERO, LEADER, &observation);
         self
     }
     fn observe_raft(&mut self, by: NodeId, point: RaftPoint) -> Phase {
@@ -349,8 +349,8 @@ fn checkpoint_steps_are_recorded_per_task() {
         // A new coordinator reports the completion again.
         (18, Observation::CheckpointCompleted { checkpoint, kind, generation, bytes: 9 }),
     ];
-    for (millis, what) in history {
-        protocols.on_observation(at(millis), LEADER, &what);
+    for (millis, observation) in history {
+        protocols.on_observation(at(millis), LEADER, &observation);
     }
     let checkpoints = protocols.checkpoints.recorded();
     assert_eq!(checkpoints[0].end, Some((at(16), CheckpointEnd::Completed { bytes: 9 })));

@@ -175,7 +175,7 @@ impl FaultInjector {
             }
             _ => Span::ZERO,
         };
-        let step_ends = steps.iter().map(|(after, what)| now + *after + restart_time(what));
+        let step_ends = steps.iter().map(|(after, fault)| now + *after + restart_time(fault));
         let last = step_ends.max().unwrap_or(now);
         let action_end = now + action.lasting().copied().unwrap_or_default();
         self.healed_at = self.healed_at.max(action_end).max(last);
@@ -211,10 +211,10 @@ impl FaultInjector {
     fn inject_due_steps(&mut self, cluster: &mut SimulatedCluster) {
         let now = cluster.world.now();
         while let Some(at) = self.scheduled_steps.iter().position(|later| later.at <= now) {
-            let ScheduledStep { plan_index: number, fault: what, .. } =
+            let ScheduledStep { plan_index: number, fault, .. } =
                 self.scheduled_steps.remove(at);
-            self.inject_step(cluster, number, &what);
-            let crashed = match what {
+            self.inject_step(cluster, number, &fault);
+            let crashed = match fault {
                 Fault::Crash { node } => Some(node),
                 Fault::CrashMachine { machine } => Some(NodeId { machine, port: 0 }),
                 _ => None,
@@ -252,7 +252,7 @@ impl FaultInjector {
             let state = &mut self.states[plan_index];
             if effect.took_effect || effect.armed.is_some() || state.has_hit {
                 let protocols = &mut cluster.world.watcher_mut().protocols;
-                expanded.iter().for_each(|what| protocols.on_fault(now, what));
+                expanded.iter().for_each(|fault| protocols.on_fault(now, fault));
             }
             state.has_hit |= effect.took_effect && effect.armed.is_none();
             state.armed.extend(effect.armed);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_api::value::Value;
 use stormglass_engine::connectors::kafka::joined::TopicContents;
@@ -117,7 +118,7 @@ fn visible_outputs(
     let rows = all.iter().find(|rows| rows.sink == sink.name)?;
     let has_kinds = sink.inputs.iter().all(|input| RowField::has_changes(topology, input));
     let outputs = rows.changes.iter().map(|change| {
-        let is_plain = change.row.fields.first().is_some_and(|field| field.name == "change");
+        let is_plain = change.row.fields.first().is_some_and(|field| field.name == RowKind::FIELD);
         let kind = (has_kinds && !is_plain).then(|| Value::from(change.kind.name()));
         kind.into_iter().chain(change.row.values.iter().cloned()).collect()
     });

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
+use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_api::ids::{Partition, ServiceId};
 use stormglass_api::log::InputLog;
 use stormglass_api::operators::pattern::TIMED_OUT;
@@ -146,7 +148,7 @@ fn futile_lookups(topology: &Topology) -> Vec<Warning> {
     let warning = |bolt: &Component| {
         let service = topology.service(bolt.service?);
         let mut writers = topology.components().iter().filter(writes);
-        let is_empty = ["cassandra", "postgres"].contains(&service.kind)
+        let is_empty = (service.is::<TableSettings>() || service.is::<PostgresSettings>())
             && writers.all(|writer| writer.service != bolt.service);
         let service = Name(service.name.to_string());
         is_empty.then(|| Warning::NothingToLookUp { bolt: component_name(bolt), service })
@@ -162,7 +164,7 @@ fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
     let mut services = topology.components().iter().filter_map(|component| component.service);
     let is_used = services.any(|service| topology.service(service).name == Role::Receiver.name());
     let rewrites = sets_rewrite_after(scenario);
-    let is_kafka = |id| topology.service(id).settings::<KafkaSettings>().is_some();
+    let is_kafka = |id| topology.service(id).is::<KafkaSettings>();
     let has_kafka = topology.sinks().filter_map(|sink| sink.service).any(is_kafka);
     let settings = [
         ("sink.service", !is_used && !has_kafka && sink.service != default.service),

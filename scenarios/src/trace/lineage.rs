@@ -186,7 +186,7 @@ impl<'a> Lineage<'a> {
         {
             let fields =
                 &self.trace.topology.component_of(*from).streams[usize::from(stream.0)].fields;
-            let row = &values[usize::from(fields.index_of("change") == Some(0))..];
+            let row = &values[usize::from(fields.has_changes())..];
             self.outputs.entry((component.id, row)).or_default().push(index);
         }
     }

@@ -12,7 +12,6 @@ use stormglass_api::value::Value;
 
 use super::visits::PageViews;
 
-/// Number of editors.
 const EDITORS: i64 = 20;
 /// One in this number of visits carries a request.
 const REQUEST_EVERY: i64 = 10;

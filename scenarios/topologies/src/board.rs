@@ -28,7 +28,6 @@ pub const DESTINATIONS: MapState = MapState::new(1, "to");
 pub const WORST: ReducingState = ReducingState::new(2, "worst", |a, b| a.max(b).clone());
 /// The mean delay.
 pub const MEAN: AggregatingState = AggregatingState::new(3, "mean", &Mean);
-/// Histogram of delays.
 pub const DELAY_HISTOGRAM: UserState = UserState::new(4, "spread", &Histogram);
 /// Destination of the last flight. Expires if it is not accessed for 2 s.
 pub const LAST_DESTINATION: ValueState =

@@ -131,7 +131,6 @@ fn default_grouping() -> String {
     "fields".to_string()
 }
 
-/// A kind of bolt.
 pub struct BoltKind {
     pub name: &'static str,
     pub inputs: BoltInputs,

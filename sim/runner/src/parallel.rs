@@ -21,7 +21,6 @@ mod tests;
 pub struct Shard {
     /// Shard number, counted from 1.
     pub number: u64,
-    /// Total number of shards.
     pub total: u64,
 }
 

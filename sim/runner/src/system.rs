@@ -254,7 +254,7 @@ impl<M: UserMessage> System<M> {
         self.recorder.counts.checks.insert(name, 0);
         self.recorder
             .monitors
-            .push((name, Box::new(move |what, by| Some(check(what.downcast_ref()?, by)))));
+            .push((name, Box::new(move |observation, by| Some(check(observation.downcast_ref()?, by)))));
     }
 
     /// Adds a check that must pass at some time after the faults and the load have stopped.

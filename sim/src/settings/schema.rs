@@ -15,7 +15,6 @@ pub enum Schema {
     Unknown,
     /// `true` or `false`.
     Flag,
-    /// A number.
     Real,
     /// An integer from 0 to this maximum.
     Whole(u64),

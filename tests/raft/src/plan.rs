@@ -99,7 +99,6 @@ pub(crate) enum Action {
     CrashAt { target: ReplicaTarget, at: FaultPoint, nth: u8, down: Span },
     /// A replica is isolated when it passes point `at` for the `nth` time from now.
     IsolateAt { target: ReplicaTarget, at: FaultPoint, nth: u8, during: Span },
-    /// A replica is paused.
     Pause { target: ReplicaTarget, during: Span },
     /// A replica's disk is slowed down.
     SlowDisk { target: ReplicaTarget, during: Span },

@@ -251,7 +251,7 @@ fn scenario(case: &Json, is_old: bool) -> String {
     keys.as_object()
         .unwrap()
         .iter()
-        .map(|(key, of)| format!("{key} = {}\n", json_tree(of)))
+        .map(|(key, value)| format!("{key} = {}\n", json_tree(value)))
         .collect()
 }
 

@@ -263,7 +263,7 @@ fn a_trigger_strikes_at_its_observation_and_not_later() {
             .control_events
             .iter()
             .enumerate()
-            .filter(|(_, (_, what))| matches!(what, Observation::CheckpointCompleted { .. }));
+            .filter(|(_, (_, observation))| matches!(observation, Observation::CheckpointCompleted { .. }));
         let (index, (stamp, _)) = seen.nth(nth - 1).expect("it fired, so it was seen");
         assert_eq!(stamp.time, fired_at);
         // The crash is exact: the handler reports no further observation.

@@ -66,10 +66,10 @@ pub enum RowKind {
     Delete,
 }
 
-/// Name of the field that holds the [`RowKind`].
-const CHANGE: &str = "change";
-
 impl RowKind {
+    /// Name of the field that holds the kind. It is the first field of a retract stream.
+    pub const FIELD: &str = "change";
+
     /// Whether the change adds a row instead of retracting one.
     pub fn adds(self) -> bool {
         matches!(self, RowKind::Insert | RowKind::UpdateAfter)
@@ -107,7 +107,7 @@ impl ToRetract {
 
 impl Bolt for ToRetract {
     fn declare(&self, declarer: &mut Declarer) {
-        declare_stream(declarer, &[&owned_names(&[CHANGE]), &self.keys, &self.fields]);
+        declare_stream(declarer, &[&owned_names(&[RowKind::FIELD]), &self.keys, &self.fields]);
         declarer.state(ROW).input_key(.., &self.keys).input_fields(.., &self.fields);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
@@ -160,12 +160,12 @@ impl Bolt for ToUpsert {
     fn declare(&self, declarer: &mut Declarer) {
         declare_stream(declarer, &[&self.keys, &self.fields]);
         declarer.state(ROWS).input_key(.., &self.keys);
-        declarer.input_fields(.., &[CHANGE]).input_fields(.., &self.fields);
+        declarer.input_fields(.., &[RowKind::FIELD]).input_fields(.., &self.fields);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let change = &project(tuple, &owned_names(&[CHANGE]))?[0];
+        let change = &project(tuple, &owned_names(&[RowKind::FIELD]))?[0];
         let Some(kind) = change.as_str().and_then(RowKind::named) else {
-            let message = format!("{change} in the field `{CHANGE}` is none of +I, -U, +U, -D");
+            let message = format!("{change} in the field `{}` is none of +I, -U, +U, -D", RowKind::FIELD);
             return Err(ComponentError(message));
         };
         let row = Value::List(Arc::new(project(tuple, &self.fields)?));

@@ -187,7 +187,6 @@ impl Candidate<'_> {
     }
 }
 
-/// A compiled pattern.
 #[derive(Clone, Debug)]
 struct CompiledPattern {
     stages: Vec<Stage>,

@@ -176,7 +176,6 @@ impl Window {
         self.domain = TimeDomain::Processing;
         self
     }
-    /// Sets the trigger.
     #[must_use]
     pub const fn trigger(mut self, trigger: WindowTrigger) -> Self {
         self.trigger = trigger;

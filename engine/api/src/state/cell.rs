@@ -57,9 +57,7 @@ impl fmt::Display for CellKind {
 /// Which accesses renew a time-to-live (Flink's `StateTtlConfig.UpdateType`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum UpdateType {
-    /// Writes.
     OnCreateAndWrite,
-    /// Writes and reads.
     OnReadAndWrite,
 }
 

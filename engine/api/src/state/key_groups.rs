@@ -5,7 +5,6 @@ use crate::grouping::java;
 /// Mapping of keys to key groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeyGroups {
-    /// Number of groups.
     pub count: u16,
     /// Whether the group is the hash modulo `count`; with as many groups as tasks, that is Storm's
     /// rule. Otherwise the hash is murmur-mixed first, as in Flink, which scatters adjacent keys.

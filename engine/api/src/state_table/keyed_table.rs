@@ -39,7 +39,6 @@ pub(super) struct Table {
     has_stale_group: bool,
 }
 
-/// The entries of a group.
 #[derive(Clone, Debug, Default)]
 struct GroupEntries {
     keys: u32,

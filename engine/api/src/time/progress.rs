@@ -50,7 +50,6 @@ pub struct PartitionTime {
 pub struct AlignedPartition {
     /// The record that is read next.
     pub next: Root,
-    /// The watermark of the partition.
     pub watermark: i64,
     /// Maximum lead over the slowest partition.
     pub drift: Span,

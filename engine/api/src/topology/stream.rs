@@ -8,6 +8,7 @@ use core::ops::{Bound, RangeBounds};
 use smol_str::{SmolStr, format_smolstr};
 use stormglass_sim::time::Span;
 
+use crate::operators::changes::RowKind;
 use crate::state::cell::{Cell, Descriptor};
 
 /// Name prefix of the streams that carry writes to another component's state.
@@ -29,6 +30,11 @@ impl Fields {
     /// Position of a field.
     pub fn index_of(&self, field: &str) -> Option<usize> {
         self.0.iter().position(|name| name == field)
+    }
+
+    /// Whether the tuples are changes of a table: their first field holds a [`RowKind`].
+    pub fn has_changes(&self) -> bool {
+        self.0.first().is_some_and(|name| name == RowKind::FIELD)
     }
 }
 

@@ -24,7 +24,6 @@ const MONTHS: [&str; 12] = [
 const WEEKDAYS: [&str; 7] =
     ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
-/// The use of a pattern.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum PatternUse {
     /// `DATE_FORMAT`.

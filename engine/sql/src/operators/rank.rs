@@ -76,7 +76,6 @@ impl TopN {
         self.clock(row).is_some_and(|(state, entry)| state.get(cx.bolt, &entry).is_none())
     }
 
-    /// Returns N.
     fn limit(&self) -> usize {
         usize::try_from(self.to).unwrap_or(usize::MAX)
     }

@@ -94,7 +94,6 @@ pub(super) fn time_of(row: &[Value], column: Option<usize>) -> i64 {
     column.and_then(|at| row[at].as_int()).unwrap_or(i64::MIN)
 }
 
-/// An input of a stage.
 struct StageInput<'a> {
     /// `None` after the last row.
     scan: Option<Scan<'a>>,

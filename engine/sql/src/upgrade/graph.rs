@@ -15,7 +15,6 @@ pub(super) const CHAINING: &[&str] =
     &["pipeline.operator-chaining.enabled", "pipeline.operator-chaining"];
 pub(super) const MAX_PARALLELISM: &[&str] = &["pipeline.max-parallelism"];
 
-/// An operator of Flink.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FlinkOperator {
     pub(super) name: &'static str,

@@ -109,7 +109,6 @@ impl TableNode {
         }
     }
 
-    /// Returns the durable rows.
     pub const fn durable_rows(&self) -> &LatestRows {
         self.rows.get()
     }

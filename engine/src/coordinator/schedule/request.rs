@@ -10,7 +10,6 @@ use stormglass_sim::sorted::{SortedMap, ascending};
 /// A thread of a worker, and the tasks of one component that it runs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Executor {
-    /// First task.
     pub first: TaskId,
     /// Last task, inclusive.
     pub last: TaskId,

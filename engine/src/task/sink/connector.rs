@@ -10,7 +10,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::codec::Decode;
-use stormglass_api::ids::{CheckpointId, ServiceId, StreamId, TaskId};
+use stormglass_api::ids::{CheckpointId, ServiceId, TaskId};
 use stormglass_api::topology::{Component, Delivery, Grouping, Topology};
 use stormglass_api::value;
 use stormglass_api::value::Value;
@@ -322,10 +322,7 @@ impl ConnectorSink {
 /// Whether the first field of all tuples is `change`.
 fn has_changes(topology: &Topology, data: &Data) -> bool {
     let streams = &topology.component_of(data.from).streams;
-    let first_field = |stream: StreamId| streams[usize::from(stream.0)].fields.0.first();
-    data.batch
-        .heads()
-        .all(|(head, _)| first_field(head.stream).is_some_and(|field| field == "change"))
+    data.batch.heads().all(|(head, _)| streams[usize::from(head.stream.0)].fields.has_changes())
 }
 
 /// Reports the deletions among the records, whose rows a service need not have after a restart.

@@ -7,7 +7,6 @@ use super::{
     ThriftMessageKind, ThriftProtocol, ThriftType, Uuid, integer_type, take, take_array,
 };
 
-/// The compact protocol.
 #[derive(Clone, Copy, Debug)]
 pub enum CompactProtocol {}
 

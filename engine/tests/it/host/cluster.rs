@@ -140,7 +140,6 @@ pub(crate) fn log() -> InputLog {
 pub(crate) struct Variant {
     /// Credits of a channel.
     pub(crate) credits: u32,
-    /// Number of coordinators.
     pub(crate) coordinators: usize,
     pub(crate) scheduler: Scheduler,
     /// Number of Raft log entries after which a snapshot is taken.

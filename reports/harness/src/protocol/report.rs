@@ -30,7 +30,6 @@ const FORKS: u64 = 8;
 /// Writes about one run.
 #[derive(Clone, Copy, Debug)]
 pub struct ProtocolReport<'a> {
-    /// The name of the protocol.
     pub name: &'a str,
     pub outcome: &'a ProtocolOutcome,
     pub terminal: Terminal,

@@ -26,7 +26,6 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) struct Block {
     pub(super) source: CorpusKind,
     pub(super) number: u64,
-    /// Number of the first run.
     pub(super) first_run: u64,
     pub(super) run_count: u64,
     pub(super) standings: Vec<BugProgress>,

@@ -47,7 +47,6 @@ pub struct DestroyedCopy {
     pub who: Name,
     /// Path of the damaged file.
     pub file: Name,
-    /// Kind of damage.
     #[serde(serialize_with = "how")]
     pub how: DamageKind,
     /// Time of the damage.
@@ -63,7 +62,6 @@ pub struct DestroyedCopy {
 pub enum LossProof {
     /// The remaining coordinators do not form a quorum.
     Quorum {
-        /// Number of voters.
         voters: usize,
         /// The logs that were destroyed.
         logs: Vec<DestroyedCopy>,
@@ -82,7 +80,6 @@ pub enum LossProof {
     },
     /// The only copy of unread sink output was destroyed with the log of the receiver or a service.
     Outputs {
-        /// The destroyed log.
         log: DestroyedCopy,
     },
     /// A transaction expired before it was committed, though the scenario assumes that none does.

@@ -53,7 +53,6 @@ impl FunctionCode for PythonCode {
     }
 }
 
-/// The programs of one run.
 #[derive(Default)]
 struct RunPrograms {
     /// The source of their answers, and the seed.

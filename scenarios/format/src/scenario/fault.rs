@@ -73,7 +73,6 @@ impl FaultSpec {
 /// Time or event at which a fault is injected.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TriggerSpec {
-    /// At a time.
     At(Time),
     /// At the n-th occurrence of an event or phase.
     On(EventTriggerSpec),

@@ -72,8 +72,8 @@ impl ToleranceChecker {
             self.failed.clear();
         }
         if !stops_sources && !too_many {
-            let what = Finding::FailedOverEarly { failed, tolerated: self.tolerated };
-            seen.report(Subject::COORDINATOR, what, []);
+            let finding = Finding::FailedOverEarly { failed, tolerated: self.tolerated };
+            seen.report(Subject::COORDINATOR, finding, []);
         }
     }
 }

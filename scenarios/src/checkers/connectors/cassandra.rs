@@ -151,8 +151,8 @@ impl Checker for TableUpdateChecker {
                 let is_out_of_range = value < least || value > sent.0;
                 if is_out_of_range {
                     let (found, most) = (value, sent.0);
-                    let what = ClusterFinding::CounterOff { table, key, found, least, most };
-                    seen.report(promises.subject.clone(), what.for_process(seen.node), []);
+                    let finding = ClusterFinding::CounterOff { table, key, found, least, most };
+                    seen.report(promises.subject.clone(), finding.for_process(seen.node), []);
                 }
             }
             TableEvent::ConditionalWrite { request, table, key, from, to } => {
@@ -170,9 +170,9 @@ impl Checker for TableUpdateChecker {
                 let version = row.version_of(value);
                 row.latest_version = row.latest_version.max(version.unwrap_or_default());
                 if version.is_none_or(|place| place < min_version) {
-                    let what = ClusterFinding::ConditionIgnored { table, key };
+                    let finding = ClusterFinding::ConditionIgnored { table, key };
                     let subject = self.promises[usize::from(table.0)].subject.clone();
-                    seen.report(subject, what.for_process(seen.node), []);
+                    seen.report(subject, finding.for_process(seen.node), []);
                 }
             }
             _ => {}
@@ -206,8 +206,8 @@ impl Checker for TableUpdateChecker {
                 if is_applied && up_to_date < batch.len() && batch.is_disjoint(looked_up) {
                     let missing = batch.iter().find(|row| timestamp_of(row) < Some(*timestamp));
                     let Some(&RowKey { table, key }) = missing else { continue };
-                    let what = ClusterFinding::BatchInParts { table, key };
-                    findings.report(promises.subject.clone(), what.for_process(*node), []);
+                    let finding = ClusterFinding::BatchInParts { table, key };
+                    findings.report(promises.subject.clone(), finding.for_process(*node), []);
                 }
             }
             batch.len() > 1 && complete_replicas < replicas.max(1) && batch.is_disjoint(looked_up)

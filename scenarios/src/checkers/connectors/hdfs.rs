@@ -104,8 +104,8 @@ impl Checker for GrowingFilesChecker {
                 })
             }
         };
-        if let Some(what) = finding {
-            event.report(Subject::Role(Role::Broker), what.for_process(event.node), []);
+        if let Some(finding) = finding {
+            event.report(Subject::Role(Role::Broker), finding.for_process(event.node), []);
         }
     }
 }

@@ -16,6 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_api::ids::{ComponentId, ServiceId};
 use stormglass_api::topology::{Component, ServiceBinding};
 use stormglass_engine::connector::BoundConnector;
@@ -77,7 +78,7 @@ impl TablePromises {
         let RunDescription { dataflow, scenario, .. } = run;
         let promises = |component: &Component| {
             let service = component.service.map(|id| dataflow.topology.service(id));
-            let is_database = service.is_some_and(|service| service.kind == "postgres");
+            let is_database = service.is_some_and(ServiceBinding::is::<PostgresSettings>);
             let table = service
                 .and_then(|service| Some((service.settings::<TableSettings>()?, service.nodes)));
             let overlaps_reads = |level: fn(&TableSettings) -> Consistency| {
@@ -172,13 +173,13 @@ impl Checker for TableChecker {
                     (RowKey { table, key }, self.promises_of(table).subject.clone());
                 let min_timestamp = self.pending_lookups.remove(&(seen.node, number)).flatten();
                 if timestamp.or(self.deleted.get(&row).copied()) < min_timestamp {
-                    let what = ClusterFinding::StaleRow { table, key }.for_process(seen.node);
-                    seen.report(subject.clone(), what, []);
+                    let finding = ClusterFinding::StaleRow { table, key }.for_process(seen.node);
+                    seen.report(subject.clone(), finding, []);
                 }
                 let Some(timestamp) = timestamp else { return };
                 if !self.written.contains(&(row, timestamp, print)) {
-                    let what = ClusterFinding::UnwrittenRow { table, key }.for_process(seen.node);
-                    seen.report(subject, what, []);
+                    let finding = ClusterFinding::UnwrittenRow { table, key }.for_process(seen.node);
+                    seen.report(subject, finding, []);
                 }
                 if self.promises_of(table).reads_are_monotonic {
                     self.mark_visible(row, timestamp);
@@ -201,9 +202,9 @@ impl Checker for TableChecker {
                     && stored < Some(*timestamp)
                 {
                     let RowKey { table, key } = *row;
-                    let what =
+                    let finding =
                         ClusterFinding::RowNotReplicated { table, key, waited }.for_process(*node);
-                    findings.report(self.promises_of(table).subject.clone(), what, []);
+                    findings.report(self.promises_of(table).subject.clone(), finding, []);
                 }
             }
             let is_unknown = |(StorageKey { kind, row }, cell): &(&StorageKey, &StoredCell)| {
@@ -217,8 +218,8 @@ impl Checker for TableChecker {
             };
             if let Some((stored, _)) = rows.iter().find(is_unknown) {
                 let RowKey { table, key } = stored.row;
-                let what = ClusterFinding::RowInvented { table, key }.for_process(*node);
-                findings.report(self.promises_of(table).subject.clone(), what, []);
+                let finding = ClusterFinding::RowInvented { table, key }.for_process(*node);
+                findings.report(self.promises_of(table).subject.clone(), finding, []);
             }
         }
     }

@@ -70,8 +70,8 @@ impl Checker for SuspicionChecker {
                 let Some(&heard) = self.restoring.get(&node) else { return };
                 let (silence, timeout) = (seen.at.since(heard.at), self.deploy_timeout);
                 if is_early(silence, timeout, self.clock_ppm) {
-                    let what = ClusterFinding::SuspectedWhileRestoring { silence, timeout };
-                    seen.report(Subject::COORDINATOR, what.for_process(node), [heard]);
+                    let finding = ClusterFinding::SuspectedWhileRestoring { silence, timeout };
+                    seen.report(Subject::COORDINATOR, finding.for_process(node), [heard]);
                 }
             }
             _ => {}
@@ -92,8 +92,8 @@ impl SuspicionChecker {
         let silence = seen.at.since(heartbeat.at);
         if is_early(silence, self.min_silence, self.clock_ppm) {
             let (by, timeout) = (seen.node, self.min_silence);
-            let what = Finding::SuspectedEarly { by, worker: node, silence, timeout };
-            seen.report(Subject::COORDINATOR, what, [heartbeat]);
+            let finding = Finding::SuspectedEarly { by, worker: node, silence, timeout };
+            seen.report(Subject::COORDINATOR, finding, [heartbeat]);
         }
     }
 }

@@ -339,8 +339,8 @@ impl RaftChecker {
             let expected = committed_term.unwrap_or_default();
             violation = Some(RaftFinding::CommittedOther { entry, expected }.for_replica(node));
         }
-        if let Some(what) = violation {
-            event.report(Subject::COORDINATOR, what, []);
+        if let Some(finding) = violation {
+            event.report(Subject::COORDINATOR, finding, []);
         } else if is_leader {
             self.on_leader_commit(index, term, event);
         }
@@ -401,9 +401,9 @@ impl RaftChecker {
         } else {
             None
         };
-        if let Some(what) = violation {
+        if let Some(finding) = violation {
             replica.is_untracked = true;
-            return event.report(Subject::COORDINATOR, what, known.map(|known| known.witness));
+            return event.report(Subject::COORDINATOR, finding, known.map(|known| known.witness));
         }
         if known.is_none()
             && let Some(chain) = replica.logs.certain().and_then(chain)
@@ -473,8 +473,8 @@ impl RaftChecker {
             }
             _ => None,
         };
-        if let Some(what) = violation {
-            event.report(Subject::COORDINATOR, what, known.map(|known| known.witness));
+        if let Some(finding) = violation {
+            event.report(Subject::COORDINATOR, finding, known.map(|known| known.witness));
         }
         let RaftChecker { replicas, machines, .. } = self;
         let progress = &mut replicas.entry(event.node).or_default().progress;

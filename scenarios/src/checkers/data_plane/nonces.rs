@@ -35,8 +35,8 @@ impl Checker for NonceChecker {
         };
         match self.last.get(&(seen.node, life)).copied() {
             Some((last, before)) if count <= last => {
-                let what = ClusterFinding::NonceAgain { life, count }.for_process(seen.node);
-                seen.report(Subject::Role(Role::Worker), what, [before]);
+                let finding = ClusterFinding::NonceAgain { life, count }.for_process(seen.node);
+                seen.report(Subject::Role(Role::Worker), finding, [before]);
             }
             _ => drop(self.last.insert((seen.node, life), (count, **seen))),
         }

@@ -288,8 +288,8 @@ impl BarrierChecker {
         }
         for output in outputs {
             let mismatch = self.oracle.outputs.check_output(transaction, output);
-            if let Some(what) = mismatch.filter(|_| !self.oracle.is_disabled) {
-                event.report(self.dataflow.subject(task), what, []);
+            if let Some(finding) = mismatch.filter(|_| !self.oracle.is_disabled) {
+                event.report(self.dataflow.subject(task), finding, []);
             }
         }
     }

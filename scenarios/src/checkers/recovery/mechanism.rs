@@ -16,7 +16,6 @@ use crate::oracle::order_free::TupleWatermarks;
 use crate::oracle::results::SinkResults;
 use crate::outcome::{DuplicateFacts, ReopenedWindow, Skipped, Why};
 
-/// The results of an oracle.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OracleResults<'a> {
     /// By component.

@@ -209,8 +209,8 @@ impl TupleSet {
     /// Returns the child numbers of a record that are in the set.
     pub(crate) fn children(&self, root: Root) -> impl Iterator<Item = Child> {
         let marks = self.partitions.get(usize::from(root.partition().0)).into_iter();
-        let marked = marks.flat_map(PartitionTuples::children);
-        marked.filter(move |(_, offsets)| offsets.contains(root.offset())).map(|(child, _)| child)
+        let children = marks.flat_map(PartitionTuples::children);
+        children.filter(move |(_, offsets)| offsets.contains(root.offset())).map(|(child, _)| child)
     }
     /// Adds the records of a partition that have any tuple in the set to a flat bitmap.
     pub(crate) fn add_to(&self, partition: Partition, bitmap: &mut [u64]) {

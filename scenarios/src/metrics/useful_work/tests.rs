@@ -14,13 +14,13 @@ struct Measured {
 }
 
 impl Measured {
-    fn on_observation(&mut self, what: &O) {
-        if let O::Granted { generation, .. } = *what {
+    fn on_observation(&mut self, observation: &O) {
+        if let O::Granted { generation, .. } = *observation {
             self.newest = generation;
         }
         let mut generations = GenerationTracker::new(self.useful.topology());
         generations.generation = self.newest;
-        self.useful.on_observation(what, &generations);
+        self.useful.on_observation(observation, &generations);
     }
     fn executed(&mut self, task: TaskId, generation: Generation) {
         if generation == self.newest {

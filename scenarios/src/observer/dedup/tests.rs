@@ -29,7 +29,7 @@ fn deduplicated(history: &[(NodeId, O)]) -> Vec<O> {
     let mut decisions = DecisionDeduplicator::default();
     history
         .iter()
-        .filter(|(node, what)| !decisions.is_repeat(*node, what))
+        .filter(|(node, observation)| !decisions.is_repeat(*node, observation))
         .map(|(_, o)| *o)
         .collect()
 }

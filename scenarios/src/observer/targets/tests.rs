@@ -18,8 +18,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn observed(&mut self, by: NodeId, what: &Observation) {
-        self.protocols.on_observation(Instant::ZERO, by, what);
+    fn observed(&mut self, by: NodeId, observation: &Observation) {
+        self.protocols.on_observation(Instant::ZERO, by, observation);
     }
     fn resolve(&self, target: &Target, context: TriggerContext) -> Option<NodeId> {
         let Cluster { layout: places, topology, protocols } = self;

@@ -43,7 +43,6 @@ fn touch<T>(items: &[T], read: impl Fn(&T) -> bool) {
 }
 
 impl Rows {
-    /// Number of rows.
     pub(super) fn len(&self) -> usize {
         self.headers.len()
     }

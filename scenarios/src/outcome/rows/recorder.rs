@@ -23,7 +23,7 @@ use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 
 use super::{FIRST_ROWS, SinkRows, VisibleChange};
-use crate::oracle::dataflow::queue_broker_of;
+use crate::oracle::dataflow::{last_write_wins, queue_broker_of};
 use crate::protocol_state::transactions::take_part;
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
@@ -128,10 +128,7 @@ impl RowRecorder {
                 .is_some_and(|service| scenario.cluster.services.contains_key(&*service.name));
             let target = match delivery {
                 Delivery::Idempotent
-                    if service.is_some_and(|service| service.kind == "cassandra") =>
-                {
-                    SinkTarget::Table
-                }
+                    if last_write_wins(topology, component) => SinkTarget::Table,
                 _ if queue_broker_of(topology, component).is_some() => SinkTarget::Queue,
                 _ if is_named => SinkTarget::Receiver,
                 _ if scenario.sink.database => SinkTarget::Database,

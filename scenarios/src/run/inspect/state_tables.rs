@@ -10,7 +10,6 @@ use crate::run::cluster::SimulatedCluster;
 /// The state of a component: a row for each key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ComponentTable {
-    /// Name of the component.
     pub name: String,
     /// Names of the columns: those of the key, then those of the states.
     pub columns: Vec<String>,

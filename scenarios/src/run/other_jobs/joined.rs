@@ -11,6 +11,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use stormglass_engine::connectors::kafka::KafkaSettings;
+use stormglass_engine::connector::BoundConnector;
 use stormglass_api::component::Record;
 use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_api::topology::Topology;
@@ -39,7 +41,7 @@ pub(crate) fn brokers_of(
     layout: &ClusterLayout,
 ) -> Vec<NodeId> {
     let service = topology.component(topic.sink).service.map(|id| topology.service(id));
-    let kafka = service.filter(|service| service.kind == "kafka");
+    let kafka = service.filter(|service| service.is::<KafkaSettings>());
     kafka.map_or(Vec::new(), |service| layout.service_nodes(&service.name))
 }
 

@@ -23,6 +23,7 @@ use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::{Registry, topic};
 
+use crate::oracle::dataflow::queue_broker_of;
 use crate::catalog;
 use crate::checkers::finding::UserText;
 use crate::outcome::TopicFacts;
@@ -69,7 +70,7 @@ impl Input {
         let drawn = faults::plan(scenario, seed, upstream.duration);
         let mut faults = drawn.iter().flat_map(|plan| &plan.faults).chain(given);
         let writer = &upstream.setup.topology;
-        let is_queue = kind_of(writer, writer.component(upstream.topic.sink)) != Some("kafka");
+        let is_queue = !writes_to_kafka(writer, writer.component(upstream.topic.sink));
         if is_queue || needs_own_input(scenario, topology) || faults.any(depends_on_own_input) {
             return self.copied();
         }
@@ -130,9 +131,8 @@ fn needs_own_input(scenario: &Scenario, topology: &Topology) -> bool {
         || scenario.queries.as_ref().is_some_and(|queries| queries.keys.is_empty())
 }
 
-/// Returns the kind of the service to which the sink writes.
-fn kind_of<'a>(topology: &'a Topology, sink: &Component) -> Option<&'a str> {
-    sink.service.map(|id| topology.service(id).kind)
+fn writes_to_kafka(topology: &Topology, sink: &Component) -> bool {
+    sink.service.is_some_and(|id| topology.service(id).is::<KafkaSettings>())
 }
 
 /// Builds the input of a seed. `readers` are the scenarios that read a topic of this scenario,
@@ -250,9 +250,10 @@ fn primary_input(
     }
     let sink = find_sink(&setup.topology, sink.as_deref())
         .map_err(|(message, help)| error_at("sink", format!("`{from}` {message}"), help))?;
-    let kind = kind_of(&setup.topology, sink);
+    let is_kafka = writes_to_kafka(&setup.topology, sink);
+ let is_queue = queue_broker_of(&setup.topology, sink).is_some();
     let service = sink.service.map(|id| setup.topology.service(id));
-    if let Some(service) = service.filter(|_| !matches!(kind, Some("kafka" | "rabbitmq"))) {
+    if let Some(service) = service.filter(|_| !is_kafka && !is_queue) {
         let message =
             format!("`{}` writes to `{}`, which no other job can read", sink.name, service.name);
         let help = "let it publish to Kafka, or to a queue".to_string();
@@ -262,7 +263,7 @@ fn primary_input(
         let message = format!("`{}` keeps sums, and publishes no records", sink.name);
         return Err(error_at("from", message, "make it a transactional sink".to_string()));
     }
-    if compacted_until.is_some() && kind != Some("kafka") {
+    if compacted_until.is_some() && !is_kafka {
         let message =
             format!("`{}` writes to a queue, and only a topic can be compacted", sink.name);
         return Err(error_at("compacted-until", message, "remove it".to_string()));

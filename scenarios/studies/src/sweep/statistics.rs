@@ -10,7 +10,6 @@ mod tests;
 /// Summary statistics of samples. All fields are zero if there are no samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
-    /// Number of samples.
     pub samples: u64,
     pub mean: f64,
     /// Standard error of the mean; 0 for fewer than two samples.
@@ -73,9 +72,7 @@ pub(crate) fn quantile(sorted: &[f64], fraction: f64) -> f64 {
 /// Median difference between paired measurements, with a confidence interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct PairedDifference {
-    /// Number of pairs.
     pub pairs: u64,
-    /// Median of the differences.
     pub median: f64,
     /// 95 % confidence interval of the median, from the sign test, which assumes nothing about the
     /// distribution. `None` for fewer than six pairs.

@@ -69,7 +69,6 @@ impl Profile {
     }
 }
 
-/// All scenes of a swarm.
 const SWARM: &[(u64, Scene)] = &[
     (4, crash),
     (6, crash_at),

@@ -63,7 +63,7 @@ fn workers_double_and_halve() {
     for seed in 0..3 {
         let outcome = setup(&elastic, seed).recording(|record| record.control_events = true).run();
         assert_holds(&outcome);
-        let granted = outcome.control_events.iter().filter_map(|(_, what)| match what {
+        let granted = outcome.control_events.iter().filter_map(|(_, observation)| match observation {
             Observation::Granted { workers, .. } => Some(*workers),
             _ => None,
         });

@@ -39,8 +39,8 @@ fn scenario(faults: &str) -> Arc<Scenario> {
 struct Tap(Vec<(Stamp, Observation)>);
 
 impl Watcher<Node> for Tap {
-    fn on_observation(&mut self, at: Stamp, what: &Observation) -> Watch {
-        self.0.push((at, *what));
+    fn on_observation(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        self.0.push((at, *observation));
         Watch::Continue
     }
 }
@@ -72,18 +72,18 @@ impl FaultRun {
     }
 
     fn fired(&self) -> (NodeId, Observation) {
-        let (at, what) = self.history.last().expect("something fired it");
-        (at.node, *what)
+        let (at, observation) = self.history.last().expect("something fired it");
+        (at.node, *observation)
     }
     fn fault(&self) -> &FaultOutcome {
         &self.outcome.faults[0]
     }
     fn observations(&self) -> impl Iterator<Item = &Observation> {
-        self.history.iter().map(|(_, what)| what)
+        self.history.iter().map(|(_, observation)| observation)
     }
     /// Returns the worker to which a task was last assigned.
     fn worker(&self, wanted: TaskId) -> NodeId {
-        let assigned = self.observations().filter_map(|what| match *what {
+        let assigned = self.observations().filter_map(|observation| match *observation {
             Observation::Assigned { task, node, .. } if task == wanted => Some(node),
             _ => None,
         });
@@ -117,7 +117,7 @@ fn the_leader_when_checkpoint_7_is_half_acknowledged() {
         3,
     );
     let seventh = CheckpointId(7);
-    let acked = |what: &Observation| match *what {
+    let acked = |observation: &Observation| match *observation {
         Observation::CheckpointAcked { checkpoint, task, .. } if checkpoint == seventh => {
             Some(task)
         }
@@ -127,8 +127,8 @@ fn the_leader_when_checkpoint_7_is_half_acknowledged() {
     assert!(acked(&observation).is_some(), "{observation:?}");
     let tasks: BTreeSet<TaskId> = run.observations().filter_map(acked).collect();
     assert_eq!(tasks.len(), run.tasks().len().div_ceil(2), "this one made it half");
-    let leads = |(at, what): &(Stamp, Observation)| {
-        matches!(what, Observation::Leads { .. }).then_some(at.node)
+    let leads = |(at, observation): &(Stamp, Observation)| {
+        matches!(observation, Observation::Leads { .. }).then_some(at.node)
     };
     let leader = run.history.iter().rev().find_map(leads).expect("somebody leads");
     assert_eq!((run.name(leader), leader), (run.fault().target.0.clone(), node));
@@ -146,10 +146,10 @@ fn the_worker_that_holds_the_last_barrier() {
          crash = { who = 'holder-of-last-barrier' }",
         5,
     );
-    let (_, what) = run.fired();
-    let Observation::Cut { checkpoint: target, .. } = what else { panic!("{what:?}") };
+    let (_, observation) = run.fired();
+    let Observation::Cut { checkpoint: target, .. } = observation else { panic!("{observation:?}") };
     assert!((5..=9).contains(&target.0));
-    let cut = |what: &Observation| match *what {
+    let cut = |observation: &Observation| match *observation {
         Observation::Cut { checkpoint, task, .. } if checkpoint == target => Some(task),
         _ => None,
     };
@@ -168,11 +168,11 @@ fn the_sink_between_pre_commit_and_commit() {
         "on = { phase = 'pre-committed', checkpoint = 6 }\ncrash = { who = 'pre-committed-sink' }",
         7,
     );
-    let (_, what) = run.fired();
-    let Observation::PreCommitted { task, checkpoint: target, generation, .. } = what else {
-        panic!("{what:?}")
+    let (_, observation) = run.fired();
+    let Observation::PreCommitted { task, checkpoint: target, generation, .. } = observation else {
+        panic!("{observation:?}")
     };
-    let ended = |what: &&Observation| match **what {
+    let ended = |observation: &&Observation| match **observation {
         Observation::Published { task: publisher, checkpoint, .. } => {
             (publisher, checkpoint) == (task, target)
         }
@@ -196,22 +196,22 @@ fn what_comes_after_something_waits_for_it() {
         2,
     );
     let since = Span::secs(6).scale(40, 100);
-    let first = run.history.iter().position(|(at, what)| {
+    let first = run.history.iter().position(|(at, observation)| {
         let committed =
-            matches!(what, Observation::Raft(stormglass_engine::raft::RaftPoint::Committed { .. }));
+            matches!(observation, Observation::Raft(stormglass_engine::raft::RaftPoint::Committed { .. }));
         let late = at.time.since(stormglass_sim::time::Instant::ZERO) >= since;
         if !committed || !late {
             return false;
         }
         let name = run.name(at.node);
-        let leads = run.history.iter().rev().find(|(other, what)| {
-            other.time <= at.time && matches!(what, Observation::Leads { .. })
+        let leads = run.history.iter().rev().find(|(other, observation)| {
+            other.time <= at.time && matches!(observation, Observation::Leads { .. })
         });
         Some(name) != leads.map(|(leader, _)| run.name(leader.node))
     });
     let after = &run.history[first.expect("it came first") + 1..];
-    let published = |what: &Observation| matches!(what, Observation::Published { .. });
-    let times = after.iter().filter(|(_, what)| published(what)).count();
+    let published = |observation: &Observation| matches!(observation, Observation::Published { .. });
+    let times = after.iter().filter(|(_, observation)| published(observation)).count();
     assert!(published(&run.fired().1) && times >= 2, "{times}");
     assert_eq!(run.fault().target.0, "worker-1", "the receiver is no worker");
     run.assert_repeats();

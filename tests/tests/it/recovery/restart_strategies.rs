@@ -33,7 +33,7 @@ fn run_with(text: &str, settings: &[&str]) -> RunOutcome {
 
 /// Returns the restart delay chosen after each failure, or `None` where the job failed permanently.
 fn delays(outcome: &RunOutcome) -> Vec<Option<Span>> {
-    let counted = outcome.control_events.iter().filter_map(|(_, what)| match what {
+    let counted = outcome.control_events.iter().filter_map(|(_, observation)| match observation {
         Observation::FailureCounted { delay, .. } => Some(*delay),
         _ => None,
     });
@@ -45,9 +45,9 @@ fn terminal_failure(outcome: &RunOutcome) -> (u64, Observation) {
     match &outcome.verdict {
         Verdict::CouldNotJudge(Unjudged {
             cause: Cause::JobFailed,
-            why: Why::JobFailed { failures, last: Witness { observation: what, .. }, .. },
+            why: Why::JobFailed { failures, last: Witness { observation, .. }, .. },
             ..
-        }) => (*failures, *what),
+        }) => (*failures, *observation),
         verdict => panic!("{verdict:#?}"),
     }
 }

@@ -245,7 +245,6 @@ impl BrokerLogs {
         self.input = input;
     }
 
-    /// Number of logs.
     pub(super) fn count(&self) -> usize {
         self.logs.len()
     }

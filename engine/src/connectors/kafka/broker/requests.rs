@@ -92,7 +92,6 @@ impl RequestLog {
         }
     }
 
-    /// Returns the newest generation in the log.
     pub(super) fn newest_generation(&self, logs: &BrokerLogs) -> Generation {
         let foreign_end = self.own_entries.front().map_or(u64::MAX, |own| own.offset);
         let foreign = logs.entries_from(self.applied).take_while(|(at, _)| *at < foreign_end);

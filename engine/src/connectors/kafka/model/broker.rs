@@ -41,7 +41,6 @@ pub struct Topic {
 }
 
 impl Topic {
-    /// Number of partitions.
     pub const fn partitions(&self) -> u32 {
         self.partitions.len() as u32
     }

@@ -17,7 +17,6 @@ pub(super) const BATCH_OVERHEAD: u64 = 61;
 /// Size in bytes of a batch that holds a transaction marker.
 const MARKER_BATCH_BYTES: u64 = 78;
 
-/// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TopicPartition {
     pub topic: SmolStr,

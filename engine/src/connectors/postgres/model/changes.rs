@@ -40,7 +40,6 @@ pub enum ChangeEvent {
     },
 }
 
-/// A change of a row.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RowChange {
     /// The name of the table.

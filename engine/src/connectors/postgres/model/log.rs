@@ -46,7 +46,6 @@ pub struct LoggedChange {
     pub(super) write: LoggedWrite,
 }
 
-/// A version of a row.
 pub(super) type RowVersion = (RowId, Arc<DatabaseRow>);
 
 #[derive(Clone, Debug)]

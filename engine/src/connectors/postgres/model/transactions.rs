@@ -62,7 +62,6 @@ enum Undo {
     Schema(Arc<DatabaseSchema>),
 }
 
-/// An open transaction.
 #[derive(Clone, Debug, Default)]
 struct OpenTransaction {
     undo: Vec<Undo>,

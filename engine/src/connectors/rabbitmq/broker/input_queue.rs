@@ -86,7 +86,7 @@ impl InputQueue {
     }
 
     /// Whether a task of a component consumes this queue.
-    pub(super) fn is_for(&self, component: ComponentId, task: TaskId) -> bool {
+    pub(super) fn is_consumed_by(&self, component: ComponentId, task: TaskId) -> bool {
         self.component == component && self.owner.is_none_or(|owner| owner == task)
     }
 

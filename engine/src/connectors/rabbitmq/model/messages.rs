@@ -21,7 +21,6 @@ pub struct ConsumerId(pub u32);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct DeliveryTag(pub u64);
 
-/// Properties of a new message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct MessageProperties {
     /// Higher values are delivered first, if the queue has priorities.

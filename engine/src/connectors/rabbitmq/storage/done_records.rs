@@ -40,7 +40,6 @@ impl DoneRecords {
         own.map(|((_, partition), done)| (*partition, done.lowest)).collect()
     }
 
-    /// Marks a record as done.
     pub(super) fn mark(&mut self, component: ComponentId, root: Root) {
         let DoneOffsets { lowest, above } =
             self.0.entry((component, root.partition())).or_default();

@@ -116,7 +116,6 @@ pub struct ActionEntry {
     pub keys: &'static [ActionKey],
 }
 
-/// A key of an action.
 #[derive(Clone, Copy, Debug)]
 pub struct ActionKey {
     pub name: &'static str,

@@ -20,9 +20,7 @@ pub enum Precondition {
     Nothing,
     /// The topology has a transactional sink.
     Transactions,
-    /// A worker is lost.
     WorkerLost,
-    /// The leader is lost.
     LeaderLost,
     /// An operator transfers leadership.
     Transfer,

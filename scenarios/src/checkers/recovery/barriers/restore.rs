@@ -207,18 +207,18 @@ impl RestoreChecker {
         self.completed.push(CompletedEntry { checkpoint, generation, kind, may_publish });
         self.last_completion = Some(**event);
         let (subject, finding) = if let Some(previous) = previous.filter(|p| *p >= checkpoint) {
-            let what = Finding::CompletedOutOfOrder { checkpoint, previous };
-            (Subject::COORDINATOR, what)
+            let finding = Finding::CompletedOutOfOrder { checkpoint, previous };
+            (Subject::COORDINATOR, finding)
         } else if ended {
             (Subject::COORDINATOR, Finding::CompletedAfterEnd { checkpoint })
         } else if generation != history.generation() {
             let newest = history.generation();
-            let what = Finding::CompletedTooLate { checkpoint, generation, newest };
-            (Subject::COORDINATOR, what)
+            let finding = Finding::CompletedTooLate { checkpoint, generation, newest };
+            (Subject::COORDINATOR, finding)
         } else if let Some((task, omission)) = first_incomplete_task(dataflow, history, checkpoint)
         {
-            let what = Finding::CompletedWithout { checkpoint, generation, task, omission };
-            (dataflow.subject(task), what)
+            let finding = Finding::CompletedWithout { checkpoint, generation, task, omission };
+            (dataflow.subject(task), finding)
         } else {
             return true;
         };

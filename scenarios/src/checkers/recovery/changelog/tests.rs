@@ -79,7 +79,7 @@ impl History {
         let (task, root, child) = (PUBLISH, root(offset), COUNTED);
         let sink = self.checker.dataflow.topology.component_of(PUBLISH);
         let values = self.checker.oracle.clone().publish(sink, TupleId { root, child });
-        let print = values.map_or(0, |of| stormglass_api::value::fingerprint(&of));
+        let print = values.map_or(0, |values| stormglass_api::value::fingerprint(&values));
         self.observe(A, Observation::Appended { task, generation: G, root, child, print });
     }
     fn read(&mut self, next: u64) {

@@ -192,9 +192,9 @@ impl CausalGraph<'_> {
         }
         latest.sort_unstable();
         rows.extend(latest.iter().map(|place| {
-            let (stamp, what) = &self.outcome.control_events[*place];
+            let (stamp, observation) = &self.outcome.control_events[*place];
             let (at, node) = (stamp.time, Some(stamp.node));
-            Row { at, event: Some(stamp.event), node, content: ChainEvent::Observed(*what) }
+            Row { at, event: Some(stamp.event), node, content: ChainEvent::Observed(*observation) }
         }));
         rows.extend(self.faults(violation.at));
         rows.sort_by_key(|row| (row.at, row.event.unwrap_or(u64::MAX)));
@@ -240,15 +240,15 @@ impl CausalGraph<'_> {
     fn causal_past(&self, targets: &[u64]) -> EventSet {
         let earlier = self.previous_on_node();
         let last = targets.iter().copied().max().unwrap_or(0);
-        let mut marked = EventSet { bits: vec![false; last as usize + 1] };
-        targets.iter().for_each(|event| marked.insert(*event));
+        let mut past = EventSet { bits: vec![false; last as usize + 1] };
+        targets.iter().for_each(|event| past.insert(*event));
         for event in (1..=last).rev().filter(|event| self.past.get(*event).is_some()) {
-            if marked.contains(event) {
+            if past.contains(event) {
                 let cause = self.past.get(event).and_then(|event| event.cause);
-                cause.into_iter().chain([earlier[event as usize]]).for_each(|e| marked.insert(e));
+                cause.into_iter().chain([earlier[event as usize]]).for_each(|e| past.insert(e));
             }
         }
-        marked
+        past
     }
 
     /// Returns, for each event number, the previous event of the same process, or 0 if there is

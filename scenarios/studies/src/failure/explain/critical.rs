@@ -15,7 +15,6 @@ use super::RerunResult;
 pub struct FaultSensitivity {
     /// Number of the fault in the plan, counted from 1.
     pub fault: usize,
-    /// Result without the fault.
     pub without: RerunResult,
     /// Result with the fault [`TIME_SHIFT`] earlier, or at the previous occurrence of its trigger
     /// event; `None` if it cannot be moved earlier.
