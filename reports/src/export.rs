@@ -117,7 +117,9 @@ impl OutputArgs {
                     output.write(&perfetto::trace(&input));
                 }
                 (Format::Shiviz, Some(past)) => {
-                    let events = buffered.iter().map(|(at, observation)| (*at, names.observation(observation)));
+                    let events = buffered
+                        .iter()
+                        .map(|(at, observation)| (*at, names.observation(observation)));
                     output.write(
                         shiviz::log(past, &Vec::from_iter(events), |node| names.node(node))
                             .as_bytes(),

@@ -604,8 +604,7 @@ impl Metrics {
         now: Instant,
     ) -> Option<Obstacle> {
         let stalled = |activity, since| {
-            (now.since(since) >= STALL_THRESHOLD)
-                .then_some(Obstacle::Stalled { activity, since })
+            (now.since(since) >= STALL_THRESHOLD).then_some(Obstacle::Stalled { activity, since })
         };
         let decision = self
             .leaders

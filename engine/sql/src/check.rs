@@ -158,8 +158,8 @@ impl SinkCheck {
         for (case, comparison) in shrunk {
             let is_new = |new| self.findings.iter().all(|old| kind(old) != new);
             if is_new(subject.kind_of(&case, &comparison)) {
-                let finding =
-                    Some(subject.explain(text, case, comparison)).filter(|finding| is_new(kind(finding)));
+                let finding = Some(subject.explain(text, case, comparison))
+                    .filter(|finding| is_new(kind(finding)));
                 self.findings.extend(finding);
             }
         }

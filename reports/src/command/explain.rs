@@ -330,7 +330,9 @@ impl Explanation<'_> {
         for (number, link) in self.chain.links.iter().enumerate() {
             let process = link.node.map(|node| names.node(node)).unwrap_or_default();
             let event = match (&link.event, link.node) {
-                (ChainEvent::Observed(event), Some(node)) => names.observation_in_words(node, event),
+                (ChainEvent::Observed(event), Some(node)) => {
+                    names.observation_in_words(node, event)
+                }
                 (event, _) => self.describe_event(&names, event),
             };
             let mut causes: Vec<String> =

@@ -4,19 +4,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_api::topology::Topology;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_generators::DrawScenario;
+use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 
-use crate::cli::script::ScriptArgs;
+use crate::{files, shell};
 use crate::cli::values;
+use crate::cli::script::ScriptArgs;
 use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
 use crate::export::OutputArgs;
@@ -24,7 +25,6 @@ use crate::page::{Terminal, printable};
 use crate::stderr::note;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
-use crate::{files, shell};
 
 /// Arguments of `run`.
 #[derive(Clone, Debug, Args)]

@@ -195,8 +195,9 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
         let length = rest.iter().take_while(in_batch).count();
         let (batch, after) = rest.split_at(length);
         rest = after;
-        let is_tuple =
-            |(_, observation): &&(Stamp, Observation)| matches!(observation, Observation::Executed { .. });
+        let is_tuple = |(_, observation): &&(Stamp, Observation)| {
+            matches!(observation, Observation::Executed { .. })
+        };
         let tuples = batch.iter().filter(is_tuple).count() as u64;
         let cpu = input.names.topology.component_of(task).cpu;
         let duration = (cpu * tuples).max(MIN_BATCH_DURATION);

@@ -91,6 +91,26 @@ fn times(ratio: f64) -> String {
     format!("{} times", quantity(ratio, Unit::Number))
 }
 
+/// Restore times from full and from incremental checkpoints, with all else equal.
+struct RestorePair<'a> {
+    full: DataPoint,
+    incremental: DataPoint,
+    links: String,
+    facet: &'a str,
+}
+
+impl RestorePair<'_> {
+    fn slow_and_fast(&self) -> (DataPoint, DataPoint) {
+        let RestorePair { full, incremental, .. } = *self;
+        if full.y < incremental.y { (incremental, full) } else { (full, incremental) }
+    }
+
+    fn ratio(&self) -> f64 {
+        let (slow, fast) = self.slow_and_fast();
+        slow.y / fast.y.max(1e-12)
+    }
+}
+
 fn state_size_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let measure = panels.first()?.measure;
     let time = |seconds: f64| quantity(seconds, measure.unit());
@@ -104,49 +124,37 @@ fn state_size_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
             else {
                 continue;
             };
-            let (full_point, incremental_point) = widest_gap(full, increments, measure)?;
-            pairs.push((full_point, incremental_point, links, panel.facet.clone()));
+            let (full, incremental) = widest_gap(full, increments, measure)?;
+            pairs.push(RestorePair { full, incremental, links, facet: &panel.facet });
         }
     }
     // Among the pairs that differ significantly, pick the one with the largest ratio.
-    let ratio = |slow: &DataPoint, fast: &DataPoint| slow.y / fast.y.max(1e-12);
-    let differing = pairs.iter().filter(|(whole, parts, ..)| differ(whole, parts));
-    let apart = differing.map(|(full, incremental, _, facet)| match full.y < incremental.y {
-        true => (
-            ratio(incremental, full),
-            incremental,
-            "incremental checkpoints as from full",
-            full,
-            facet,
-        ),
-        false => (
-            ratio(full, incremental),
-            full,
-            "full checkpoints as from incremental",
-            incremental,
-            facet,
-        ),
-    });
-    if let Some((ratio, slow, comparison, fast, facet)) = apart.max_by(|a, b| a.0.total_cmp(&b.0)) {
+    let differing = pairs.iter().filter(|pair| differ(&pair.full, &pair.incremental));
+    if let Some(pair) = differing.max_by(|a, b| a.ratio().total_cmp(&b.ratio())) {
+        let (slow, fast) = pair.slow_and_fast();
+        let comparison = match pair.full.y < pair.incremental.y {
+            true => "incremental checkpoints as from full",
+            false => "full checkpoints as from incremental",
+        };
         return Some(format!(
-            "Restoring {} of state takes {} as long from {comparison} ones: {} instead of {} \
-             ({facet})",
+            "Restoring {} of state takes {} as long from {comparison} ones: {} instead of {} ({})",
             quantity(slow.x, axis.unit),
-            times(ratio),
+            times(pair.ratio()),
             time(slow.y),
             time(fast.y),
+            pair.facet,
         ));
     }
-    let slow = pairs.iter().max_by(|a, b| a.0.y.total_cmp(&b.0.y))?;
-    let fast = pairs.iter().min_by(|a, b| a.0.y.total_cmp(&b.0.y))?;
+    let slow = pairs.iter().max_by(|a, b| a.full.y.total_cmp(&b.full.y))?;
+    let fast = pairs.iter().min_by(|a, b| a.full.y.total_cmp(&b.full.y))?;
     Some(format!(
         "Restoring {} of state takes {} over {} and {} over {}, from full or incremental \
          checkpoints",
-        quantity(slow.0.x, axis.unit),
-        time(fast.0.y),
-        fast.2,
-        time(slow.0.y),
-        slow.2
+        quantity(slow.full.x, axis.unit),
+        time(fast.full.y),
+        fast.links,
+        time(slow.full.y),
+        slow.links
     ))
 }
 
@@ -275,7 +283,8 @@ fn headroom_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         .filter_map(|point| point.number)
         .filter_map(|x| ratio(x).map(|(ratio, label)| (x, ratio, label)))
         .collect();
-    let (first, last) = (ratios.first()?, ratios.last()?);
+    let &(first_x, first_ratio, first_label) = ratios.first()?;
+    let &(last_x, last_ratio, last_label) = ratios.last()?;
     let format_x = |x: f64| quantity(x, axis.unit);
     let interval_suffix = |label: &str| match label {
         "" => String::new(),
@@ -283,7 +292,7 @@ fn headroom_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     };
     let enough = ratios.iter().rev().take_while(|(_, ratio, _)| *ratio <= 1.0).last();
     Some(match enough {
-        Some((x, ..)) if *x == first.0 => format!(
+        Some((x, ..)) if *x == first_x => format!(
             "With {} of spare capacity, catching up takes less time than the downtime",
             format_x(*x)
         ),
@@ -291,18 +300,18 @@ fn headroom_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
             "With {} of spare capacity or more, catching up takes less time than the downtime; \
              with {} it takes {} as long{}",
             format_x(*x),
-            format_x(first.0),
-            times(first.1),
-            interval_suffix(first.2)
+            format_x(first_x),
+            times(first_ratio),
+            interval_suffix(first_label)
         ),
         None => format!(
             "Even with {} of spare capacity, catching up takes {} as long as the downtime{}; with \
              {} it takes {} as long",
-            format_x(last.0),
-            times(last.1),
-            interval_suffix(last.2),
-            format_x(first.0),
-            times(first.1)
+            format_x(last_x),
+            times(last_ratio),
+            interval_suffix(last_label),
+            format_x(first_x),
+            times(first_ratio)
         ),
     })
 }
@@ -393,12 +402,13 @@ fn generic_title(axis: &GridAxis, panels: &[PanelData]) -> String {
             line.iter().find(|point| point.x == x).map(|point| (label.to_string(), *point))
         };
         let mut all: Vec<(String, DataPoint)> = lines.iter().filter_map(point_of).collect();
-        all.sort_by(|a, b| a.1.y.total_cmp(&b.1.y));
+        all.sort_by(|(_, a), (_, b)| a.y.total_cmp(&b.y));
         Some((all.first()?.clone(), all.last()?.clone()))
     };
     let gaps = longest.iter().filter_map(|point| extremes(point.x));
-    let apart = gaps.filter(|(low, high)| differ(&low.1, &high.1));
-    let widest = apart.max_by(|a, b| (a.1.1.y - a.0.1.y).total_cmp(&(b.1.1.y - b.0.1.y)));
+    let apart = gaps.filter(|((_, low), (_, high))| differ(low, high));
+    let width = |((_, low), (_, high)): &((_, DataPoint), (_, DataPoint))| high.y - low.y;
+    let widest = apart.max_by(|a, b| width(a).total_cmp(&width(b)));
     capitalize(&match widest {
         Some(((low_label, low), (high_label, high))) => format!(
             "{name} at {}: {} for {low_label}, {} for {high_label}",

@@ -130,19 +130,17 @@ impl<'a> LifeWriter<'a> {
         has_names: bool,
     ) -> String {
         let (mut kind, mut parts) = (String::new(), Vec::new());
-        for (at, (name, value)) in
-            from.streams[usize::from(stream.0)].fields.0.iter().zip(values).enumerate()
-        {
-            let label = self
-                .trace
-                .topology
-                .whole_input()
-                .and_then(|oracle| oracle.label(&from.name, at, value));
-            let text =
-                label.as_ref().map_or_else(|| self.value(value), |label| label.1.to_string());
-            let (name, value) = label.unwrap_or((name, value.clone()));
+        let fields = &from.streams[usize::from(stream.0)].fields.0;
+        let oracle = self.trace.topology.whole_input();
+        for (at, (field, raw)) in fields.iter().zip(values).enumerate() {
+            let (name, text, value) = match oracle.and_then(|job| job.label(&from.name, at, raw)) {
+                Some((name, value)) => (name, value.to_string(), value),
+                None => (field.as_str(), self.value(raw), raw.clone()),
+            };
             match value.as_str().and_then(RowKind::named) {
-                Some(change) if (at, name) == (0, RowKind::FIELD) => kind = format!("{} ", change.name()),
+                Some(change) if (at, name) == (0, RowKind::FIELD) => {
+                    kind = format!("{} ", change.name())
+                }
                 _ if name == HIDDEN_FIELD => {}
                 _ if has_names && !name.is_empty() => parts.push(format!("{name}={text}")),
                 _ => parts.push(text),
@@ -255,24 +253,40 @@ impl<'a> LifeWriter<'a> {
         }
     }
 
+    /// Describes each cell that a step has written. A short list of timers is always shown in full.
+    fn state_changes(&self, step: &TaskStep) -> Vec<String> {
+        let timer_slot = self.trace.topology.component_of(step.task).timing.timer_slot;
+        let cells = self.cells(step, &step.before).into_iter().zip(self.cells(step, &step.after));
+        let mut changes = Vec::new();
+        for (at, ((name, old), (_, new))) in cells.enumerate() {
+            if !step.changes_cell(at) {
+                continue;
+            }
+            let are_few_timers = timer_slot.map(usize::from) == Some(at) && new.len() < 80;
+            changes.push(if old != new && (self.shows_state || are_few_timers) {
+                format!("{name}: {old} → {new}")
+            } else if step.after.get(at).is_none_or(|value| *value == Value::Null) {
+                format!("clears `{name}`")
+            } else {
+                format!("changes `{name}`")
+            });
+        }
+        changes
+    }
+
     /// Describes a step with its effects.
     fn step(&self, step: &TaskStep, index: Option<usize>) -> String {
-        let mut parts = vec![self.occasion(step, index)];
-        let is_sink =
-            matches!(self.trace.topology.component_of(step.task).kind, ComponentKind::Sink(_));
-        if is_sink
-            || !matches!(
-                step.kind,
-                StepKind::Read | StepKind::Tuple { .. } | StepKind::Timer { .. }
-            )
-        {
-            return parts.concat();
+        let occasion = self.occasion(step, index);
+        let component = self.trace.topology.component_of(step.task);
+        let has_input =
+            matches!(step.kind, StepKind::Read | StepKind::Tuple { .. } | StepKind::Timer { .. });
+        if !has_input || matches!(component.kind, ComponentKind::Sink(_)) {
+            return occasion;
         }
-        parts.extend(
-            index
-                .filter(|at| self.finder.lineage.finds_state_gone(*at))
-                .map(|_| "its earlier state is lost".to_string()),
-        );
+        let mut parts = vec![occasion];
+        if index.is_some_and(|at| self.finder.lineage.finds_state_gone(at)) {
+            parts.push("its earlier state is lost".to_string());
+        }
         parts.extend(step.looked_up.as_ref().map(|row| match row {
             Value::List(row) => format!("its look-up finds {}", shortened(&words::tuple(row))),
             _ => "its look-up finds no row".to_string(),
@@ -289,24 +303,11 @@ impl<'a> LifeWriter<'a> {
                 event_time(step.watermark)
             )
         }));
-        let cells = self.cells(step, &step.before).into_iter().zip(self.cells(step, &step.after));
-        parts.extend(
-            (0..).zip(cells).filter(|cell| step.changes_cell(cell.0)).map(|cell| cell.1).map(
-                |((name, old), (_, new))| match new.as_str() {
-                    _ if old != new && (self.shows_state || name == "timers" && new.len() < 80) => {
-                        format!("{name}: {old} → {new}")
-                    }
-                    "empty" => format!("clears `{name}`"),
-                    _ => format!("changes `{name}`"),
-                },
-            ),
-        );
+        parts.extend(self.state_changes(step));
         parts.push(format!("emits {}", self.emitted(step)));
-        parts.extend(
-            index
-                .filter(|at| self.finder.lineage.is_cut_off(*at))
-                .map(|_| "no task ever executes this".to_string()),
-        );
+        if index.is_some_and(|at| self.finder.lineage.is_cut_off(at)) {
+            parts.push("no task ever executes this".to_string());
+        }
         parts.extend(step.is_failed.then(|| "fails the tuple".to_string()));
         parts.extend(step.is_held.then(|| "holds the tuple without an ack".to_string()));
         parts.extend(step.held.iter().take(MAX_EMITTED).map(|(root, act)| {
@@ -323,18 +324,16 @@ impl<'a> LifeWriter<'a> {
     /// Returns the place and the text of an observation.
     fn observation(&self, node: NodeId, observation: &Observation) -> (String, String) {
         use Observation as O;
-        let (task, record) =
+        let (name, record) =
             (|id| self.names.task(id), |root| self.trace.topology.record_name(root));
         let rows = |records: u32| plural(records.into(), "row");
         let text = match *observation {
-            O::Position { task: by, checkpoint, next, .. } => {
-                return (
-                    task(by),
-                    format!("saves in checkpoint {} that {} is next", checkpoint.0, record(next)),
-                );
+            O::Position { task, checkpoint, next, .. } => {
+                let (id, next) = (checkpoint.0, record(next));
+                return (name(task), format!("saves in checkpoint {id} that {next} is next"));
             }
-            O::Cut { task: by, checkpoint, .. } => {
-                return (task(by), format!("saves its state in checkpoint {}", checkpoint.0));
+            O::Cut { task, checkpoint, .. } => {
+                return (name(task), format!("saves its state in checkpoint {}", checkpoint.0));
             }
             O::CheckpointCompleted { checkpoint, kind, .. } => format!(
                 "checkpoint {} completes{}",
@@ -344,32 +343,32 @@ impl<'a> LifeWriter<'a> {
             O::CheckpointAborted { checkpoint, reason, .. } => {
                 format!("checkpoint {} is aborted: {}", checkpoint.0, reason.text())
             }
-            O::PreCommitted { task: by, checkpoint, records, .. } => format!(
+            O::PreCommitted { task, checkpoint, records, .. } => format!(
                 "pre-commits {} of {} for checkpoint {}",
                 rows(records),
-                task(by),
+                name(task),
                 checkpoint.0
             ),
-            O::Published { task: by, checkpoint, records, .. } => format!(
+            O::Published { task, checkpoint, records, .. } => format!(
                 "publishes {} of {} for checkpoint {}",
                 rows(records),
-                task(by),
+                name(task),
                 checkpoint.0
             ),
-            O::TransactionAborted { task: by, checkpoint, records, .. } => {
+            O::TransactionAborted { task, checkpoint, records, .. } => {
                 let transaction = checkpoint
                     .map_or("in an open transaction".to_string(), |checkpoint| {
                         format!("for checkpoint {}", checkpoint.0)
                     });
-                format!("discards {} of {} {transaction}", rows(records), task(by))
+                format!("discards {} of {} {transaction}", rows(records), name(task))
             }
-            O::Appended { task: by, print, .. } | O::Upserted { task: by, print, .. } => {
+            O::Appended { task, print, .. } | O::Upserted { task, print, .. } => {
                 let row = self
                     .trace
                     .values
                     .get(&print)
                     .map_or("a row".to_string(), |values| shortened(&words::tuple(values)));
-                format!("publishes {row} of {}", task(by))
+                format!("publishes {row} of {}", name(task))
             }
             O::Granted { generation, restore, .. } => {
                 let restart =
@@ -385,10 +384,10 @@ impl<'a> LifeWriter<'a> {
                     .map_or(String::new(), |restart| format!(" ({})", restart_reason(restart)));
                 format!("restarts the job{from}, as generation {}{reason}", generation.0)
             }
-            O::Queue(QueueBrokerEvent::Delivered { task: to, root, returns, .. }) => format!(
+            O::Queue(QueueBrokerEvent::Delivered { task, root, returns, .. }) => format!(
                 "delivers {} to {}{}",
                 record(root),
-                task(to),
+                name(task),
                 if returns > 0 { " again" } else { "" }
             ),
             O::Queue(QueueBrokerEvent::Settled { root, .. }) => {
@@ -397,15 +396,9 @@ impl<'a> LifeWriter<'a> {
             O::Queue(QueueBrokerEvent::Acknowledged { root, .. }) => {
                 format!("removes {} from its queue for good", record(root))
             }
-            O::Acking(AckingEvent::Failed { task: by, root, timed_out, .. }) => {
-                return (
-                    task(by),
-                    format!(
-                        "counts {} as {}",
-                        record(root),
-                        if timed_out { "timed out" } else { "failed" }
-                    ),
-                );
+            O::Acking(AckingEvent::Failed { task, root, timed_out, .. }) => {
+                let result = if timed_out { "timed out" } else { "failed" };
+                return (name(task), format!("counts {} as {result}", record(root)));
             }
             // After a rollback, the previous transaction is the committed one again.
             O::Acking(AckingEvent::Stepped {
@@ -419,12 +412,12 @@ impl<'a> LifeWriter<'a> {
                 record(next),
                 self.names.component(component)
             ),
-            O::Acking(AckingEvent::Acked { task: by, root, .. }) => {
-                return (task(by), format!("gets the ack of {}", record(root)));
+            O::Acking(AckingEvent::Acked { task, root, .. }) => {
+                return (name(task), format!("gets the ack of {}", record(root)));
             }
-            O::Acking(AckingEvent::Committed { task: by, tuples, .. }) => format!(
+            O::Acking(AckingEvent::Committed { task, tuples, .. }) => format!(
                 "commits state and outputs of {}, with its input position after {}",
-                task(by),
+                name(task),
                 plural(tuples, "tuple")
             ),
             _ => self.names.observation_in_words(node, observation),

@@ -50,7 +50,16 @@ struct Period {
 /// A reason for a recovery to begin or to continue.
 enum Evidence<'a> {
     Restart(&'a RestartFacts),
-    Late(Overdue),
+    Delay(Overdue),
+}
+
+impl Evidence<'_> {
+    fn time(&self) -> Instant {
+        match self {
+            Evidence::Restart(restart) => restart.began,
+            Evidence::Delay(delay) => delay.due,
+        }
+    }
 }
 
 impl FaultHistory<'_> {
@@ -62,43 +71,47 @@ impl FaultHistory<'_> {
 
     fn recoveries_from(
         &self,
-        late: impl Iterator<Item = Overdue>,
-        silences: &[(Instant, Span)],
+        delays: impl Iterator<Item = Overdue>,
+        output_gaps: &[(Instant, Span)],
     ) -> Vec<RecoveryFacts> {
-        let restarts =
-            self.restarts.iter().map(|restart| (restart.began, Evidence::Restart(restart)));
-        let mut all: Vec<_> =
-            restarts.chain(late.map(|overdue| (overdue.due, Evidence::Late(overdue)))).collect();
-        all.sort_by_key(|(at, _)| *at);
+        let restarts = self.restarts.iter().map(Evidence::Restart);
+        let mut all = Vec::from_iter(restarts.chain(delays.map(Evidence::Delay)));
+        all.sort_by_key(Evidence::time);
         let mut periods = Vec::new();
-        for (_, evidence) in all {
+        for evidence in all {
             let period = match evidence {
                 Evidence::Restart(restart) => self.restart_period(restart, periods.last()),
-                Evidence::Late(late) => self.delay_period(late, periods.last()),
+                Evidence::Delay(delay) => self.delay_period(delay, periods.last()),
             };
             periods.extend(period);
             merge(&mut periods);
         }
-        // An output gap that is too short to count as late has still delayed outputs.
-        for (at, added) in silences {
-            let recovered =
-                periods.iter().rfind(|period| period.began <= *at).map(|period| period.end);
-            let later = self.last_fault(*at).filter(|fault| Some(fault.at) > recovered);
-            periods.extend(later.map(|fault| fault.period(fault.at)));
-            merge(&mut periods);
-            if let Some(period) = periods.iter_mut().rfind(|period| period.began <= *at) {
-                period.end = period.end.max(period.began + *added).min(self.ended);
-            }
-            merge(&mut periods);
+        for &(at, length) in output_gaps {
+            self.add_output_gap(&mut periods, at, length);
         }
         if self.unfinished.is_some() {
-            let last = periods.last().copied();
-            let last =
-                last.or_else(|| self.last_fault(self.ended).map(|fault| fault.period(fault.at)));
-            periods.extend(last.map(|last| Period { end: self.ended, ..last }));
+            // The last recovery lasts until the run ends.
+            let last = periods.last().map(|last| Period { end: self.ended, ..*last });
+            periods.extend(last.or_else(|| Some(self.last_fault(self.ended)?.period(self.ended))));
             merge(&mut periods);
         }
         periods.iter().map(|period| self.facts(*period)).collect()
+    }
+
+    /// A gap in the output that is too short to count as late has still delayed outputs. The
+    /// recovery from the last fault before the gap lasts at least as long as the gap.
+    fn add_output_gap(&self, periods: &mut Vec<Period>, at: Instant, length: Span) {
+        let previous = periods.iter().rfind(|period| period.began <= at);
+        if let Some(fault) = self.last_fault(at)
+            && previous.is_none_or(|period| fault.at > period.end)
+        {
+            periods.push(fault.period(fault.at));
+            merge(periods);
+        }
+        if let Some(period) = periods.iter_mut().rfind(|period| period.began <= at) {
+            period.end = period.end.max(period.began + length).min(self.ended);
+            merge(periods);
+        }
     }
 
     fn last_fault(&self, until: Instant) -> Option<&ActiveFault> {
@@ -110,75 +123,88 @@ impl FaultHistory<'_> {
     /// tasks after a fault counts, unless all work is done.
     fn restart_period(&self, restart: &RestartFacts, last: Option<&Period>) -> Option<Period> {
         let began = restart.began;
-        let after_fault =
-            restart.reason == RestartReason::Spread && self.last_fault(began).is_some();
-        let is_relevant = restart.reason.is_failure()
-            || after_fault && self.restarts_stop && began < self.finished
-            || last.is_some_and(|last| began <= last.end);
+        let spreads_after_fault = restart.reason == RestartReason::Spread
+            && self.last_fault(began).is_some()
+            && self.restarts_stop
+            && began < self.finished;
+        let prolongs_last = last.is_some_and(|last| began <= last.end);
         let end = if self.restarts_stop { restart.end() } else { began };
-        is_relevant.then_some(Period { fault: restart.fault, began, end })
+        (restart.reason.is_failure() || spreads_after_fault || prolongs_last).then_some(Period {
+            fault: restart.fault,
+            began,
+            end,
+        })
     }
 
     /// Returns the recovery period of a delay, if it has one. A delay belongs to the recovery
     /// during which its record waited, unless a later fault was active meanwhile. With neither, it
     /// is ignored as noise unless it is very long.
-    fn delay_period(&self, late: Overdue, last: Option<&Period>) -> Option<Period> {
-        let Overdue { waiting_since: pending, due, done, kind } = late;
-        let prolonged = last.map(|last| Period { end: done, ..*last });
-        let waited = last.filter(|last| pending <= last.end);
-        if kind == OverdueKind::Execution {
-            return waited.and(prolonged);
-        }
-        let active = self.faults.iter().rfind(|fault| fault.at <= due && fault.until >= pending);
-        if waited
-            .is_some_and(|last| due <= last.end || active.is_none_or(|fault| fault.at <= last.end))
-        {
-            return prolonged;
-        }
-        // A job that is on time again after a restart has recovered, even on fewer machines.
-        let restarted = |fault: &ActiveFault| {
-            let is_caused = |restart: &RestartFacts| {
-                restart.fault == Some(fault.number) && restart.began <= due
-            };
-            self.restarts_stop && self.restarts.iter().any(is_caused)
-        };
+    fn delay_period(&self, delay: Overdue, last: Option<&Period>) -> Option<Period> {
+        let Overdue { waiting_since, due, done, kind } = delay;
         let active =
-            active.filter(|fault| kind == OverdueKind::VeryLateOutput || !restarted(fault));
-        let meanwhile = || self.faults.iter().find(|fault| (due..=done).contains(&fault.at));
-        let earlier = || self.last_fault(done).filter(|_| kind == OverdueKind::VeryLateOutput);
-        active.or_else(meanwhile).or_else(earlier).map(|fault| fault.period(done))
+            self.faults.iter().rfind(|fault| fault.at <= due && fault.until >= waiting_since);
+        if let Some(last) = last.filter(|last| waiting_since <= last.end) {
+            let has_later_fault = due > last.end && active.is_some_and(|fault| fault.at > last.end);
+            if kind == OverdueKind::Execution || !has_later_fault {
+                return Some(Period { end: done, ..*last });
+            }
+        }
+        let during_delay = || self.faults.iter().find(|fault| (due..=done).contains(&fault.at));
+        let cause = match kind {
+            OverdueKind::Execution => None,
+            OverdueKind::VeryLateOutput => active.or_else(during_delay).or(self.last_fault(done)),
+            // A job that is on time again after a restart has recovered, even on fewer machines.
+            _ => active.filter(|fault| !self.has_stopped_job(fault, due)).or_else(during_delay),
+        };
+        cause.map(|fault| fault.period(done))
     }
 
-    fn facts(&self, Period { fault, began, end }: Period) -> RecoveryFacts {
-        let during = |restart: &&RestartFacts| (began..=end).contains(&restart.began);
-        let restarts: Vec<&RestartFacts> = self.restarts.iter().filter(during).collect();
-        let limits = restarts.iter().skip(1).map(|next| next.began).chain([end]);
-        // If a later fault caused the first restart, the time before it is catch-up from the first
-        // fault.
-        let first = restarts.first();
-        let is_own = first.is_some_and(|first| first.began == began || first.fault == fault);
-        let mut from = if is_own { began } else { first.map_or(end, |first| first.began) };
-        let before = [Span::ZERO, Span::ZERO, Span::ZERO, Span::ZERO, from.since(began)];
-        let mut stages = Vec::from_iter((!is_own).then_some(before));
-        for (restart, limit) in restarts.iter().zip(limits) {
-            let noticed = restart.began + restart.detection;
-            let restored = restart.began + restart.downtime();
-            stages.push([noticed, restart.decided(), restored, restart.end(), limit].map(
-                |until| {
-                    let length = until.min(limit).since(from);
-                    from += length;
-                    length
-                },
-            ));
-        }
+    /// Whether a restart that the fault caused has stopped the job by this time.
+    fn has_stopped_job(&self, fault: &ActiveFault, until: Instant) -> bool {
+        let mut earlier = self.restarts.iter().filter(|restart| restart.began <= until);
+        self.restarts_stop && earlier.any(|restart| restart.fault == Some(fault.number))
+    }
+
+    fn facts(&self, period: Period) -> RecoveryFacts {
+        let Period { fault, began, end } = period;
+        let restarts = Vec::from_iter(
+            self.restarts.iter().filter(|restart| (began..=end).contains(&restart.began)),
+        );
         RecoveryFacts {
             fault,
             began,
             generations: restarts.iter().map(|restart| restart.generation).collect(),
-            stages,
+            stages: period.stages(&restarts),
             outlasts_input: (began..end).contains(&self.input_ended),
             unknown: self.unfinished.filter(|_| end == self.ended),
         }
+    }
+}
+
+impl Period {
+    /// Divides the period among its restarts, and the time of each among the five phases of
+    /// [`RecoveryFacts::stages`]. A restart cuts the phases of the previous one short.
+    fn stages(&self, restarts: &[&RestartFacts]) -> Vec<[Span; 5]> {
+        let mut stages = Vec::new();
+        let mut now = self.began;
+        let first = restarts.first();
+        if !first.is_some_and(|first| first.began == self.began || first.fault == self.fault) {
+            // The fault caused no restart, so the time until another fault does is all catch-up.
+            now = first.map_or(self.end, |first| first.began);
+            stages.push([Span::ZERO, Span::ZERO, Span::ZERO, Span::ZERO, now.since(self.began)]);
+        }
+        for (index, restart) in restarts.iter().enumerate() {
+            let limit = restarts.get(index + 1).map_or(self.end, |next| next.began);
+            let detected = restart.began + restart.detection;
+            let restored = restart.began + restart.downtime();
+            let phase_ends = [detected, restart.decided(), restored, restart.end(), limit];
+            stages.push(phase_ends.map(|end| {
+                let length = end.min(limit).since(now);
+                now += length;
+                length
+            }));
+        }
+        stages
     }
 }
 

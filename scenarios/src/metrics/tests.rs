@@ -69,7 +69,9 @@ fn a_leader_is_lost_until_the_next_one_commits() {
     leaders.on_fault(second(10), &Fault::Crash { node: B });
     leaders.on_fault(second(11), &Fault::Crash { node: A });
     // Neither a follower's commit nor the election ends the leaderless time.
-    for (at, observation) in [(13, elected(2)), (14, committed(2, 2)), (15, leads(2)), (16, leads(2))] {
+    for (at, observation) in
+        [(13, elected(2)), (14, committed(2, 2)), (15, leads(2)), (16, leads(2))]
+    {
         leaders.on_observation(stamp(at, A), &committed(9, 7));
         leaders.on_observation(stamp(at, B), &observation);
     }

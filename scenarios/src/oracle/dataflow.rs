@@ -121,6 +121,20 @@ impl Dataflow {
         dataflow
     }
 
+    /// Numbers the channels between the tasks of two components, once. Returns the first number.
+    fn open_channels(&mut self, from: &Component, to: &Component) -> u32 {
+        let channels = &mut self.routing[usize::from(to.id.0)].channels_from;
+        channels.resize(self.component_of.len(), NO_CHANNEL);
+        let first_task = usize::from(from.first_task.0);
+        if channels[first_task] == NO_CHANNEL {
+            for task in from.tasks() {
+                channels[usize::from(task.0)] = self.channel_count as u32;
+                self.channel_count += usize::from(to.parallelism);
+            }
+        }
+        channels[first_task]
+    }
+
     /// Adds the subscribers of a component whose own inputs are all connected.
     fn connect(&mut self, component: &Component) {
         let topology = Arc::clone(&self.topology);
@@ -131,20 +145,8 @@ impl Dataflow {
         });
         for (to, position, input) in inputs {
             let at = usize::from(to.id.0);
-            if self.routing[at].channels_from.is_empty() {
-                self.routing[at].channels_from = vec![NO_CHANNEL; self.component_of.len()];
-            }
-            let mut first_channel =
-                self.routing[at].channels_from[usize::from(component.first_task.0)];
-            if first_channel == NO_CHANNEL {
-                first_channel = self.channel_count as u32;
-                self.channel_count +=
-                    usize::from(component.parallelism) * usize::from(to.parallelism);
-                for (index, task) in component.tasks().enumerate() {
-                    self.routing[at].channels_from[usize::from(task.0)] =
-                        first_channel + index as u32 * u32::from(to.parallelism);
-                }
-            }
+            let first_channel = self.open_channels(component, to);
+            let first_input = to.inputs.iter().take_while(|other| other.from != input.from).count();
             let fingerprint_only = matches!(to.kind, ComponentKind::Sink(Delivery::Transactional))
                 && topology.whole_input().is_none();
             self.routing[id].fingerprint_only[usize::from(input.stream.0)] &= fingerprint_only;
@@ -157,8 +159,7 @@ impl Dataflow {
                 grouping: input.grouping.clone(),
                 first_channel,
                 carries_watermarks: topology.is_watermark_input(input),
-                first_input: to.inputs.iter().take_while(|other| other.from != input.from).count()
-                    as u16,
+                first_input: first_input as u16,
             });
             let (upstream, depth) = (self.routing[id].upstream.clone(), self.routing[id].depth);
             let part = &mut self.routing[at];

@@ -246,9 +246,7 @@ impl WholeInputCheck {
         wrong: &mut Vec<Vec<Value>>,
     ) {
         let (topology, input) = (&self.dataflow.topology, &sink.inputs[0]);
-        if last_write_wins(topology, sink)
-            && !RowField::has_changes(topology, input)
-        {
+        if last_write_wins(topology, sink) && !RowField::has_changes(topology, input) {
             let key = |row: &Vec<Value>| {
                 Vec::from_iter(input.key.iter().map(|at| row.get(usize::from(*at)).cloned()))
             };
@@ -342,43 +340,52 @@ impl WholeInputCheck {
         recovery: &dyn RecoveryChecker,
         late: &[LateEntry],
     ) -> Vec<ReadPartition<'_>> {
-        let topology = &*self.dataflow.topology;
-        let is_spout = |component: &Component| component.inputs.is_empty();
-        // Consider only bolts next to spouts: further downstream, watermarks depend on bolt speed.
-        let first_bolts = topology.components().iter().filter(|component| {
-            component.inputs.iter().any(|input| is_spout(topology.component(input.from)))
-        });
-        let mut watermarks = vec![Vec::new(); self.input.partitions.len()];
-        let are_read = topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks());
-        for bolt in first_bolts.filter(|_| are_read) {
-            let evaluated = recovery
-                .oracle_results()
-                .map(|results| &results.watermarks[usize::from(bolt.id.0)]);
-            let reported = late.iter().filter(|late| late.1.bolt == bolt.name);
-            let reported = reported.map(|late| (late.0, late.1.watermark));
-            let evaluated = evaluated.into_iter().flatten().map(|met| (met.root, met.watermark));
-            for (root, watermark) in evaluated.chain(reported) {
-                let (partition, offset) = (usize::from(root.partition().0), root.offset() as usize);
-                if let Some(highest) = watermarks.get_mut(partition).filter(|_| !root.is_timer()) {
-                    highest.resize(highest.len().max(offset + 1), BEGINNING);
-                    highest[offset] = highest[offset].max(watermark);
-                }
-            }
-        }
+        let watermarks = self.watermarks_seen(recovery, late);
         let mut read = Vec::new();
-        for spout in topology.components().iter().filter(|component| is_spout(component)) {
+        for spout in self.dataflow.topology.components().iter().filter(|c| c.inputs.is_empty()) {
             let partitions = (0..=u16::MAX).zip(self.input.partitions.iter());
-            read.extend(partitions.filter(|(at, _)| spout.partitions.contains(at)).map(
-                |(at, log)| ReadPartition {
+            for (at, log) in partitions.filter(|(at, _)| spout.partitions.contains(at)) {
+                read.push(ReadPartition {
                     spout: &spout.name,
                     partition: Partition(at),
                     in_topic: spout.position_of(Root::new(Partition(at), 0)).partition(),
                     log: log.clone(),
                     watermarks: watermarks[usize::from(at)].clone(),
-                },
-            ));
+                });
+            }
         }
         read
+    }
+
+    /// Returns the highest watermark that each record saw, by partition and offset. Only bolts next
+    /// to spouts count: further downstream, watermarks depend on the speed of bolts.
+    fn watermarks_seen(&self, recovery: &dyn RecoveryChecker, late: &[LateEntry]) -> Vec<Vec<i64>> {
+        let topology = &*self.dataflow.topology;
+        let mut watermarks = vec![Vec::new(); self.input.partitions.len()];
+        if !topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks()) {
+            return watermarks;
+        }
+        let mut raise = |root: Root, watermark: i64| {
+            let (partition, offset) = (usize::from(root.partition().0), root.offset() as usize);
+            if let Some(highest) = watermarks.get_mut(partition).filter(|_| !root.is_timer()) {
+                highest.resize(highest.len().max(offset + 1), BEGINNING);
+                highest[offset] = highest[offset].max(watermark);
+            }
+        };
+        for bolt in topology.components() {
+            if !bolt.inputs.iter().any(|input| topology.component(input.from).inputs.is_empty()) {
+                continue;
+            }
+            if let Some(results) = recovery.oracle_results() {
+                for seen in &results.watermarks[usize::from(bolt.id.0)] {
+                    raise(seen.root, seen.watermark);
+                }
+            }
+            for entry in late.iter().filter(|entry| entry.1.bolt == bolt.name) {
+                raise(entry.0, entry.1.watermark);
+            }
+        }
+        watermarks
     }
 }
 

@@ -211,8 +211,7 @@ impl FaultInjector {
     fn inject_due_steps(&mut self, cluster: &mut SimulatedCluster) {
         let now = cluster.world.now();
         while let Some(at) = self.scheduled_steps.iter().position(|later| later.at <= now) {
-            let ScheduledStep { plan_index: number, fault, .. } =
-                self.scheduled_steps.remove(at);
+            let ScheduledStep { plan_index: number, fault, .. } = self.scheduled_steps.remove(at);
             self.inject_step(cluster, number, &fault);
             let crashed = match fault {
                 Fault::Crash { node } => Some(node),

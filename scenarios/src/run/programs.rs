@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::topology::Component;
-use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::scenario::{Guarantee, Operation, RowDamage};
@@ -32,43 +31,48 @@ struct Damage {
     example: [Option<UserText>; 2],
 }
 
-/// Rows by their key, or else by their first value, with their surplus and their place in time.
-type Groups<'a> =
-    BTreeMap<(Option<u64>, Option<&'a Value>), BTreeMap<&'a PublishedRow, (i64, usize)>>;
+/// How one row of a sink differs from the run without faults.
+struct RowTally {
+    /// Number of copies too many; negative if some are missing.
+    surplus: i64,
+    is_expected: bool,
+    /// Position of its last change.
+    position: usize,
+}
 
 impl Damage {
     fn between(expected: &SinkRows, found: &SinkRows) -> Damage {
-        let (tables, mut groups) = ([expected, found].map(SinkRows::counts), Groups::new());
-        let count = |table: usize, row| tables[table].get(row).copied().unwrap_or(0);
-        for (at, change) in expected.changes.iter().chain(&found.changes).enumerate() {
-            let key = (change.key, change.row.values.first().filter(|_| change.key.is_none()));
-            groups
-                .entry(key)
-                .or_default()
-                .insert(&change.row, (count(1, &change.row) - count(0, &change.row), at));
+        let (expected_counts, found_counts) = (expected.counts(), found.counts());
+        // Rows without a key are grouped by their first value.
+        let mut groups = BTreeMap::<_, BTreeMap<_, RowTally>>::new();
+        for (position, change) in expected.changes.iter().chain(&found.changes).enumerate() {
+            let row = &change.row;
+            let key = (change.key, row.values.first().filter(|_| change.key.is_none()));
+            let (found, expected) = (found_counts.get(row), expected_counts.get(row));
+            let surplus = found.unwrap_or(&0) - expected.unwrap_or(&0);
+            let tally = RowTally { surplus, is_expected: expected.is_some(), position };
+            groups.entry(key).or_default().insert(row, tally);
         }
         let (mut damage, mut worst) = (Damage::default(), (0, 0));
         for rows in groups.values() {
-            let sum = |is_wanted: &dyn Fn(i64, bool) -> bool| -> u64 {
-                rows.iter()
-                    .filter(|(row, tally)| is_wanted(tally.0, tables[0].contains_key(*row)))
-                    .map(|(_, tally)| tally.0.unsigned_abs())
-                    .sum()
-            };
-            let (missing, changed) = (
-                sum(&|surplus, _| surplus < 0),
-                sum(&|surplus, is_known| surplus > 0 && !is_known),
-            );
-            let repeated = sum(&|surplus, is_known| surplus > 0 && is_known);
-            damage.lost += missing.saturating_sub(changed);
+            let (mut missing, mut changed, mut repeated) = (0, 0, 0);
+            for tally in rows.values() {
+                let total = match tally.is_expected {
+                    _ if tally.surplus < 0 => &mut missing,
+                    true => &mut repeated,
+                    false => &mut changed,
+                };
+                *total += tally.surplus.unsigned_abs();
+            }
+            damage.lost += u64::saturating_sub(missing, changed);
             damage.changed += changed;
             damage.repeated += repeated;
             if (missing + changed, repeated) > worst {
                 worst = (missing + changed, repeated);
                 damage.example = [-1, 1].map(|sign| {
-                    let all = rows.iter().filter(|(_, tally)| tally.0.signum() == sign);
-                    all.max_by_key(|(row, tally)| (!tables[0].contains_key(*row), tally.1))
-                        .map(|(row, _)| UserText(format!("{:.200}", row.json())))
+                    let wrong = rows.iter().filter(|(_, tally)| tally.surplus.signum() == sign);
+                    let last = wrong.max_by_key(|(_, tally)| (!tally.is_expected, tally.position));
+                    last.map(|(row, _)| UserText(format!("{:.200}", row.json())))
                 });
             }
         }

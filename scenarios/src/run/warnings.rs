@@ -3,8 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
-use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_api::ids::{Partition, ServiceId};
 use stormglass_api::log::InputLog;
 use stormglass_api::operators::pattern::TIMED_OUT;
@@ -13,7 +11,9 @@ use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Input, Topology};
 use stormglass_engine::cluster::ReceiverSettings;
 use stormglass_engine::connector::BoundConnector;
+use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
 use stormglass_engine::connectors::kafka::KafkaSettings;
+use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_engine::node::Node;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario};

@@ -125,14 +125,13 @@ pub(super) fn differing_key<'a>(
     };
     let states = |key| {
         [expected, found].map(|rows| {
-            let row = rows
-                .iter()
-                .find(|row| row.0 == key && row.1.iter().any(|cell| *cell != Value::Null));
-            row.map_or(&[][..], |row| &row.1)
+            let mut filled =
+                rows.iter().filter(|(_, cells)| cells.iter().any(|c| *c != Value::Null));
+            filled.find(|(other, _)| other == key).map_or(&[][..], |(_, cells)| cells)
         })
     };
     let keys = expected.iter().filter(|_| *scope != SnapshotScope::Changed).chain(found);
-    keys.map(|row| (&row.0[..], states(&row.0[..]))).find(|(_, [one, other])| one != other)
+    keys.map(|(key, _)| (&key[..], states(&key[..]))).find(|(_, [one, other])| one != other)
 }
 
 /// Finds the first stateful bolt that restores other rows than it has saved as that version.
@@ -192,14 +191,14 @@ pub(super) fn first_divergence(
     }
     for (at, step) in expected.steps.iter().enumerate() {
         let queue = queues.entry((step.task, step.generation)).or_default();
-        let next = queue.last().map_or(usize::MAX, |entry| entry.0);
+        let next = queue.last().map_or(usize::MAX, |(index, _)| *index);
         let differs = |index, expected: Option<&TaskStep>| {
             let previous = found.iter().rfind(|(at, other)| {
                 *at < next && (other.task, other.generation) == (step.task, step.generation)
             });
             Some(StepDivergence {
                 found: index,
-                previous: previous.map(|entry| entry.0),
+                previous: previous.map(|(index, _)| *index),
                 expected: expected.cloned(),
             })
         };
@@ -208,13 +207,13 @@ pub(super) fn first_divergence(
             Some((_, own)) if agrees(own, step) => {}
             // The step is missing if the task has gone on to another input.
             own => {
-                let is_follow_up = is_follow_up(step);
+                let expects_follow_up = is_follow_up(step);
                 let own = own.filter(|(_, own)| {
-                    !is_follow_up || own.input == step.input && checkpoint_of(own).is_none()
+                    !expects_follow_up || own.input == step.input && checkpoint_of(own).is_none()
                 });
                 let is_surplus =
-                    !is_follow_up && own.is_some_and(|(_, own)| self::is_follow_up(own));
-                return differs(own.map(|entry| entry.0), Some(step).filter(|_| !is_surplus));
+                    !expects_follow_up && own.is_some_and(|(_, own)| is_follow_up(own));
+                return differs(own.map(|(index, _)| index), Some(step).filter(|_| !is_surplus));
             }
         }
         let is_last =

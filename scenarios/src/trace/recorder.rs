@@ -6,6 +6,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 use stormglass_api::ids::{ComponentId, Generation, Root, TaskId};
 use stormglass_api::log::InputLog;
+use stormglass_api::time::END;
 use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_engine::message::Data;
@@ -34,13 +35,15 @@ struct Emissions {
 }
 
 impl Emissions {
-    fn take(&mut self, by: ComponentId) -> Option<(usize, bool)> {
-        let at = self.taken.iter().position(|entry| entry.0 == by).unwrap_or_else(|| {
-            self.taken.push((by, 0));
+    /// Returns the step that emitted the subscriber's next tuple; the last one if it has had all.
+    fn take(&mut self, subscriber: ComponentId) -> Option<(usize, bool)> {
+        let at = self.taken.iter().position(|(id, _)| *id == subscriber).unwrap_or_else(|| {
+            self.taken.push((subscriber, 0));
             self.taken.len() - 1
         });
-        let next = self.steps.get(self.taken[at].1 as usize);
-        self.taken[at].1 += u32::from(next.is_some());
+        let (_, count) = &mut self.taken[at];
+        let next = self.steps.get(*count as usize);
+        *count += u32::from(next.is_some());
         next.or(self.steps.last()).copied()
     }
 }
@@ -109,15 +112,13 @@ impl TraceRecorder {
         self.gauges.on_step(&self.trace.topology, step);
         let parent = match &step.kind {
             StepKind::Tuple { from, values, .. } => {
-                let (tuple, by) = (
-                    self.tuple(*from, step, values),
-                    self.trace.topology.component_of(step.task).id,
-                );
-                self.emitters.get_mut(&tuple).and_then(|emitter| emitter.take(by))
+                let tuple = self.tuple(*from, step, values);
+                let subscriber = self.trace.topology.component_of(step.task).id;
+                self.emitters.get_mut(&tuple).and_then(|emissions| emissions.take(subscriber))
             }
             _ => None,
         };
-        let is_in_focus = self.follow(step, parent.is_some_and(|parent| parent.1));
+        let is_in_focus = self.follow(step, parent.is_some_and(|(_, is_in_focus)| is_in_focus));
         if self.trace.full_at.is_some() && self.focus != Focus::default() && parent.is_none() {
             self.remember(step, is_in_focus);
         }
@@ -128,7 +129,7 @@ impl TraceRecorder {
             return;
         }
         self.bytes += step_bytes(step);
-        self.roots.extend(step.held.iter().map(|held| held.0).chain([step.input.0]));
+        self.roots.extend(step.held.iter().map(|(root, _)| *root).chain([step.input.0]));
         for (_, values) in &step.emitted {
             let emissions = self.emitters.entry(self.tuple(step.task, step, values)).or_default();
             if emissions.generation != step.generation {
@@ -137,7 +138,7 @@ impl TraceRecorder {
             emissions.steps.push((self.trace.entries.len(), is_in_focus));
         }
         step.key.iter().for_each(|key| add_values(&mut self.trace.values, key));
-        self.push(at, TraceEvent::Step(Arc::new(step.clone()), parent.map(|parent| parent.0)));
+        self.push(at, TraceEvent::Step(Arc::new(step.clone()), parent.map(|(index, _)| index)));
     }
 
     /// Identifies a tuple of `from`. A bolt that holds tuples can emit for any record.
@@ -159,15 +160,13 @@ impl TraceRecorder {
         let place = |timer| (component.id, key, timer);
         if is_in_focus {
             let first = self.recent.range(place(i64::MIN)..=place(i64::MAX)).next();
-            self.trace.missed.extend(first.into_iter().flat_map(|entry| entry.1));
+            self.trace.missed.extend(first.into_iter().flat_map(|(_, records)| records));
         }
         if let StepKind::Timer { at, .. } = step.kind {
             self.recent.remove(&place(at));
         } else if is_tuple {
-            let records = self
-                .recent
-                .entry(place(step.feeds.as_ref().map_or(i64::MAX, |times| *times.end())))
-                .or_default();
+            let last_timer = step.feeds.as_ref().map_or(i64::MAX, |times| *times.end());
+            let records = self.recent.entry(place(last_timer)).or_default();
             records.drain(..records.len().saturating_sub(RECENT_RECORDS - 1));
             records.push(step.input.0);
         }
@@ -179,7 +178,7 @@ impl TraceRecorder {
         if *focus == Focus::default() {
             return false;
         }
-        let mut values = step.emitted.iter().map(|tuple| &tuple.1).chain(&step.key);
+        let mut values = step.emitted.iter().map(|(_, values)| values).chain(&step.key);
         // The first value of a tuple can be the kind of a change.
         let is_wanted = |values: &[Value]| focus.values.contains(&fingerprint(values));
         let is_named = has_parent_in_focus
@@ -194,9 +193,10 @@ impl TraceRecorder {
             if step.emitted.is_empty() || step.feeds.is_some() || is_join(&self.trace, step) {
                 let (results, until) = self.watched.entry(key).or_insert((0, i64::MIN));
                 *results = MAX_LATER_RESULTS;
-                *until = step.feeds.as_ref().map_or(*until, |times| {
-                    *if *times.end() == i64::MAX { times.start() } else { times.end() }.max(until)
-                });
+                if let Some(times) = &step.feeds {
+                    let last_timer = if *times.end() == END { times.start() } else { times.end() };
+                    *until = *last_timer.max(until);
+                }
             }
             return true;
         }
@@ -223,14 +223,12 @@ impl TraceRecorder {
         }
     }
 
+    /// Records the error of a task, if the step that failed is the last entry.
     pub(crate) fn on_error(&mut self, at: Stamp, task: TaskId, error: &str) {
-        let last = self
-            .trace
-            .entries
-            .len()
-            .checked_sub(1)
-            .filter(|last| self.trace.entries[*last].at == at.time);
-        if last.and_then(|last| self.trace.step(last)).is_some_and(|step| step.task == task) {
+        if let Some(last) = self.trace.entries.last()
+            && last.at == at.time
+            && matches!(&last.event, TraceEvent::Step(step, _) if step.task == task)
+        {
             self.push(at, TraceEvent::Error(error.to_string()));
         }
     }
@@ -258,33 +256,29 @@ impl TraceRecorder {
     /// Returns the trace so far, compared with the expectations of the checkers.
     pub(crate) fn finish(&self, expected: &Expectations) -> Trace {
         let (mut trace, topology) = (self.trace.clone(), &self.trace.topology);
-        let steps =
-            Vec::from_iter(self.trace.steps().take_while(|entry| entry.0 < self.whole_entries));
+        let steps = self.trace.steps().take_while(|(index, _)| *index < self.whole_entries);
+        let steps = Vec::from_iter(steps);
         let is_whole = trace.full_at.is_none();
         trace.divergence = difference::first_divergence(&steps, is_whole, expected)
             .or_else(|| difference::first_altered_restore(&steps));
-        // Only the oracle's steps are free of those that a restart has undone.
-        let lasting = match &expected.steps[..] {
-            _ if trace.is_resumed || !is_whole || !expected.has_room() => None,
-            [] => steps
-                .iter()
-                .all(|entry| entry.1.generation.0 == 1)
-                .then(|| steps.iter().map(|entry| entry.1).collect()),
-            all => Some(Vec::from_iter(all)),
-        };
-        trace.tables.extend(
-            lasting.iter().flat_map(|step| difference::compare_stages(topology, step, expected)),
-        );
+        if is_whole && !trace.is_resumed && expected.has_room() {
+            // Compare only steps that no restart has undone: the oracle's, or a first generation's.
+            if !expected.steps.is_empty() {
+                let lasting = Vec::from_iter(&expected.steps);
+                trace.tables.extend(difference::compare_stages(topology, &lasting, expected));
+            } else if steps.iter().all(|(_, step)| step.generation == Generation(1)) {
+                let lasting = Vec::from_iter(steps.iter().map(|(_, step)| *step));
+                trace.tables.extend(difference::compare_stages(topology, &lasting, expected));
+            }
+        }
         trace.tables.extend(expected.sinks.iter().cloned());
         let feeds_sink = |step: &&TaskStep| {
             let mut subscribers = topology.subscribers(topology.component_of(step.task).id);
             subscribers.any(|(component, _)| matches!(component.kind, ComponentKind::Sink(_)))
         };
-        let last_steps =
-            self.trace.steps().map(|entry| entry.1).chain(&expected.steps).filter(feeds_sink);
-        for values in
-            last_steps.flat_map(|step| &step.emitted).map(|tuple| &tuple.1).chain(&expected.outputs)
-        {
+        let all_steps = self.trace.steps().map(|(_, step)| step).chain(&expected.steps);
+        let emitted = all_steps.filter(feeds_sink).flat_map(|step| &step.emitted);
+        for values in emitted.map(|(_, values)| values).chain(&expected.outputs) {
             add_values(&mut trace.values, values);
         }
         Trace { gauges: self.gauges.samples.clone(), ..trace }

@@ -5,6 +5,7 @@
 //! result counts as coming from all tuples that have changed the state since it was last empty.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use stormglass_api::ids::{ComponentId, StreamId};
 use stormglass_api::time::{END, TimeDomain};
@@ -31,12 +32,19 @@ pub(super) struct KeyHistory {
     feeders: BTreeSet<(i64, usize)>,
 }
 
+/// Whether a cell of `state` has a value. For a step with a key, only keyed cells count.
 fn has_state(trace: &Trace, step: &TaskStep, state: &[Value]) -> bool {
     let keyed = trace.topology.component_of(step.task).cells.len();
-    state
-        .iter()
-        .take(if step.key.is_some() { keyed } else { state.len() })
-        .any(|value| *value != Value::Null)
+    let cells = if step.key.is_some() { keyed } else { state.len() };
+    state.iter().take(cells).any(|value| *value != Value::Null)
+}
+
+/// Returns the steps at the first [`MAX_SEARCHED`] indices, each with its index.
+fn look_up<'a>(
+    trace: &'a Trace,
+    indices: impl Iterator<Item = &'a usize>,
+) -> impl Iterator<Item = (usize, &'a TaskStep)> {
+    indices.take(MAX_SEARCHED).filter_map(|at| Some((*at, trace.step(*at)?)))
 }
 
 fn input_of(trace: &Trace, step: &TaskStep) -> Option<(ComponentId, StreamId)> {
@@ -53,19 +61,22 @@ pub(super) fn is_join(trace: &Trace, step: &TaskStep) -> bool {
 
 /// Returns the number of values of one step's tuple that the tuple of another step has, too.
 fn shared_values(trace: &Trace, steps: [usize; 2]) -> usize {
-    let [first, mut rest] = steps.map(|at| match trace.step(at).map(|step| &step.kind) {
+    let [first, mut second] = steps.map(|at| match trace.step(at).map(|step| &step.kind) {
         Some(StepKind::Tuple { from, values, .. }) => {
             shown_values(&trace.topology, trace.topology.component_of(*from), values)
         }
         _ => Vec::new(),
     });
     // The first value in SQL is the kind of the change.
-    let own =
-        first.iter().skip(trace.topology.is_sql().into()).filter(|value| **value != Value::Null);
-    own.filter(|value| {
-        rest.iter().position(|other| other == *value).map(|at| rest.swap_remove(at)).is_some()
-    })
-    .count()
+    let values = first.iter().skip(trace.topology.is_sql().into());
+    let mut shared = 0;
+    for value in values.filter(|value| **value != Value::Null) {
+        if let Some(at) = second.iter().position(|other| other == value) {
+            second.swap_remove(at);
+            shared += 1;
+        }
+    }
+    shared
 }
 
 impl KeyHistory {
@@ -81,38 +92,42 @@ impl KeyHistory {
 
     /// Returns the later steps whose results can include the tuple of a step.
     pub(super) fn results_of(&self, trace: &Trace, index: usize) -> Vec<usize> {
-        let Some(step) = trace.step(index).filter(|step| input_of(trace, step).is_some()) else {
-            return Vec::new();
-        };
+        let Some(step) = trace.step(index) else { return Vec::new() };
+        let Some(input) = input_of(trace, step) else { return Vec::new() };
         if let Some(times) = &step.feeds {
-            let later = self.timers.range((*times.start(), 0)..).filter(|timer| timer.1 > index);
-            let last = if *times.end() == END {
-                later.clone().next().map_or(END, |timer| timer.0)
-            } else {
-                *times.end()
-            };
-            return later.take_while(|timer| timer.0 <= last).map(|timer| timer.1).collect();
+            return self.timers_fed(times, index);
         }
-        let limit = match is_join(trace, step) {
-            _ if !step.changes_state() => 0,
-            true => MAX_LATER_MATCHES,
-            false => MAX_LATER_RESULTS * usize::from(step.emitted.is_empty()),
-        };
-        let later =
-            self.steps[self.steps.partition_point(|at| *at <= index)..].iter().take(MAX_SEARCHED);
-        let later = later
-            .filter_map(|at| Some((*at, trace.step(*at)?)))
-            .take_while(|(_, other)| has_state(trace, other, &other.before));
-        let results = later.filter(|(_, other)| {
-            !other.emitted.is_empty() || !has_state(trace, other, &other.after)
-        });
+        let is_join = is_join(trace, step);
+        if !step.changes_state() || !is_join && !step.emitted.is_empty() {
+            return Vec::new();
+        }
+        let later = &self.steps[self.steps.partition_point(|at| *at <= index)..];
+        let mut results = Vec::new();
+        for (at, other) in look_up(trace, later.iter()) {
+            if !has_state(trace, other, &other.before) {
+                break;
+            }
+            let has_result = !other.emitted.is_empty() || !has_state(trace, other, &other.after);
+            // A join matches a tuple only with those of the other inputs.
+            if has_result && !(is_join && input_of(trace, other) == Some(input)) {
+                results.push(at);
+            }
+            if results.len() == if is_join { MAX_LATER_MATCHES } else { MAX_LATER_RESULTS } {
+                break;
+            }
+        }
         results
-            .filter(|(_, other)| {
-                !is_join(trace, step) || input_of(trace, other) != input_of(trace, step)
-            })
-            .take(limit)
-            .map(|entry| entry.0)
-            .collect()
+    }
+
+    /// Returns the steps after `index` in which timers of these times fire. A range without an end
+    /// stands for its first timer.
+    fn timers_fed(&self, times: &RangeInclusive<i64>, index: usize) -> Vec<usize> {
+        let later = self.timers.range((*times.start(), 0)..).filter(|(_, at)| *at > index);
+        let last = match *times.end() {
+            END => later.clone().next().map_or(END, |(time, _)| *time),
+            end => end,
+        };
+        later.take_while(|(time, _)| *time <= last).map(|(_, at)| *at).collect()
     }
 
     /// Whether the tuple of the step `stored` is in `result`, which executes a tuple of the later
@@ -150,45 +165,41 @@ impl KeyHistory {
             (_, Some(_)) => return Vec::new(),
             _ => {}
         }
-        let earlier = self.steps[..self.steps.partition_point(|at| *at < index)].iter().rev();
-        let mut is_alive = true;
-        let earlier = earlier.take(MAX_SEARCHED).filter_map(|at| Some((*at, trace.step(*at)?)));
-        let earlier = earlier.take_while(|(_, other)| {
-            std::mem::replace(&mut is_alive, has_state(trace, other, &other.before))
-        });
-        let stored = earlier
-            .filter(|(_, other)| other.changes_state())
-            .filter_map(|(at, other)| Some((at, input_of(trace, other)?)));
+        // Go back to the step that found the state empty.
+        let earlier = &self.steps[..self.steps.partition_point(|at| *at < index)];
+        let mut stored = Vec::new();
+        for (at, other) in look_up(trace, earlier.iter().rev()) {
+            if let Some(input) = input_of(trace, other).filter(|_| other.changes_state()) {
+                stored.push((at, input));
+            }
+            if !has_state(trace, other, &other.before) {
+                break;
+            }
+        }
         let Some(result) = result.filter(|_| is_join(trace, step)) else {
-            return stored.take(limit).map(|entry| entry.0).collect();
+            return stored.iter().take(limit).map(|(at, _)| *at).collect();
         };
-        let others = stored.filter(|entry| Some(entry.1) != input_of(trace, step));
-        let mut scored = Vec::from_iter(
-            others.map(|(at, input)| (shared_values(trace, [at, result]), at, input)),
-        );
+        // Of each other input, take the tuples that share the most values with the result.
+        stored.retain(|(_, input)| Some(*input) != input_of(trace, step));
+        let score = |(at, input)| (shared_values(trace, [at, result]), at, input);
+        let mut scored = Vec::from_iter(stored.into_iter().map(score));
         scored.sort();
         let best = BTreeMap::from_iter(scored.iter().map(|(score, _, input)| (*input, *score)));
-        scored
-            .iter()
-            .rev()
-            .filter(|(score, _, input)| best[input] == *score)
-            .take(limit)
-            .map(|entry| entry.1)
-            .collect()
+        scored.retain(|(score, _, input)| best[input] == *score);
+        scored.iter().rev().take(limit).map(|(_, at, _)| *at).collect()
     }
 
+    /// Returns at most `limit` steps before `index` whose tuples feed the timer of `time`.
     fn feeders_of(&self, trace: &Trace, time: i64, index: usize, limit: usize) -> Vec<usize> {
-        let previous = self.timers.range(..(time, 0)).next_back().map(|timer| timer.0);
-        let reaches = |(first, at): &&(i64, usize)| match trace
+        let previous_timer = self.timers.range(..(time, 0)).next_back().map(|(time, _)| *time);
+        let feeds_timer = |(first, at): &&(i64, usize)| match trace
             .step(*at)
-            .and_then(|step| step.feeds.as_ref())
-            .map(|times| *times.end())
+            .and_then(|step| Some(*step.feeds.as_ref()?.end()))
         {
-            Some(END) => Some(*first) > previous,
+            Some(END) => Some(*first) > previous_timer,
             last => last >= Some(time),
         };
-        let feeders =
-            self.feeders.range(..=(time, usize::MAX)).rev().filter(|feeder| feeder.1 < index);
-        feeders.take_while(reaches).take(limit).map(|feeder| feeder.1).collect()
+        let earlier = self.feeders.range(..=(time, usize::MAX)).rev().filter(|(_, at)| *at < index);
+        earlier.take_while(feeds_timer).take(limit).map(|(_, at)| *at).collect()
     }
 }

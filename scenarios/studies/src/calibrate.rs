@@ -154,7 +154,8 @@ fn column_kind<'a>(name: &str, scenario: &'a Scenario) -> ColumnKind<'a> {
     // The component with the highest CPU cost is the bottleneck.
     let vertices = scenario.topology.vertices.iter().map(|(name, vertex)| (name, &vertex.cpu));
     let busiest = scenario.topology.cpu.iter().chain(vertices).max_by_key(|(_, cpu)| **cpu);
-    let setting = |settings_for: Box<dyn Fn(f64) -> Vec<Override> + 'a>| ColumnKind::Setting(settings_for);
+    let setting =
+        |settings_for: Box<dyn Fn(f64) -> Vec<Override> + 'a>| ColumnKind::Setting(settings_for);
     match (name, busiest) {
         (AGE_COLUMN, _) => ColumnKind::Age,
         (RECOVERY_COLUMN, _) => ColumnKind::Recovery,

@@ -252,9 +252,10 @@ impl<M: UserMessage> System<M> {
         mut check: impl FnMut(&O, Reporter) -> Result<(), String> + 'static,
     ) {
         self.recorder.counts.checks.insert(name, 0);
-        self.recorder
-            .monitors
-            .push((name, Box::new(move |observation, by| Some(check(observation.downcast_ref()?, by)))));
+        self.recorder.monitors.push((
+            name,
+            Box::new(move |observation, by| Some(check(observation.downcast_ref()?, by))),
+        ));
     }
 
     /// Adds a check that must pass at some time after the faults and the load have stopped.

@@ -84,30 +84,78 @@ impl FaultPoint {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Action {
     /// A client proposes commands of `bytes` bytes each.
-    Propose { to: ReplicaTarget, commands: u8, bytes: u16 },
+    Propose {
+        to: ReplicaTarget,
+        commands: u8,
+        bytes: u16,
+    },
     /// A client reads. With `again`, it retries its last read from this replica.
-    Read { from: ReplicaTarget, again: bool },
+    Read {
+        from: ReplicaTarget,
+        again: bool,
+    },
     /// An operator requests a membership change. Voters and learners are bit masks.
-    Change { at: ReplicaTarget, voters: u8, learners: u8 },
+    Change {
+        at: ReplicaTarget,
+        voters: u8,
+        learners: u8,
+    },
     /// An operator requests a leadership transfer.
-    Transfer { at: ReplicaTarget, to: ReplicaTarget },
+    Transfer {
+        at: ReplicaTarget,
+        to: ReplicaTarget,
+    },
     /// A replica takes a snapshot, padded with `bytes` bytes.
-    Compact { target: ReplicaTarget, bytes: u16 },
+    Compact {
+        target: ReplicaTarget,
+        bytes: u16,
+    },
     /// A replica loses power and restarts after `down`.
-    Crash { target: ReplicaTarget, down: Span },
+    Crash {
+        target: ReplicaTarget,
+        down: Span,
+    },
     /// A replica crashes when it passes point `at` for the `nth` time from now.
-    CrashAt { target: ReplicaTarget, at: FaultPoint, nth: u8, down: Span },
+    CrashAt {
+        target: ReplicaTarget,
+        at: FaultPoint,
+        nth: u8,
+        down: Span,
+    },
     /// A replica is isolated when it passes point `at` for the `nth` time from now.
-    IsolateAt { target: ReplicaTarget, at: FaultPoint, nth: u8, during: Span },
-    Pause { target: ReplicaTarget, during: Span },
+    IsolateAt {
+        target: ReplicaTarget,
+        at: FaultPoint,
+        nth: u8,
+        during: Span,
+    },
+    Pause {
+        target: ReplicaTarget,
+        during: Span,
+    },
     /// A replica's disk is slowed down.
-    SlowDisk { target: ReplicaTarget, during: Span },
+    SlowDisk {
+        target: ReplicaTarget,
+        during: Span,
+    },
     /// Cuts the links from a set of replicas to the others, and the reverse links if `both`.
-    Cut { from: ReplicaSet, both: bool, during: Span },
+    Cut {
+        from: ReplicaSet,
+        both: bool,
+        during: Span,
+    },
     /// Cuts the link from one replica to another.
-    CutLink { from: ReplicaTarget, to: ReplicaTarget, during: Span },
+    CutLink {
+        from: ReplicaTarget,
+        to: ReplicaTarget,
+        during: Span,
+    },
     /// The messages to a replica arrive again.
-    Replay { to: ReplicaTarget, during: Span, after: Span },
+    Replay {
+        to: ReplicaTarget,
+        during: Span,
+        after: Span,
+    },
     /// Heals all cuts.
     Heal,
 }

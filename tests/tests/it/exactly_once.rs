@@ -259,11 +259,9 @@ fn a_trigger_strikes_at_its_observation_and_not_later() {
         let outcome = recorded.run();
         assert_holds(&outcome);
         let fired_at = outcome.faults[0].at.expect("its trigger fired");
-        let mut seen = outcome
-            .control_events
-            .iter()
-            .enumerate()
-            .filter(|(_, (_, observation))| matches!(observation, Observation::CheckpointCompleted { .. }));
+        let mut seen = outcome.control_events.iter().enumerate().filter(|(_, (_, observation))| {
+            matches!(observation, Observation::CheckpointCompleted { .. })
+        });
         let (index, (stamp, _)) = seen.nth(nth - 1).expect("it fired, so it was seen");
         assert_eq!(stamp.time, fired_at);
         // The crash is exact: the handler reports no further observation.

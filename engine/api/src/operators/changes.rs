@@ -165,7 +165,8 @@ impl Bolt for ToUpsert {
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let change = &project(tuple, &owned_names(&[RowKind::FIELD]))?[0];
         let Some(kind) = change.as_str().and_then(RowKind::named) else {
-            let message = format!("{change} in the field `{}` is none of +I, -U, +U, -D", RowKind::FIELD);
+            let message =
+                format!("{change} in the field `{}` is none of +I, -U, +U, -D", RowKind::FIELD);
             return Err(ComponentError(message));
         };
         let row = Value::List(Arc::new(project(tuple, &self.fields)?));

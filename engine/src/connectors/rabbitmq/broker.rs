@@ -122,7 +122,8 @@ impl QueueBroker {
             return self.storage.submit(StorageRequest::Publish(batch.clone()), publisher, cx);
         }
         let component = self.cluster.topology.component_of(client.task).id;
-        let queues = self.queues.iter_mut().filter(|queue| queue.is_consumed_by(component, client.task));
+        let queues =
+            self.queues.iter_mut().filter(|queue| queue.is_consumed_by(component, client.task));
         if let Some(fetch) = request.body::<Fetch>() {
             queues.for_each(|queue| queue.subscribe(conn, client, cx));
             self.fetches.retain(|(other, ..)| *other != conn);

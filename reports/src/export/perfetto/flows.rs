@@ -30,8 +30,10 @@ pub(super) struct Flows {
 
 impl Flows {
     pub(super) fn new(past: &CausalLog, observations: &[(Stamp, Observation)]) -> Flows {
-        let starts: BTreeSet<FlowEndpoint> =
-            observations.iter().filter_map(|(at, observation)| start_point(at.event, observation)).collect();
+        let starts: BTreeSet<FlowEndpoint> = observations
+            .iter()
+            .filter_map(|(at, observation)| start_point(at.event, observation))
+            .collect();
         let mut pairs: BTreeSet<(FlowEndpoint, FlowEndpoint)> = BTreeSet::new();
         for (stamp, observation) in observations {
             if let Some(end) = end_point(stamp.event, observation) {

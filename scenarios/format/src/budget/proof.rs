@@ -79,9 +79,7 @@ pub enum LossProof {
         copies: Vec<DestroyedCopy>,
     },
     /// The only copy of unread sink output was destroyed with the log of the receiver or a service.
-    Outputs {
-        log: DestroyedCopy,
-    },
+    Outputs { log: DestroyedCopy },
     /// A transaction expired before it was committed, though the scenario assumes that none does.
     Assumption {
         /// Time for which the transaction waited for its commit.

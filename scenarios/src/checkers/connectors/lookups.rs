@@ -16,7 +16,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_api::ids::{ComponentId, ServiceId};
 use stormglass_api::topology::{Component, ServiceBinding};
 use stormglass_engine::connector::BoundConnector;
@@ -24,6 +23,7 @@ use stormglass_engine::connectors::cassandra::model::cell::StoredCell;
 use stormglass_engine::connectors::cassandra::model::quorum::Consistency;
 use stormglass_engine::connectors::cassandra::model::rows::{RowKey, StorageKey, StorageKind};
 use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
+use stormglass_engine::connectors::postgres::server::PostgresSettings;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::table::{TableEvent, requester};
 use stormglass_format::budget::Name;
@@ -178,7 +178,8 @@ impl Checker for TableChecker {
                 }
                 let Some(timestamp) = timestamp else { return };
                 if !self.written.contains(&(row, timestamp, print)) {
-                    let finding = ClusterFinding::UnwrittenRow { table, key }.for_process(seen.node);
+                    let finding =
+                        ClusterFinding::UnwrittenRow { table, key }.for_process(seen.node);
                     seen.report(subject, finding, []);
                 }
                 if self.promises_of(table).reads_are_monotonic {

@@ -127,8 +127,7 @@ impl RowRecorder {
             let is_named = service
                 .is_some_and(|service| scenario.cluster.services.contains_key(&*service.name));
             let target = match delivery {
-                Delivery::Idempotent
-                    if last_write_wins(topology, component) => SinkTarget::Table,
+                Delivery::Idempotent if last_write_wins(topology, component) => SinkTarget::Table,
                 _ if queue_broker_of(topology, component).is_some() => SinkTarget::Queue,
                 _ if is_named => SinkTarget::Receiver,
                 _ if scenario.sink.database => SinkTarget::Database,

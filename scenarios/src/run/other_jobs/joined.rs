@@ -11,11 +11,11 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use stormglass_engine::connectors::kafka::KafkaSettings;
-use stormglass_engine::connector::BoundConnector;
 use stormglass_api::component::Record;
 use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_api::topology::Topology;
+use stormglass_engine::connector::BoundConnector;
+use stormglass_engine::connectors::kafka::KafkaSettings;
 use stormglass_engine::connectors::kafka::joined::{PublishedTopic, TopicContents};
 use stormglass_sim::node::NodeId;
 

@@ -23,9 +23,9 @@ use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::{Registry, topic};
 
-use crate::oracle::dataflow::queue_broker_of;
 use crate::catalog;
 use crate::checkers::finding::UserText;
+use crate::oracle::dataflow::queue_broker_of;
 use crate::outcome::TopicFacts;
 use crate::run::setup::{Setup, Upstream, UpstreamNotes, with_topic};
 use crate::run::warnings;
@@ -251,7 +251,7 @@ fn primary_input(
     let sink = find_sink(&setup.topology, sink.as_deref())
         .map_err(|(message, help)| error_at("sink", format!("`{from}` {message}"), help))?;
     let is_kafka = writes_to_kafka(&setup.topology, sink);
- let is_queue = queue_broker_of(&setup.topology, sink).is_some();
+    let is_queue = queue_broker_of(&setup.topology, sink).is_some();
     let service = sink.service.map(|id| setup.topology.service(id));
     if let Some(service) = service.filter(|_| !is_kafka && !is_queue) {
         let message =

@@ -63,10 +63,11 @@ fn workers_double_and_halve() {
     for seed in 0..3 {
         let outcome = setup(&elastic, seed).recording(|record| record.control_events = true).run();
         assert_holds(&outcome);
-        let granted = outcome.control_events.iter().filter_map(|(_, observation)| match observation {
-            Observation::Granted { workers, .. } => Some(*workers),
-            _ => None,
-        });
+        let granted =
+            outcome.control_events.iter().filter_map(|(_, observation)| match observation {
+                Observation::Granted { workers, .. } => Some(*workers),
+                _ => None,
+            });
         // Crashes and departures repeat a grant of the same size, and supervisors may join one by
         // one.
         let mut workers: Vec<u16> = granted.filter(|workers| [2, 4, 8].contains(workers)).collect();

@@ -147,7 +147,9 @@ fn the_worker_that_holds_the_last_barrier() {
         5,
     );
     let (_, observation) = run.fired();
-    let Observation::Cut { checkpoint: target, .. } = observation else { panic!("{observation:?}") };
+    let Observation::Cut { checkpoint: target, .. } = observation else {
+        panic!("{observation:?}")
+    };
     assert!((5..=9).contains(&target.0));
     let cut = |observation: &Observation| match *observation {
         Observation::Cut { checkpoint, task, .. } if checkpoint == target => Some(task),
@@ -197,8 +199,10 @@ fn what_comes_after_something_waits_for_it() {
     );
     let since = Span::secs(6).scale(40, 100);
     let first = run.history.iter().position(|(at, observation)| {
-        let committed =
-            matches!(observation, Observation::Raft(stormglass_engine::raft::RaftPoint::Committed { .. }));
+        let committed = matches!(
+            observation,
+            Observation::Raft(stormglass_engine::raft::RaftPoint::Committed { .. })
+        );
         let late = at.time.since(stormglass_sim::time::Instant::ZERO) >= since;
         if !committed || !late {
             return false;
@@ -210,7 +214,8 @@ fn what_comes_after_something_waits_for_it() {
         Some(name) != leads.map(|(leader, _)| run.name(leader.node))
     });
     let after = &run.history[first.expect("it came first") + 1..];
-    let published = |observation: &Observation| matches!(observation, Observation::Published { .. });
+    let published =
+        |observation: &Observation| matches!(observation, Observation::Published { .. });
     let times = after.iter().filter(|(_, observation)| published(observation)).count();
     assert!(published(&run.fired().1) && times >= 2, "{times}");
     assert_eq!(run.fault().target.0, "worker-1", "the receiver is no worker");

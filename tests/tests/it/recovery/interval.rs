@@ -161,7 +161,8 @@ fn the_next_coordinator_knows_what_was_observed() {
         let outcome = setup(&scenario, seed).recording(|record| record.control_events = true).run();
         assert_holds(&outcome);
         let mut after = outcome.control_events.iter().map(|(_, observation)| observation);
-        let leaders = after.by_ref().filter(|observation| matches!(observation, Observation::Leads { .. }));
+        let leaders =
+            after.by_ref().filter(|observation| matches!(observation, Observation::Leads { .. }));
         assert_eq!(leaders.take(2).count(), 2, "the leader was lost");
         let next = after.find_map(|observation| match observation {
             Observation::IntervalChanged { interval } => Some(interval.as_secs_f64()),

@@ -429,7 +429,8 @@ impl SinkTopics {
         }
         batches.sort_by_key(|(offset, ..)| *offset);
         for (_, part, transaction) in batches {
-            self.write(transaction.id, None, part, topics, transaction.began_at).expect("it has just begun");
+            self.write(transaction.id, None, part, topics, transaction.began_at)
+                .expect("it has just begun");
         }
         for (HostedTransaction { transaction, producer, .. }, saved) in
             self.transactions.iter_mut().zip(saved)

@@ -3,6 +3,7 @@
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use stormglass_api::grouping::java;
 use stormglass_api::ids::{Child, ComponentId, Partition, Root, TaskId};
@@ -21,6 +22,7 @@ use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::trace::difference::{TableDifference, shown_values};
 use stormglass_scenarios::trace::lineage::{Concern, DropReason, Lineage};
 use stormglass_scenarios::trace::{Focus, Trace, TraceEvent};
+use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 /// Number of rows of each sink that the trace of a long run follows.
@@ -62,15 +64,12 @@ pub fn traced(setup: Setup) -> Setup {
 
 /// Repeats a run whose trace is full, and keeps the steps of its wrong, late and first rows, too.
 pub fn complete_trace(setup: &Setup, outcome: &mut RunOutcome) {
-    let Some((trace, full_at)) =
-        outcome.trace.as_deref().and_then(|trace| Some((trace, trace.full_at?)))
-    else {
-        return;
-    };
+    let Some(trace) = outcome.trace.as_deref() else { return };
+    let Some(full_at) = trace.full_at else { return };
     let mut focus = setup.focus.clone();
     focus.records.extend(outcome.late.iter().map(|late| late.root));
     for named in outcome.violations().iter().map(Named::of) {
-        focus.records.extend(named.records.iter().chain(named.tuples.iter().map(|tuple| &tuple.0)));
+        focus.records.extend(named.records.iter().chain(named.tuples.iter().map(|(root, _)| root)));
         focus.values.extend(named.fingerprints);
     }
     let first = outcome.rows.iter().flat_map(|rows| rows.changes.iter().take(TRACED_ROWS));
@@ -179,7 +178,7 @@ impl Named {
                 named.records.extend(first.iter().take(2))
             }
             Finding::Panicked { executing, .. } => {
-                named.records.extend(executing.map(|entry| entry.1))
+                named.records.extend(executing.map(|(_, root)| root))
             }
             Finding::OffsetDiffers { partition, found, expected, .. } => {
                 _ = named
@@ -250,6 +249,20 @@ pub fn is_about_data(violation: &Violation) -> bool {
             ))
 }
 
+/// The starting points from which the lives behind a violation are found.
+#[derive(Default)]
+struct Clues {
+    /// Records that are followed to all their results.
+    records: BTreeSet<Root>,
+    /// Steps that are followed back to their records.
+    results: Vec<usize>,
+    /// Entries that are shown, but not followed.
+    context: Vec<usize>,
+    is_guess: bool,
+    /// Whether earlier records are left out.
+    is_partial: bool,
+}
+
 /// Answers questions about the records of a traced run.
 #[derive(Debug)]
 pub struct LifeFinder<'a> {
@@ -301,19 +314,15 @@ impl<'a> LifeFinder<'a> {
         let mut writes = self.lineage.writes_of(sink, &change.row.values);
         let is_sum = writes.is_empty() || self.lineage.is_aggregating(sink);
         if is_sum {
-            let key = change.row.values.split_last().map_or(&[][..], |split| split.1);
+            let key = change.row.values.split_last().map_or(&[][..], |(_, key)| key);
             writes = self.lineage.steps_of_key(sink, key);
         }
         writes.retain(|at| trace.entries[*at].at <= change.at);
         if !is_sum {
-            let visible = writes.iter().filter(|at| self.lineage.became_visible(**at));
-            let input = visible
-                .clone()
-                .nth(copy)
-                .or(writes.last())
-                .and_then(|at| trace.step(*at))
-                .map(|step| step.input);
-            writes.retain(|at| trace.step(*at).map(|step| step.input) == input);
+            let mut visible = writes.iter().filter(|at| self.lineage.became_visible(**at));
+            let input_of = |at: &usize| trace.step(*at).map(|step| step.input);
+            let input = visible.nth(copy).or(writes.last()).and_then(input_of);
+            writes.retain(|at| input_of(at) == input);
         }
         let (entries, has_more) = self.lineage.ancestors(&writes, MAX_RECORDS);
         self.lives(BTreeSet::new(), entries, has_more, None)
@@ -362,204 +371,163 @@ impl<'a> LifeFinder<'a> {
         if !writes.is_empty() {
             return writes;
         }
-        let by_value = self.by_value.get_or_init(|| {
-            let mut all = BTreeMap::<Value, Vec<usize>>::new();
-            for (index, step) in trace.steps() {
-                let component = trace.topology.component_of(step.task);
-                let values = step
-                    .emitted
-                    .iter()
-                    .flat_map(|tuple| shown_values(&trace.topology, component, &tuple.1));
-                BTreeSet::from_iter(values)
-                    .into_iter()
-                    .for_each(|value| all.entry(value).or_default().push(index));
-            }
-            all
-        });
+        let by_value = self.by_value.get_or_init(|| steps_by_value(trace));
         // Equal numbers alone are chance, if no tuple has any of the row's strings.
-        let mut strings = row
-            .iter()
-            .filter(|value| value.as_str().is_some_and(|text| text.contains(char::is_alphabetic)))
-            .peekable();
-        if strings.peek().is_some() && strings.all(|value| !by_value.contains_key(value)) {
+        let is_word =
+            |value: &&Value| value.as_str().is_some_and(|text| text.contains(char::is_alphabetic));
+        let words = Vec::from_iter(row.iter().filter(is_word));
+        if !words.is_empty() && words.iter().all(|word| !by_value.contains_key(word)) {
             return Vec::new();
         }
+        // A step scores for each value that it shares, and a little more for a rare one.
         let mut scores = BTreeMap::<usize, usize>::new();
-        for steps in
-            row.iter().filter_map(|value| by_value.get(value)).filter(|steps| steps.len() < COMMON)
-        {
-            steps
-                .iter()
-                .for_each(|at| *scores.entry(*at).or_default() += COMMON + COMMON / steps.len());
+        let candidates = row.iter().filter_map(|value| by_value.get(value));
+        for steps in candidates.filter(|steps| steps.len() < COMMON) {
+            for at in steps {
+                *scores.entry(*at).or_default() += COMMON + COMMON / steps.len();
+            }
         }
-        let emits_it = |step: &TaskStep| {
-            let by = trace.topology.component_of(step.task);
-            by.id == component
-                && step
-                    .emitted
-                    .iter()
-                    .any(|tuple| shown_values(&trace.topology, by, &tuple.1).ends_with(row))
+        let emits_row = |step: &TaskStep| {
+            let emitter = trace.topology.component_of(step.task);
+            let mut tuples = step
+                .emitted
+                .iter()
+                .map(|(_, values)| shown_values(&trace.topology, emitter, values));
+            emitter.id == component && tuples.any(|values| values.ends_with(row))
         };
-        scores
-            .iter_mut()
-            .filter(|(at, _)| trace.step(**at).is_some_and(emits_it))
-            .for_each(|score| *score.1 = usize::MAX);
+        for (at, score) in &mut scores {
+            if trace.step(*at).is_some_and(emits_row) {
+                *score = usize::MAX;
+            }
+        }
         let best = scores.values().max().copied();
-        scores
-            .into_iter()
-            .rev()
-            .filter(|score| Some(score.1) == best)
-            .map(|score| score.0)
-            .take(MAX_RECORDS)
-            .collect()
+        scores.retain(|_, score| Some(*score) == best);
+        scores.into_keys().rev().take(MAX_RECORDS).collect()
     }
 
     /// Returns the lives of the records that a violation is about.
     pub fn of_violation(&self, violation: &Violation) -> Lives {
         let (lineage, trace) = (&self.lineage, self.lineage.trace);
-        let Named { mut records, tuples, fingerprints } = Named::of(violation);
-        let earlier =
-            || trace.steps().rev().filter(|(at, _)| trace.entries[*at].at <= violation.at);
-        let (mut results, mut context) = self.steps_of_divergence();
-        let (mut is_guess, mut is_partial) = (false, false);
-        let is_subject = |step: &TaskStep| match &violation.subject {
-            Subject::Component(name) => trace.topology.component_of(step.task).name == name.0,
-            _ => true,
-        };
-        if results.is_empty() {
-            for tuple in tuples {
-                let own = Vec::from_iter(
-                    earlier()
-                        .filter(|(_, other)| {
-                            other.input == tuple && matches!(other.kind, StepKind::Tuple { .. })
-                        })
-                        .map(|entry| entry.0),
-                );
-                records.extend(own.is_empty().then_some(tuple.0));
-                results.extend(own);
-            }
-            for wanted in &fingerprints {
-                let has_key = |step: &TaskStep| {
-                    step.key.is_some() && step.key.as_ref() == trace.values.get(wanted)
-                };
-                results.extend(
-                    earlier()
-                        .filter(|(_, step)| is_subject(step) && has_key(step))
-                        .take(FEW)
-                        .map(|entry| entry.0),
-                );
-                let observed = lineage.observations(Concern::Key(*wanted)).iter().rev();
-                context
-                    .extend(observed.filter(|at| trace.entries[**at].at <= violation.at).take(FEW));
-            }
-            if let Finding::KeyGroupDiffers { group, .. } | Finding::KeyGroupMissing { group, .. } =
-                violation.finding
-            {
-                let group_of = |key: &Vec<Value>| {
-                    trace.topology.groups().group_of(java::deep_hash_code(key.iter()))
-                };
-                let mut keys = BTreeSet::new();
-                let own = earlier().filter(|(_, other)| {
-                    is_subject(other) && other.key.as_ref().map(group_of) == Some(group)
-                });
-                results.extend(
-                    own.filter(|(_, other)| keys.insert(other.key.clone()))
-                        .take(FEW)
-                        .map(|entry| entry.0),
-                );
-            }
-            for table in wrong_tables(trace, self.outcome).iter().take(1) {
-                let rows = table.surplus.first().into_iter().chain(table.missing.first());
-                for (steps, is_cut) in rows.map(|row| self.around_row(table.component, row)) {
-                    context.extend(steps);
-                    is_partial |= is_cut;
-                }
-                is_guess = table.surplus.is_empty();
-            }
+        let named = Named::of(violation);
+        let mut clues = Clues { records: named.records.clone(), ..self.clues_of_divergence() };
+        if clues.results.is_empty() {
+            self.add_named_steps(violation, &named, &mut clues);
+            self.add_wrong_rows(&mut clues);
         }
+        let Clues { mut records, mut results, context, is_guess, is_partial } = clues;
         records.retain(|root| trace.record(*root).is_some());
-        let is_unknown = results.is_empty() && records.is_empty() && context.is_empty();
-        if trace.log.len() <= FEW as u64 && (is_guess || is_unknown) {
+        let has_no_clue = results.is_empty() && records.is_empty() && context.is_empty();
+        let is_input_short = trace.log.len() <= FEW as u64;
+        if is_input_short && (is_guess || has_no_clue) {
             for (partition, log) in (0..).map(Partition).zip(trace.log.partitions.iter()) {
-                records.extend(
-                    (0..log.end_at(violation.at)).map(|offset| Root::new(partition, offset)),
-                );
+                let arrived = 0..log.end_at(violation.at);
+                records.extend(arrived.map(|offset| Root::new(partition, offset)));
             }
-        } else if is_unknown && !is_guess {
-            let own = earlier().filter(|(_, other)| is_subject(other));
-            results.extend(
-                own.filter(|(_, other)| {
-                    matches!(other.kind, StepKind::Read | StepKind::Tuple { .. })
-                })
-                .take(1)
-                .map(|entry| entry.0),
-            );
+        } else if has_no_clue && !is_guess {
+            let is_input = |step: &TaskStep| {
+                is_blamed(trace, violation, step)
+                    && matches!(step.kind, StepKind::Read | StepKind::Tuple { .. })
+            };
+            results.extend(steps_before(trace, violation, is_input).next());
         }
         let (mut steps, has_more) = self.around(&results);
         steps.extend(lineage.descendants(records.iter().copied()).into_iter().chain(context));
         let mut lives = self.lives(records, steps, has_more || is_partial, Some(violation.at));
-        lives.is_guess = (is_guess || is_unknown) && trace.log.len() > FEW as u64;
-        let diverged = trace
-            .divergence
-            .as_ref()
-            .and_then(|divergence| Some(trace.entries[divergence.found?].at));
-        lives.events.retain(|(at, event)| {
-            Some(*at) <= diverged.max(Some(violation.at)) || matches!(event, LifeEvent::Arrived(_))
-        });
+        lives.is_guess = (is_guess || has_no_clue) && !is_input_short;
+        let diverged = trace.divergence.as_ref().and_then(|divergence| divergence.found);
+        let end = diverged.map_or(violation.at, |at| trace.entries[at].at.max(violation.at));
+        lives.events.retain(|(at, event)| *at <= end || matches!(event, LifeEvent::Arrived(_)));
         lives
     }
 
-    /// Returns the steps in which the first difference shows, and the watermarks before them.
-    fn steps_of_divergence(&self) -> (Vec<usize>, Vec<usize>) {
+    /// Adds the steps of the tuples, the keys and the key group that a violation names.
+    fn add_named_steps(&self, violation: &Violation, named: &Named, clues: &mut Clues) {
         let trace = self.lineage.trace;
-        let Some(divergence) = &trace.divergence else { return Default::default() };
+        for &(root, child) in &named.tuples {
+            let steps = Vec::from_iter(steps_before(trace, violation, |step| {
+                step.input == (root, child) && matches!(step.kind, StepKind::Tuple { .. })
+            }));
+            if steps.is_empty() {
+                clues.records.insert(root);
+            }
+            clues.results.extend(steps);
+        }
+        for fingerprint in &named.fingerprints {
+            if let Some(key) = trace.values.get(fingerprint) {
+                let has_key = |step: &TaskStep| {
+                    is_blamed(trace, violation, step) && step.key.as_ref() == Some(key)
+                };
+                clues.results.extend(steps_before(trace, violation, has_key).take(FEW));
+            }
+            let observed = self.lineage.observations(Concern::Key(*fingerprint)).iter().rev();
+            let earlier = observed.filter(|at| trace.entries[**at].at <= violation.at);
+            clues.context.extend(earlier.take(FEW));
+        }
+        if let Finding::KeyGroupDiffers { group, .. } | Finding::KeyGroupMissing { group, .. } =
+            violation.finding
+        {
+            let mut seen = BTreeSet::new();
+            let has_new_key = move |step: &TaskStep| {
+                let Some(key) = &step.key else { return false };
+                is_blamed(trace, violation, step)
+                    && trace.topology.groups().group_of(java::deep_hash_code(key.iter())) == group
+                    && seen.insert(key.clone())
+            };
+            clues.results.extend(steps_before(trace, violation, has_new_key).take(FEW));
+        }
+    }
+
+    /// Adds the steps around one surplus and one missing row of the first wrong table.
+    fn add_wrong_rows(&self, clues: &mut Clues) {
+        let tables = wrong_tables(self.lineage.trace, self.outcome);
+        let Some(table) = tables.first() else { return };
+        for row in table.surplus.first().into_iter().chain(table.missing.first()) {
+            let (steps, has_more) = self.around_row(table.component, row);
+            clues.context.extend(steps);
+            clues.is_partial |= has_more;
+        }
+        clues.is_guess = table.surplus.is_empty();
+    }
+
+    /// Returns the steps in which the first difference shows, and the watermarks before them.
+    fn clues_of_divergence(&self) -> Clues {
+        use StepKind as K;
+        let trace = self.lineage.trace;
+        let mut clues = Clues::default();
+        let Some(divergence) = &trace.divergence else { return clues };
         let found = divergence.found.and_then(|at| trace.step(at));
-        let Some(step) = divergence.expected.as_ref().or(found) else { return Default::default() };
-        let component = trace.topology.component_of(step.task);
-        let until = divergence.found.or(divergence.previous).unwrap_or(0).max(
-            trace
-                .steps()
-                .rfind(|(_, other)| {
-                    (other.generation, other.input.0) == (step.generation, step.input.0)
-                        && matches!(other.kind, StepKind::Mark(_))
-                        && found.is_none()
-                })
-                .map_or(0, |entry| entry.0),
-        );
-        let earlier = || trace.steps().rev().filter(|(at, _)| *at <= until);
-        let key = divergence.differing_key(trace).map(|entry| entry.0).or(step.key.as_deref());
-        let is_data = |other: &TaskStep| {
-            matches!(other.kind, StepKind::Read | StepKind::Tuple { .. } | StepKind::Timer { .. })
-        };
-        let own = earlier().filter(|(_, other)| {
+        let Some(step) = divergence.expected.as_ref().or(found) else { return clues };
+        let mut last = divergence.found.or(divergence.previous).unwrap_or(0);
+        if found.is_none() {
+            // The step is missing, so go on to the last watermark that its record caused.
+            let is_watermark = |other: &TaskStep| {
+                (other.generation, other.input.0) == (step.generation, step.input.0)
+                    && matches!(other.kind, K::Mark(_))
+            };
+            last = last.max(latest_steps(trace, usize::MAX, is_watermark).next().unwrap_or(0));
+        }
+        let key = divergence.differing_key(trace).map(|(key, _)| key).or(step.key.as_deref());
+        let is_of_key = |other: &TaskStep| {
             other.task == step.task
-                && is_data(other)
+                && matches!(other.kind, K::Read | K::Tuple { .. } | K::Timer { .. })
                 && key.is_none_or(|key| other.key.as_deref() == Some(key))
-        });
-        let results = own.take(2).map(|entry| entry.0).chain(divergence.found).collect();
-        let is_about_time = found.is_none_or(|found| found.watermark != step.watermark)
-            || matches!(
-                step.kind,
-                StepKind::Timer { .. } | StepKind::Advance { .. } | StepKind::Mark(_)
-            );
-        let senders =
-            component.inputs.iter().flat_map(|input| trace.topology.component(input.from).tasks());
-        let tasks: BTreeSet<TaskId> =
-            senders.chain([step.task]).filter(|_| is_about_time).collect();
-        let marks = |task| {
-            earlier()
-                .filter(move |(_, other)| {
-                    other.task == task
-                        && match other.kind {
-                            StepKind::Advance { .. } => task == step.task,
-                            StepKind::Mark(_) => true,
-                            _ => false,
-                        }
-                })
-                .take(2)
-                .map(|entry| entry.0)
         };
-        (results, tasks.into_iter().flat_map(marks).collect())
+        clues.results.extend(latest_steps(trace, last, is_of_key).take(2).chain(divergence.found));
+        let is_about_time = found.is_none_or(|found| found.watermark != step.watermark)
+            || matches!(step.kind, K::Timer { .. } | K::Advance { .. } | K::Mark(_));
+        if is_about_time {
+            let inputs = trace.topology.component_of(step.task).inputs.iter();
+            let senders = inputs.flat_map(|input| trace.topology.component(input.from).tasks());
+            for task in BTreeSet::<TaskId>::from_iter(senders.chain([step.task])) {
+                let moves_time = |other: &TaskStep| match other.kind {
+                    K::Advance { .. } => other.task == task && task == step.task,
+                    K::Mark(_) => other.task == task,
+                    _ => false,
+                };
+                clues.context.extend(latest_steps(trace, last, moves_time).take(2));
+            }
+        }
+        clues
     }
 
     /// Adds the arrivals, observations, restarts and faults that belong to some steps. The lives
@@ -588,68 +556,118 @@ impl<'a> LifeFinder<'a> {
         let is_cut_off = entries
             .iter()
             .any(|at| lineage.is_cut_off(*at) || trace.step(*at).is_some_and(is_unsaved));
-        let restart = self
-            .outcome
-            .restarts
-            .iter()
-            .map(|restart| restart.decided())
-            .find(|at| is_cut_off && *at > from);
+        let mut restarts = self.outcome.restarts.iter().map(|restart| restart.decided());
+        let restart = restarts.find(|at| is_cut_off && *at > from);
         let span = from..=until.max(violated.or(restart).unwrap_or(until));
         let nodes = BTreeSet::from_iter(entries.iter().map(|at| trace.entries[*at].node));
-        let tasks =
-            BTreeSet::from_iter(entries.iter().filter_map(|at| Some(trace.step(*at)?.task)));
-        let has_failed_before =
-            |at| self.outcome.restarts.first().is_some_and(|restart| restart.decided() <= at);
-        let control = tasks
-            .into_iter()
-            .map(Concern::Restores)
-            .chain([Concern::Job])
-            .flat_map(|concern| lineage.observations(concern));
-        for (index, entry) in control
-            .map(|at| (*at, &trace.entries[*at]))
-            .filter(|(_, entry)| span.contains(&entry.at))
-        {
-            let TraceEvent::Observed(observation) = entry.event else { continue };
-            let has_touched = match observation {
+        let control = self.control_events(&entries, &nodes, &span, violated.is_some());
+        events.extend(control.into_iter().map(timed));
+        events.extend(self.faults(&nodes, &span, violated.is_some()));
+        Lives { records, has_more, is_guess: false, events: events.into_iter().collect() }
+    }
+
+    /// Returns the observations within `span`, such as restarts, that can have affected `entries`.
+    fn control_events(
+        &self,
+        entries: &BTreeSet<usize>,
+        nodes: &BTreeSet<NodeId>,
+        span: &RangeInclusive<Instant>,
+        is_violated: bool,
+    ) -> Vec<usize> {
+        let (lineage, trace) = (&self.lineage, self.lineage.trace);
+        let (first_restart, faults) = (self.outcome.restarts.first(), &self.outcome.faults);
+        let is_relevant = |index: &usize| {
+            let entry = &trace.entries[*index];
+            let TraceEvent::Observed(observation) = entry.event else { return false };
+            let is_after_restart = first_restart.is_some_and(|first| first.decided() <= entry.at);
+            match observation {
+                _ if !span.contains(&entry.at) => false,
                 Observation::Restored { .. } => false,
-                Observation::Granted { .. } => has_failed_before(entry.at),
+                Observation::Granted { .. } => is_after_restart,
                 Observation::Acking(_) => {
-                    entries.first().is_some_and(|first| *first < index)
-                        && (has_failed_before(entry.at) || lineage.is_rollback(index))
+                    entries.first().is_some_and(|first| first < index)
+                        && (is_after_restart || lineage.is_rollback(*index))
                 }
                 Observation::Stopped { .. }
                 | Observation::Killed { .. }
                 | Observation::StateLost { .. } => true,
                 _ => {
-                    (violated.is_some() || nodes.contains(&entry.node))
-                        && self
-                            .outcome
-                            .faults
-                            .iter()
-                            .any(|fault| fault.at.is_some_and(|at| at <= entry.at))
+                    (is_violated || nodes.contains(&entry.node))
+                        && faults.iter().filter_map(|fault| fault.at).any(|at| at <= entry.at)
                 }
-            };
-            events.extend(has_touched.then(|| timed(index)));
-        }
-        let is_own =
-            |node: &&_| !matches!(self.layout.role_of(**node), Some((Role::Coordinator, _)));
-        let names =
-            BTreeSet::from_iter(nodes.iter().filter(is_own).map(|node| self.layout.name(*node)));
+            }
+        };
+        let tasks =
+            BTreeSet::from_iter(entries.iter().filter_map(|at| Some(trace.step(*at)?.task)));
+        let concerns = tasks.into_iter().map(Concern::Restores).chain([Concern::Job]);
+        let observed = concerns.flat_map(|concern| lineage.observations(concern));
+        observed.copied().filter(is_relevant).collect()
+    }
+
+    /// Returns the faults that caused a restart within `span`, or struck one of `nodes` in it.
+    fn faults(
+        &self,
+        nodes: &BTreeSet<NodeId>,
+        span: &RangeInclusive<Instant>,
+        is_violated: bool,
+    ) -> Vec<(Instant, LifeEvent)> {
+        let is_coordinator =
+            |node| matches!(self.layout.role_of(node), Some((Role::Coordinator, _)));
+        let targets = nodes.iter().filter(|node| !is_coordinator(**node));
+        let targets = BTreeSet::from_iter(targets.map(|node| self.layout.name(*node)));
         let restarts =
             self.outcome.restarts.iter().filter(|restart| span.contains(&restart.decided()));
         let causes = BTreeSet::from_iter(restarts.filter_map(|restart| restart.fault));
-        let tells_all = violated.is_some() && self.outcome.faults.len() <= FEW;
-        for (index, fault) in
-            self.outcome.faults.iter().enumerate().filter(|(_, fault)| fault.took_effect)
-        {
-            let Some(at) = fault.at else { continue };
-            if tells_all
-                || causes.contains(&fault.number)
-                || span.contains(&at) && names.contains(&fault.target.0)
-            {
-                events.insert((at, LifeEvent::Fault(index)));
+        let shows_all = is_violated && self.outcome.faults.len() <= FEW;
+        let mut events = Vec::new();
+        for (index, fault) in self.outcome.faults.iter().enumerate() {
+            let Some(at) = fault.at.filter(|_| fault.took_effect) else { continue };
+            let has_struck = span.contains(&at) && targets.contains(&fault.target.0);
+            if shows_all || has_struck || causes.contains(&fault.number) {
+                events.push((at, LifeEvent::Fault(index)));
             }
         }
-        Lives { records, has_more, is_guess: false, events: events.into_iter().collect() }
+        events
+    }
+}
+
+/// Returns the steps that emitted each value.
+fn steps_by_value(trace: &Trace) -> BTreeMap<Value, Vec<usize>> {
+    let mut by_value = BTreeMap::<Value, Vec<usize>>::new();
+    for (index, step) in trace.steps() {
+        let component = trace.topology.component_of(step.task);
+        let tuples = step.emitted.iter().map(|(_, values)| values);
+        let values = tuples.flat_map(|values| shown_values(&trace.topology, component, values));
+        for value in BTreeSet::from_iter(values) {
+            by_value.entry(value).or_default().push(index);
+        }
+    }
+    by_value
+}
+
+/// Returns the indices of the steps up to the entry `last` that pass a test, latest first.
+fn latest_steps<'a>(
+    trace: &'a Trace,
+    last: usize,
+    mut is_wanted: impl FnMut(&TaskStep) -> bool + 'a,
+) -> impl Iterator<Item = usize> + 'a {
+    trace.steps().rev().filter(move |(at, step)| *at <= last && is_wanted(step)).map(|(at, _)| at)
+}
+
+/// Returns the indices of the steps up to a violation that pass a test, latest first.
+fn steps_before<'a>(
+    trace: &'a Trace,
+    violation: &'a Violation,
+    mut is_wanted: impl FnMut(&TaskStep) -> bool + 'a,
+) -> impl Iterator<Item = usize> + 'a {
+    let earlier = trace.steps().rev().filter(|(at, _)| trace.entries[*at].at <= violation.at);
+    earlier.filter(move |(_, step)| is_wanted(step)).map(|(at, _)| at)
+}
+
+/// Whether a step belongs to the component that a violation blames, if it blames one.
+fn is_blamed(trace: &Trace, violation: &Violation, step: &TaskStep) -> bool {
+    match &violation.subject {
+        Subject::Component(name) => trace.topology.component_of(step.task).name == name.0,
+        _ => true,
     }
 }
