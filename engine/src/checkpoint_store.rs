@@ -10,15 +10,28 @@
 //! it, and copy files to each other on its orders (see `re_replication`). With remote keyed state,
 //! tasks look up rows in files (see `lookups`).
 //!
-//! A cluster can have a single object store instead (see `connectors::s3`).
+//! A cluster can have a single object store instead (see `object_store`).
 
-use alloc::format;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
+use stormglass_api::ids::Generation;
 use stormglass_api::planted::RareEvent;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::lookup::Lookup;
+use stormglass_protocol::message::store::CopyRequest;
+use stormglass_protocol::message::store::{Get, GetDone};
+use stormglass_protocol::message::{Message, not_to};
+use stormglass_protocol::model::assignment::SparedTasks;
+use stormglass_protocol::model::file_names::{CHECKPOINT_DIR, id_of, path_of};
+use stormglass_protocol::model::files::{Discard, FileId, FileReadError, checksum};
+use stormglass_protocol::observation::files::FileEvent;
+use stormglass_protocol::observation::{Observation, Resource};
+use stormglass_protocol::services::fence::Fence;
+use stormglass_protocol::services::read_retry::{RereadResult, SuspectRead};
+use stormglass_protocol::services::replies::Replies;
+use stormglass_protocol::store_client::pipeline::{Upload, packet_count, slice_packet};
 use stormglass_sim::node::{
     ConnId, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane, NodeId,
 };
@@ -26,24 +39,13 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::checkpoint_store::pipeline::{CopyRequest, Upload};
-use crate::cluster::Cluster;
-use crate::connectors::s3::ObjectStore;
-use crate::message::lookup::Lookup;
-use crate::message::{Get, GetDone, Message, not_to};
-use crate::model::assignment::SparedTasks;
-use crate::model::files::{Discard, FileId, FileReadError, checksum};
-use crate::observation::files::FileEvent;
-use crate::observation::{Observation, Resource};
-use crate::protocol::Cx;
-use crate::services::fence::Fence;
-use crate::services::read_retry::{RereadResult, SuspectRead};
-use crate::services::replies::Replies;
+use crate::checkpoint_store::object_store::ObjectStore;
 
 #[doc(hidden)]
 pub mod bugs;
 mod lookups;
-pub mod pipeline;
+#[doc(hidden)] // Only its `bugs` are public.
+pub mod object_store;
 pub(crate) mod pipeline_stage;
 mod re_replication;
 
@@ -54,8 +56,6 @@ use re_replication::{Copies, OutgoingCopy};
 pub(crate) const MAIN: Lane = Lane(0);
 /// Directory of incomplete files.
 const PARTIAL_DIR: &str = "writing/";
-/// Directory of complete files.
-const CHECKPOINT_DIR: &str = "checkpoint/";
 
 /// The store process.
 #[derive(Clone, Debug)]
@@ -106,65 +106,6 @@ enum ListPurpose {
     Partial,
     /// A coordinator's order to discard unreferenced files.
     Discard(ConnId, Arc<Discard>),
-}
-
-/// Returns a file's path on disk. Paths sort by checkpoint. Input files belong to no checkpoint and
-/// have their own directory.
-pub fn path_of(id: FileId) -> FileName {
-    let FileId::Input { lease, partition, number } = id else {
-        return file_name(CHECKPOINT_DIR, id, &[]);
-    };
-    FileName::from(match lease {
-        0 => format!("input/{}-{number:06}", partition.0),
-        _ => format!("input/{}-{lease}-{number:06}", partition.0),
-    })
-}
-
-/// Formats `FOLDER0000000007/g2-a1-t3-0`, followed by each suffix as separator and number. Written
-/// by hand because `format!` is several times slower, and each checkpoint needs many names.
-fn file_name(folder: &str, id: FileId, suffixes: &[(&str, u32)]) -> FileName {
-    let (checkpoint, generation, attempt, task, number) = id.numbers();
-    let mut name = String::with_capacity(64);
-    let mut add = |separator: &str, number: u32, min_digits: usize| {
-        let (mut digits, mut first, mut rest) = ([b'0'; 10], 10, number);
-        while rest > 0 {
-            first -= 1;
-            digits[first] = b'0' + (rest % 10) as u8;
-            rest /= 10;
-        }
-        name.push_str(separator);
-        name.extend(
-            digits[first.min(10 - min_digits)..].iter().map(|digit| char::from(digit & 0x7f)),
-        );
-    };
-    add(folder, checkpoint, 10);
-    let fields = [("/g", generation), ("-a", attempt), ("-t", task.into()), ("-", number)];
-    fields.iter().chain(suffixes).for_each(|(mark, number)| add(mark, *number, 1));
-    FileName::from(name)
-}
-
-/// Parses the path of a complete checkpoint file.
-fn id_of(path: &str) -> Option<FileId> {
-    let mut rest = path.strip_prefix(CHECKPOINT_DIR)?.as_bytes();
-    let mut number = |separator: &str| {
-        rest = rest.strip_prefix(separator.as_bytes())?;
-        let (mut number, mut digits) = (0u64, 0);
-        // A `u32` has no more than ten digits.
-        while let [digit @ b'0'..=b'9', after @ ..] = rest
-            && digits < 10
-        {
-            (number, digits, rest) = (10 * number + u64::from(digit & 15), digits + 1, after);
-        }
-        u32::try_from(number).ok().filter(|_| digits > 0)
-    };
-    let id = FileId::Snapshot {
-        checkpoint: CheckpointId(number("")?),
-        generation: Generation(number("/g")?),
-        attempt: Attempt(number("-a")?),
-        task: TaskId(u16::try_from(number("-t")?).ok()?),
-        number: number("-")?,
-    };
-    rest.is_empty().then_some(id)
 }
 
 impl Store {
@@ -427,9 +368,9 @@ impl Store {
     ) {
         let Get { id, task, generation, .. } = *get;
         let size = self.cluster.store.packet.0;
-        let packets = data.as_ref().map_or(1, |data| pipeline::packet_count(data.size(), size));
+        let packets = data.as_ref().map_or(1, |data| packet_count(data.size(), size));
         for packet in 0..packets {
-            let data = data.as_ref().map(|data| pipeline::slice_packet(data, size, packet));
+            let data = data.as_ref().map(|data| slice_packet(data, size, packet));
             let data = data.map_err(|flaw| *flaw);
             let done = Message::GetDone(Arc::new(GetDone {
                 task,
@@ -482,32 +423,5 @@ fn verify_read(
         Ok(DiskReply::Data(_)) => Err(FileReadError::Rotten),
         Err(DiskError::NotFound) => Err(FileReadError::Missing),
         _ => Err(FileReadError::Unknown),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_path_names_its_file() {
-        for (checkpoint, number, path) in [
-            (7, 0, "0000000007/g2-a0-t65535-0"),
-            (u32::MAX, u32::MAX, "4294967295/g2-a0-t65535-4294967295"),
-        ] {
-            let (checkpoint, task) = (CheckpointId(checkpoint), TaskId(u16::MAX));
-            let id = FileId::Snapshot {
-                checkpoint,
-                generation: Generation(2),
-                attempt: Attempt(0),
-                task,
-                number,
-            };
-            assert_eq!(path_of(id).strip_prefix(CHECKPOINT_DIR), Some(path));
-            assert_eq!(id_of(&path_of(id)), Some(id));
-        }
-        for wrong in ["7/g2-a0-t1-", "7/g2-a0-t1-4294967296", "7/g2-a0-t1-0~1"] {
-            assert_eq!(id_of(&format!("{CHECKPOINT_DIR}{wrong}")), None, "{wrong}");
-        }
     }
 }

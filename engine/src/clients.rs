@@ -4,5 +4,4 @@
 #[doc(hidden)]
 pub mod bugs;
 pub mod operator;
-pub(crate) mod pending_request;
 pub mod query;

@@ -18,24 +18,25 @@ use alloc::sync::Arc;
 use stormglass_api::codec::Decode;
 use stormglass_api::ids::TaskId;
 use stormglass_api::planted::{BugSwitches, RareEvent};
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::{ClientOperation, ClientRequest, Message};
+use stormglass_protocol::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
+use stormglass_protocol::model::command::{ClientRequestId, Command, Request, TransactionProgress};
+use stormglass_protocol::model::state_transaction::{TransactionPhase, TxState};
+use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_protocol::observation::{Observation, RegisterOp};
+use stormglass_protocol::probes::Probe;
+use stormglass_protocol::raft;
+use stormglass_protocol::raft::types::RaftRefusal;
+use stormglass_protocol::raft::{Entry, EntryBody, RaftSnapshot};
 use stormglass_sim::node::{Event, NodeId};
 
-use crate::cluster::Cluster;
 use crate::coordinator::env::{Env, Job, MetadataLog};
 use crate::coordinator::leader::Leader;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::coordinator::metadata_replica::ReplicaOutput;
 use crate::coordinator::reads::{PendingReads, ReadTarget};
-use crate::message::{ClientOperation, ClientRequest, Message};
-use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
-use crate::model::command::{ClientRequestId, Command, Request, TransactionProgress};
-use crate::model::state_transaction::{TransactionPhase, TxState};
-use crate::names::Probe;
-use crate::observation::acking::AckingEvent;
-use crate::observation::{Observation, RegisterOp};
-use crate::protocol::Cx;
-use crate::raft::types::RaftRefusal;
-use crate::raft::{self, Entry, EntryBody, RaftSnapshot};
 
 #[doc(hidden)]
 pub mod bugs;

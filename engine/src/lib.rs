@@ -1,4 +1,4 @@
-//! The stream processor: topologies on a cluster that fails, with exactly-once effects.
+//! The runtime of the stream processor: topologies on a cluster that fails, with exactly-once effects.
 //!
 //! A [`Node`](node::Node) is one process of the cluster: coordinator, supervisor, worker, broker,
 //! store or receiver. Each is a state machine without I/O that acts only through the
@@ -11,7 +11,8 @@
 //! * **Decisions are pure.** What the coordinator decides is a function of facts, with table tests
 //!   of its own; what it must not forget changes by replicated commands alone.
 //! * **Processes know no checker.** They report what they do as
-//!   [`Observation`](observation::Observation)s, and do not know who receives them.
+//!   [`Observation`](stormglass_protocol::observation::Observation)s, and do not know who receives
+//!   them.
 //! * **Assertions state what a process knows of itself.** They hold under every fault, so they
 //!   never test unvalidated input from the network or the disk, and they leave the effects of
 //!   planted bugs to the checkers. A failed one breaks the run.
@@ -21,39 +22,25 @@
 //!
 //! # Modules
 //!
-//! * Processes: [`coordinator`] with [`raft`], [`supervisor`], [`worker`], [`checkpoint_store`] and
-//!   [`clients`]. [`node`] is any of them, and [`services`] has their building blocks.
-//! * Inside a worker: `task` runs a component, whose state a [`state_backend`] keeps.
-//! * Fault tolerance: the [`recovery`] mechanisms, Storm's [`acker`], Trident's [`micro_batches`],
-//!   and Flink's failover [`regions`].
-//! * External systems: the API for a [`connector`], and the shipped [`connectors`].
-//! * Shared by all: [`cluster`] (members and settings), [`protocol`], [`model`], [`message`], the
-//!   [`wire`] format, [`observation`], and the [`names`] of probes.
+//! * Processes: [`coordinator`], [`supervisor`], [`worker`], [`checkpoint_store`] and [`clients`].
+//!   [`node`] is any of them, or the service of a connector.
+//! * Inside a worker: `task` runs a component, whose state a [`state_backend`] keeps. Workers send
+//!   each other messages in the [`wire`] format.
+//! * Fault tolerance: the [`recovery`] mechanisms, and Storm's [`acker`].
+//!
+//! Jobs are written against [`stormglass_api`]. Messages, settings and the traits of connectors are
+//! in [`stormglass_protocol`]. The runtime knows no connector by name.
 #![no_std]
 extern crate alloc;
-// Derived code refers to this crate by name.
-extern crate self as stormglass_engine;
 #[cfg(test)]
 extern crate std;
 
 pub mod acker;
 pub mod checkpoint_store;
 pub mod clients;
-pub mod cluster;
-pub mod connector;
-pub mod connectors;
 pub mod coordinator;
-pub mod message;
-pub mod micro_batches;
-pub mod model;
-pub mod names;
 pub mod node;
-pub mod observation;
-pub mod protocol;
-pub mod raft;
 pub mod recovery;
-pub mod regions;
-pub mod services;
 pub mod state_backend;
 pub mod supervisor;
 #[doc(hidden)] // Only its `bugs` are public.

@@ -3,17 +3,16 @@
 use alloc::boxed::Box;
 use core::any::Any;
 
+use stormglass_protocol::connector::ServiceProcess;
+use stormglass_protocol::host::{ClusterProtocol, Cx, WorkerImage};
+use stormglass_protocol::message::Message;
+use stormglass_protocol::services::directory::InDirectory;
 use stormglass_sim::node::{Event, Lane, Process};
 
 use crate::checkpoint_store::Store;
 use crate::clients::operator::Client;
 use crate::clients::query::QueryClient;
-use crate::connector::ServiceProcess;
-use crate::connectors::hdfs::writer::FileWriter;
 use crate::coordinator::Coordinator;
-use crate::message::Message;
-use crate::protocol::{ClusterProtocol, Cx, WorkerImage};
-use crate::services::directory::InDirectory;
 use crate::supervisor::Supervisor;
 use crate::worker::Worker;
 
@@ -32,8 +31,6 @@ pub enum Node {
     Client(Client),
     /// Reads keyed state.
     Query(Box<QueryClient>),
-    /// Appends the input to files.
-    Writer(Box<FileWriter>),
     /// Simulates an external system.
     Service(Box<dyn ServiceProcess>),
 }
@@ -65,7 +62,6 @@ impl Process for Node {
             Node::Coordinator(coordinator) => coordinator.on_event(event, cx),
             Node::Supervisor(supervisor) => supervisor.on_event(event, cx),
             Node::Worker(worker) => worker.on_event(event, cx),
-            Node::Writer(writer) => writer.on_event(event, cx),
             Node::Store(store) => store.on_event(event, cx),
             Node::Service(process) => process.on_event(event, cx),
             Node::Client(client) => client.on_event(event, cx),

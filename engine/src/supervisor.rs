@@ -2,13 +2,12 @@
 
 use alloc::sync::Arc;
 
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::host::{Cx, WorkerImage};
+use stormglass_protocol::message::Message;
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::node::{Event, Exit, Lane};
 use stormglass_sim::time::{Instant, Span};
-
-use crate::cluster::Cluster;
-use crate::message::Message;
-use crate::names::Probe;
-use crate::protocol::{Cx, WorkerImage};
 
 #[doc(hidden)]
 pub mod bugs;

@@ -7,9 +7,8 @@
 //! * Data: `inputs` receives batches, `source`, `bolt` or `sink` processes them, `emitter` is the
 //!   context of user code, and `outbox` routes and sends. `manual_acks` holds tuples until a bolt
 //!   acks them, `lookups` until a service has answered, and `meter` counts the work of user code.
-//! * State: `states` holds it, `state_prefetch` fetches remote rows, and `foreign_state` reads
-//!   those of other components. `snapshot_upload` and `restore` reach the stores through
-//!   `store_client`.
+//! * State: `states` holds it, and reads that of other components. `snapshot_upload` writes it to
+//!   the stores, and `restore` reads it back.
 //! * Changelogs: `changelog_progress` and `local_changelog` outlive a generation with the task.
 //! * `timer_tokens` encodes the purpose of each timer.
 
@@ -18,7 +17,6 @@ pub(crate) mod bolt;
 pub mod bugs;
 pub(crate) mod changelog_progress;
 pub(crate) mod emitter;
-pub(crate) mod foreign_state;
 pub(crate) mod inputs;
 pub(crate) mod links;
 pub(crate) mod local_changelog;
@@ -31,7 +29,5 @@ pub(crate) mod runtime;
 pub(crate) mod sink;
 pub(crate) mod snapshot_upload;
 pub(crate) mod source;
-pub(crate) mod state_prefetch;
 pub(crate) mod states;
-pub(crate) mod store_client;
 pub(crate) mod timer_tokens;

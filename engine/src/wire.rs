@@ -10,7 +10,6 @@
 
 pub mod frame;
 pub mod message;
-pub mod settings;
 #[cfg(test)]
 mod tests;
 pub mod thrift;

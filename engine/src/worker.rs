@@ -1,7 +1,7 @@
 //! The worker: a process that runs tasks.
 //!
 //! Lane 0 is the worker's main thread; each task runs on the lane with its own number. A worker
-//! holds the tasks of one generation at a time, and the [regions](crate::regions) that this has
+//! holds the tasks of one generation at a time, and the [regions](stormglass_protocol::cluster::regions) that this has
 //! spared. When a service rejects it as stale, it asks the coordinator. If it has no tasks in the
 //! current generation it exits, and the supervisor restarts it.
 
@@ -11,27 +11,29 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{Addressee, Attempt, Generation, TaskId};
 use stormglass_api::time::progress::{AlignedPartition, PartitionTime};
 use stormglass_api::value::Value;
+use stormglass_protocol::cluster::control::Scheduler;
+use stormglass_protocol::cluster::{Cluster, ReplacementSettings};
+use stormglass_protocol::connector::client::{ClientEvent, ClientLinks};
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::service::{ClientId, Envelope};
+use stormglass_protocol::message::{Credit, Deployment, Message, not_to, to};
+use stormglass_protocol::model::assignment::{Assignment, SparedTasks};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::probes::{Probe, Site};
+use stormglass_protocol::raft::Term;
+use stormglass_protocol::services::link::Link;
+use stormglass_protocol::store_client::Stores;
 use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use crate::cluster::{Cluster, ReplacementSettings};
-use crate::connector::client::ClientEvent;
 use crate::coordinator::rebalance::LoadCounter;
-use crate::coordinator::schedule::Scheduler;
-use crate::message::service::{ClientId, Envelope};
-use crate::message::{Credit, Deployment, Message, not_to, to};
-use crate::model::assignment::{Assignment, SparedTasks};
-use crate::names::{Probe, Site};
-use crate::observation::Observation;
-use crate::protocol::Cx;
-use crate::raft::Term;
 use crate::recovery::acking;
-use crate::task::links::{Env, Failed, Link, Links, TaskLocation};
+use crate::task::links::{Env, Failed, Links, TaskLocation};
 use crate::task::runtime::Role;
-use crate::task::store_client::Stores;
+use crate::task::states::foreign;
 use crate::task::timer_tokens::Token;
-use crate::task::{foreign_state, meter, timer_tokens};
+use crate::task::{meter, timer_tokens};
 
 #[doc(hidden)]
 pub mod bugs;
@@ -254,7 +256,7 @@ impl Worker {
                 Message::Leader { term } => self.on_leader(from, term, cx),
                 Message::Query(query) => self.on_query(from, &query, cx),
                 Message::QueryReply { number, generation, row } => {
-                    let task = foreign_state::querying_task(number);
+                    let task = foreign::querying_task(number);
                     self.with_task(task, self.generation(), cx, |task, env| {
                         task.on_query_reply(number, generation, row, env);
                         Ok(())
@@ -288,7 +290,11 @@ impl Worker {
             Event::Received { conn, message: Message::SlowDown(request), .. } => {
                 if let Some(at) = self.region_answered_on(conn) {
                     let region = &mut self.regions[at];
-                    region.links.stores.on_throttled(&request, region.generation, cx);
+                    region.links.stores.on_throttled(
+                        &request,
+                        timer_tokens::resend(region.generation),
+                        cx,
+                    );
                 }
             }
             Event::Received { message, .. } | Event::Posted { message } => {
@@ -359,7 +365,7 @@ impl Worker {
         let Some(index) = self.region_of(conn) else { return };
         let region = &mut self.regions[index];
         if let Some(at) = region.links.client_index(conn) {
-            let (client, _) = region.links.clients.remove(at);
+            let (client, _) = region.links.clients.open.remove(at);
             return self.on_client_event(client, ClientEvent::Disconnected { from: peer }, cx);
         }
         let generation = region.generation;
@@ -386,7 +392,7 @@ impl Worker {
 
     fn on_client_event(&mut self, client: ClientId, event: ClientEvent<'_>, cx: &mut Cx) {
         self.with_task(client.task, client.generation, cx, |task, env| {
-            match env.links.has_failed(client) {
+            match env.links.clients.failed.contains(&client) {
                 true => Ok(()),
                 false if client.is_changelog => task.on_changelog_event(event, env),
                 false => task.on_client_event(event, env),
@@ -676,8 +682,7 @@ impl Worker {
         let links = Links {
             peers,
             stores: Stores::connect(&self.cluster, cx),
-            clients: Vec::new(),
-            failed_clients: Vec::new(),
+            clients: ClientLinks::default(),
         };
         self.regions.push(Region {
             assignment: assignment.clone(),

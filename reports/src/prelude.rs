@@ -52,7 +52,7 @@
 //! assert_eq!(registry.get("wide").unwrap().build().unwrap().tasks(), 3);
 //! ```
 //!
-//! Less common items are in [`stormglass::engine`](stormglass_engine) and
+//! Less common items are in [`stormglass::api`](stormglass_api) and
 //! [`stormglass::scenarios`](stormglass_scenarios).
 
 pub use stormglass_api::component::csv::RecordLayout;

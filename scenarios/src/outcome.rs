@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
-use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_multilang::ChildJournal;
+use stormglass_protocol::observation::{AbortReason, Observation, Suspicion};
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

@@ -21,14 +21,13 @@ use std::sync::Arc;
 
 use cluster::{JobRole, ProcessFile, SimulatedCluster};
 use limits::Limits;
-use stormglass_engine::connectors;
-use stormglass_engine::connectors::kafka::joined::PublishedTopic;
 use stormglass_engine::node::Node;
-use stormglass_engine::observation::Observation;
 use stormglass_format::budget::{Name, service_log};
 use stormglass_format::plan::Fork;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::UnknownRecovery;
+use stormglass_protocol::cluster::joins::PublishedTopic;
+use stormglass_protocol::observation::Observation;
 use stormglass_runner::trial::ForkableRun;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
@@ -36,8 +35,7 @@ use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::{Ended, World};
 use topology_run::TopologyRun;
 
-use crate::checkers::finding::Invariant;
-use crate::checkers::finding::{Finding, Subject, UserText, Violation};
+use crate::checkers::finding::{Finding, Invariant, Subject, UserText, Violation};
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::observer::RunObserver;
 use crate::observer::queue_reader::QueueReader;
@@ -158,7 +156,11 @@ impl Run {
                     .iter()
                     .map(|node| ProcessFile::new(&layouts[writer], *node, &log))
                     .collect();
-                layouts[writer - 1].read_topic(brokers.clone(), upstream.duration);
+                layouts[writer - 1].read_topic(
+                    topology.service(service).clone(),
+                    brokers.clone(),
+                    upstream.duration,
+                );
                 // Rare events are those of the world, and must end in time for the writer.
                 jobs[writer].plan.rare_events.clone_from(&rare_events);
             }
@@ -476,7 +478,7 @@ impl Run {
         let users_service = setup.topology.services().iter().find(|service| {
             let nodes = self.layout().service_nodes(&service.name);
             setup.scenario.cluster.services.contains_key(service.name.as_str())
-                && connectors::KINDS.iter().all(|shipped| shipped.name != service.kind)
+                && stormglass_connectors::KINDS.iter().all(|shipped| shipped.name != service.kind)
                 && process.is_some_and(|process| nodes.contains(&process))
         });
         let (subject, finding) = match (observer.panicked_task, users_service) {

@@ -40,7 +40,7 @@ const EXCLUDED: &[&str] = &[
     "benches",
     "examples",
     "bugs",
-    "api/harness",
+    "api/src/harness",
     "explain",
     "sql/src/syntax",
     "sql/src/upgrade",

@@ -27,7 +27,7 @@ use stormglass_api::value::Value;
 use stormglass_embedded::store::Redb;
 use stormglass_engine::state_backend::CheckpointMarker;
 use stormglass_engine::state_backend::log::{Log, ReplayTarget, recover};
-use stormglass_engine::state_backend::snapshot::{Increment, Snapshot};
+use stormglass_protocol::model::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
 mod clock;

@@ -3,12 +3,12 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Partition, Root, TaskId};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::acking::AckingEvent;
 
 use super::Acker;
 use super::pending::PendingRecords;
 use crate::acker::bugs;
-use crate::observation::Observation;
-use crate::observation::acking::AckingEvent;
 use crate::task::links::Env;
 
 /// Acking state of a source task.

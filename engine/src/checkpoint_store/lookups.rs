@@ -7,16 +7,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::state_backend::file_rows::FileRows;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::lookup::{Lookup, LookupOutcome, LookupResponse};
+use stormglass_protocol::model::files::{FileId, FileReadError};
+use stormglass_protocol::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
-
-use crate::message::Message;
-use crate::message::lookup::{Lookup, LookupOutcome, LookupResponse};
-use crate::model::files::{FileId, FileReadError};
-use crate::protocol::Cx;
-use crate::services::replies::Replies;
 
 const MAIN: Lane = Lane(0);
 /// CPU time to serve a lookup.

@@ -7,17 +7,20 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::store::PutPacket;
+use stormglass_protocol::model::assignment::SparedTasks;
+use stormglass_protocol::model::file_names::path_of;
+use stormglass_protocol::model::file_names::{CHECKPOINT_DIR, file_name, id_of};
+use stormglass_protocol::model::files::Replicas;
+use stormglass_protocol::probes::Site;
+use stormglass_protocol::store_client::pipeline::WriteId;
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket, FileName};
 use stormglass_sim::sorted::SortedMap;
 
-use super::{MAIN, PARTIAL_DIR, Store, path_of};
+use super::{MAIN, PARTIAL_DIR, Store};
 use crate::checkpoint_store::bugs;
-use crate::checkpoint_store::pipeline::{PutPacket, WriteId};
-use crate::message::Message;
-use crate::model::assignment::SparedTasks;
-use crate::model::files::Replicas;
-use crate::names::Site;
-use crate::protocol::Cx;
 
 /// Files that are being written.
 #[derive(Clone, Debug, Default)]
@@ -87,7 +90,7 @@ impl PipelineWrites {
 
 /// Returns the path of an incomplete file.
 pub(crate) fn partial_path((id, pipeline): WriteId) -> FileName {
-    super::file_name(PARTIAL_DIR, id, &[("~", pipeline)])
+    file_name(PARTIAL_DIR, id, &[("~", pipeline)])
 }
 
 impl Store {
@@ -203,7 +206,7 @@ impl Store {
             DiskStep::Sync => {
                 let (from, to) = (partial_path(name), path_of(name.0));
                 assert!(
-                    !to.starts_with(super::CHECKPOINT_DIR) || super::id_of(&to) == Some(name.0),
+                    !to.starts_with(CHECKPOINT_DIR) || id_of(&to) == Some(name.0),
                     "a discard can tell a file's id from its name"
                 );
                 let rename = cx.disk(MAIN, DiskOp::Rename { from, to });

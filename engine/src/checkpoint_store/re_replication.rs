@@ -4,13 +4,12 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::services::replies::Replies;
+use stormglass_protocol::store_client::pipeline::{Upload, WriteId};
 use stormglass_sim::node::ConnId;
 use stormglass_sim::sorted::SortedMap;
-
-use crate::checkpoint_store::pipeline::{Upload, WriteId};
-use crate::message::Message;
-use crate::protocol::Cx;
-use crate::services::replies::Replies;
 
 /// Copies in progress.
 #[derive(Clone, Debug, Default)]

@@ -4,14 +4,13 @@
 
 use alloc::sync::Arc;
 
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::{ClientOperation, ClientRequest, Message};
+use stormglass_protocol::observation::{Observation, OperationId, RegisterOp};
+use stormglass_protocol::services::pending_request::{PendingRequest, TimerOutcome};
 use stormglass_sim::node::Event;
 use stormglass_sim::time::{Instant, Span};
-
-use super::pending_request::{PendingRequest, TimerOutcome};
-use crate::cluster::Cluster;
-use crate::message::{ClientOperation, ClientRequest, Message};
-use crate::observation::{Observation, OperationId, RegisterOp};
-use crate::protocol::Cx;
 
 /// Operations that a client performs.
 #[derive(Clone, Debug)]

@@ -17,17 +17,17 @@ use stormglass_api::state_table::Key;
 use stormglass_api::topology::Topology;
 use stormglass_api::value;
 use stormglass_api::value::Value;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::query::Query;
+use stormglass_protocol::message::{ClientOperation, ClientRequest, Message, not_to};
+use stormglass_protocol::model::assignment::Assignment;
+use stormglass_protocol::observation::{Observation, OperationId};
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::node::{Event, Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::clients::bugs;
-use crate::cluster::Cluster;
-use crate::message::query::Query;
-use crate::message::{ClientOperation, ClientRequest, Message, not_to};
-use crate::model::assignment::Assignment;
-use crate::names::Probe;
-use crate::observation::{Observation, OperationId};
-use crate::protocol::Cx;
 
 const MAIN: Lane = Lane(0);
 /// Time without a reply after which a request is retried.

@@ -4,21 +4,21 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use stormglass_protocol::message::store::CopyRequest;
+use stormglass_protocol::message::{Message, not_to};
+use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
+use stormglass_protocol::model::command::Command;
+use stormglass_protocol::model::files::{Discard, FileId, FileRef};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::files::FileEvent;
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::node::{ConnId, NodeId};
 use stormglass_sim::time::Instant;
 
 use super::env::Env;
 use super::metadata::Metadata;
-use crate::checkpoint_store::pipeline::CopyRequest;
 use crate::coordinator::bugs;
 use crate::coordinator::file_copies::{RepairAction, ReplicationMonitor};
-use crate::message::{Message, not_to};
-use crate::model::checkpoint::CompletedCheckpoint;
-use crate::model::command::Command;
-use crate::model::files::{Discard, FileId, FileRef};
-use crate::names::Probe;
-use crate::observation::Observation;
-use crate::observation::files::FileEvent;
 use crate::recovery::CoordinatorRecovery;
 
 /// Bit that distinguishes the pipeline numbers of copies from those of writers.

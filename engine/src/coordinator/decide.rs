@@ -2,13 +2,13 @@
 
 use alloc::vec::Vec;
 
+use stormglass_protocol::cluster::ControlSettings;
+use stormglass_protocol::cluster::control::Scheduler;
+use stormglass_protocol::observation::Suspicion;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::detector::Heartbeats;
-use super::schedule::Scheduler;
-use crate::cluster::ControlSettings;
-use crate::observation::Suspicion;
 
 /// Stage of the current generation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

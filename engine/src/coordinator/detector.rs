@@ -18,69 +18,13 @@
 use alloc::collections::VecDeque;
 
 use stormglass_api::planted::PlantedBug;
+use stormglass_protocol::cluster::control::Detector;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::coordinator::bugs;
 
 #[cfg(test)]
 mod tests;
-
-/// Kind and parameters of a failure detector.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Detector {
-    /// Suspects a process after a fixed time without a heartbeat.
-    Fixed { timeout: Span },
-    /// Suspects a process when its silence is improbably long.
-    Phi {
-        /// Phi at which a process is suspected, in thousandths. Must exceed 301: half of all
-        /// intervals are longer than the mean, and `log10(2)` is 0.301.
-        threshold_milli: u32,
-        /// Number of intervals in the history; at least 2.
-        window: u16,
-        /// Lower bound of the standard deviation, which regular heartbeats would make zero.
-        min_deviation: Span,
-        /// Delay that is always tolerated, for garbage collection or congestion.
-        acceptable_pause: Span,
-        /// Initial estimate of the interval; should be the interval at which heartbeats are sent.
-        first_estimate: Span,
-    },
-}
-
-impl Detector {
-    /// Returns this detector, adjusted for processes that send heartbeats at the longer `interval`.
-    pub(crate) fn for_interval(&self, interval: Span) -> Detector {
-        match *self {
-            Detector::Fixed { timeout } => Detector::Fixed { timeout: timeout + interval },
-            Detector::Phi { threshold_milli, window, min_deviation, acceptable_pause, .. } => {
-                let first_estimate = interval;
-                Detector::Phi {
-                    threshold_milli,
-                    window,
-                    min_deviation,
-                    acceptable_pause,
-                    first_estimate,
-                }
-            }
-        }
-    }
-
-    /// Returns a message for the user if the parameters are invalid.
-    pub fn validation_error(&self) -> Option<&'static str> {
-        match *self {
-            Detector::Fixed { timeout } if timeout.is_zero() => {
-                Some("a timeout of zero suspects everybody at once")
-            }
-            Detector::Phi { threshold_milli: 0..=301, .. } => {
-                Some("a phi up to 0.301 suspects every process between two heartbeats")
-            }
-            Detector::Phi { window: 0 | 1, .. } => Some("a window needs at least 2 intervals"),
-            Detector::Phi { first_estimate: first, .. } if first.is_zero() => {
-                Some("the first interval must be longer than zero")
-            }
-            _ => None,
-        }
-    }
-}
 
 /// Cap on a recorded interval: one day, in nanoseconds. Keeps the sums of squares in range.
 const MAX_INTERVAL: u64 = 24 * 3_600 * 1_000_000_000;

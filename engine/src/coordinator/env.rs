@@ -7,6 +7,13 @@ use alloc::vec::Vec;
 use stormglass_api::codec::Decode;
 use stormglass_api::ids::{CheckpointId, Generation};
 use stormglass_api::topology::Component;
+use stormglass_protocol::cluster::{CheckpointSettings, Cluster};
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::model::command::{ClientRequestId, Command, Request};
+use stormglass_protocol::model::files::{Discard, FileId};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Lane, NodeId, TimerId};
 use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
@@ -15,14 +22,7 @@ use super::decide::Stage;
 use super::interval::{self, IntervalDecision};
 use super::metadata::Metadata;
 use super::survivors::Survivors;
-use crate::cluster::{CheckpointSettings, Cluster};
 use crate::coordinator::metadata_replica::Replica;
-use crate::message::Message;
-use crate::model::command::{ClientRequestId, Command, Request};
-use crate::model::files::{Discard, FileId};
-use crate::observation::Observation;
-use crate::protocol::Cx;
-use crate::services::replies::Replies;
 
 const MAIN: Lane = Lane(0);
 

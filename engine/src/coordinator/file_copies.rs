@@ -13,11 +13,10 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::CheckpointId;
+use stormglass_protocol::model::files::{FileId, FileRef, Replicas};
+use stormglass_protocol::store_client::pipeline::preferred_stores;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
-
-use crate::checkpoint_store::pipeline::preferred_stores;
-use crate::model::files::{FileId, FileRef, Replicas};
 
 /// Base timeout of a copy; one second per megabyte is added.
 const COPY_TIMEOUT: Span = Span::secs(30);

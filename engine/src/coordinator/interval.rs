@@ -19,25 +19,12 @@
 //! the next leader has them too. The interval follows from them, except for the hysteresis.
 
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_sim::settings::Settings;
+use stormglass_protocol::cluster::control::Adaptive;
 use stormglass_sim::time::Span;
-use stormglass_sim::units::Share;
 
 pub mod formulas;
 #[cfg(test)]
 mod tests;
-
-/// Adaptation of the checkpoint interval to the failures and costs observed during the run.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
-pub struct Adaptive {
-    /// Shortest interval.
-    pub min: Span,
-    /// Longest interval.
-    pub max: Span,
-    /// Minimum relative change of the interval. Changes up to this share are ignored.
-    #[setting(default = Share::percent(10))]
-    pub hysteresis: Share,
-}
 
 /// Exponentially weighted failure count and running time.
 ///

@@ -12,21 +12,23 @@ use alloc::vec::Vec;
 use stormglass_api::codec::{Decode, Encode, Reader, Sink};
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, Partition};
 use stormglass_api::planted::BugSwitches;
+use stormglass_protocol::model::assignment::Assignment;
+use stormglass_protocol::model::checkpoint::{
+    CheckpointKind, CompletedCheckpoint, InitialSavepoint,
+};
+use stormglass_protocol::model::command::JobFailures;
+use stormglass_protocol::model::command::{
+    Answer, Command, GenerationEnd, LeaderAndIsr, PlacementGoal, Request, TransactionProgress,
+};
+use stormglass_protocol::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
+use stormglass_protocol::model::state_transaction::{TransactionPhase, TxState};
+use stormglass_protocol::observation::RegisterOp;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 use super::interval::FailureHistory;
-use super::restart::JobFailures;
 use crate::coordinator::bugs;
-use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
-use crate::model::command::{
-    Answer, Command, GenerationEnd, LeaderAndIsr, PlacementGoal, Request, TransactionProgress,
-};
-use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use crate::model::state_transaction::{TransactionPhase, TxState};
-use crate::observation::RegisterOp;
 
 /// Result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]

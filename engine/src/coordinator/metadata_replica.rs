@@ -9,25 +9,28 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::planted::BugSwitches;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::model::frame::FrameEncoder;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::probes::Probe;
+use stormglass_protocol::raft;
+use stormglass_protocol::raft::{
+    Entry, Index, Membership, PersistId, Raft, RaftOutput, RaftPoint, RaftRefusal, RaftSnapshot,
+    RaftWrite, ReplicaId, Term, storage,
+};
+use stormglass_protocol::services::atomic_replace::{
+    FileReplacement, ReplacementCheck, ReplacementProgress,
+};
+use stormglass_protocol::services::read_retry::{RereadResult, SuspectRead};
 use stormglass_sim::node::{
     DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane, NodeId, TimerId,
 };
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::cluster::Cluster;
 use crate::coordinator::env::TimerKind;
-use crate::message::Message;
-use crate::model::frame::FrameEncoder;
-use crate::names::Probe;
-use crate::observation::Observation;
-use crate::protocol::Cx;
-use crate::raft::{
-    self, Entry, Index, Membership, PersistId, Raft, RaftOutput, RaftPoint, RaftRefusal,
-    RaftSnapshot, RaftWrite, ReplicaId, Term, storage,
-};
-use crate::services::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
-use crate::services::read_retry::{RereadResult, SuspectRead};
 
 const MAIN: Lane = Lane(0);
 /// Minimum idle time after which the last frame of the log is sealed, at the next event. Longer
@@ -113,7 +116,8 @@ impl Replica {
     /// Starts reading the log.
     pub fn start(&mut self, cx: &mut Cx) {
         let watched = cx.bugs_are_watched();
-        let enabled = crate::raft::bugs::ALL.iter().copied().filter(|bug| cx.bug_is_on(*bug));
+        let enabled =
+            stormglass_protocol::raft::bugs::ALL.iter().copied().filter(|bug| cx.bug_is_on(*bug));
         self.switches = BugSwitches::new(enabled).with_reports_all(watched);
         self.recovery_ticket = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
     }

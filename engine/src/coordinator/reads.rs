@@ -1,11 +1,11 @@
 //! Linearizable reads that wait for Raft's confirmation.
 
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
 use super::env::MetadataLog;
-use crate::message::Message;
-use crate::protocol::Cx;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct PendingReads {

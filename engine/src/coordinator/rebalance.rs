@@ -9,12 +9,13 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, TaskId};
+use stormglass_protocol::cluster::control::RebalanceSettings;
+use stormglass_protocol::model::assignment::{LoadReport, TaskLoad};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::schedule::Executor;
-use crate::model::assignment::{LoadReport, TaskLoad};
 
 #[cfg(test)]
 mod tests;
@@ -180,21 +181,6 @@ fn scaled_rate(count: u64, unit: u64, elapsed: Span) -> u64 {
     let wide = u128::from(count) * u128::from(unit);
     let rate = wide.checked_div(u128::from(elapsed.as_nanos())).unwrap_or(0);
     u64::try_from(rate).unwrap_or(u64::MAX)
-}
-
-/// Conditions under which uneven load triggers a new assignment.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct RebalanceSettings {
-    /// Load that the most loaded worker must exceed, in per mille of the mean. Below
-    /// [`load::TRIGGER_PERMILLE`](super::schedule::load::TRIGGER_PERMILLE) the scheduler moves
-    /// nothing.
-    pub threshold_permille: u32,
-    /// Minimum load of the most loaded worker, in per mille of a core. An idle cluster is not
-    /// rebalanced.
-    pub busy_permille: u32,
-    /// Minimum time since the last reassignment of any cause. Load while catching up is not
-    /// representative.
-    pub cool_down: Span,
 }
 
 /// Inputs of [`decide`].

@@ -16,9 +16,9 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
 use stormglass_api::topology::Topology;
+use stormglass_protocol::cluster::control::Scheduler;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::ascending;
-use stormglass_sim::units::Names;
 
 use crate::coordinator::schedule::request::integer_divided;
 
@@ -31,22 +31,6 @@ mod slot_sharing;
 mod tests;
 
 pub use request::{Edge, Executor, ScheduleRequest, interleaved};
-
-/// Strategy for placing executors on workers.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "a scheduler", plural = "schedulers")]
-pub enum Scheduler {
-    /// Storm's `EvenScheduler`.
-    Even,
-    /// Storm's `DefaultScheduler`.
-    Default,
-    /// Places executors that exchange tuples on the same worker, or else on the same machine.
-    Local,
-    /// Places executors by measured load.
-    Load,
-    /// Flink's slot sharing: the tasks with the same index in all components share a worker.
-    SlotSharing,
-}
 
 /// Places every executor; returns the worker of each task, from task 1.
 ///

@@ -1,15 +1,14 @@
-//! The leader's view of the [regions](crate::regions) that a restart can spare.
+//! The leader's view of the [regions](stormglass_protocol::cluster::regions) that a restart can spare.
 
 use alloc::sync::Arc;
 
 use stormglass_api::ids::TaskId;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::model::assignment::{Assignment, SparedTasks};
+use stormglass_protocol::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
-
-use crate::cluster::Cluster;
-use crate::model::assignment::{Assignment, SparedTasks};
-use crate::observation::Observation;
-use crate::protocol::Cx;
 
 /// Tasks that need no restart. Always empty in a job with one region.
 #[derive(Clone, Debug, Default)]

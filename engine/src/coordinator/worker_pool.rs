@@ -5,6 +5,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, TaskId};
+use stormglass_protocol::cluster::control::Scheduler;
+use stormglass_protocol::model::assignment::Assignment;
+use stormglass_protocol::model::command::GenerationEnd;
+use stormglass_protocol::observation::{Observation, Suspicion};
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
@@ -13,12 +18,8 @@ use super::decide::{Rebalance, SlotFacts, Stage};
 use super::detector::Heartbeats;
 use super::env::{Env, MetadataLog};
 use super::rebalance::{self, LoadMeter};
-use super::schedule::{self, Scheduler};
+use super::schedule;
 use crate::coordinator::bugs;
-use crate::model::assignment::Assignment;
-use crate::model::command::GenerationEnd;
-use crate::names::Probe;
-use crate::observation::{Observation, Suspicion};
 use crate::supervisor;
 
 /// State of all slots and supervisors, and of a pending rebalance.

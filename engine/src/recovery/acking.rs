@@ -2,6 +2,12 @@
 //! checkpoint tuples.
 
 use stormglass_api::ids::{CheckpointId, Root};
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::connector::sink::SinkProgress;
+use stormglass_protocol::message::acking::{Ack, Offsets, OffsetsRequest};
+use stormglass_protocol::message::fetch::Records;
+use stormglass_protocol::message::{Data, Deployment, Message, not_to};
+use stormglass_protocol::model::snapshot::Snapshot;
 use stormglass_sim::time::Span;
 
 use alloc::boxed::Box;
@@ -9,13 +15,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::stateful_bolts::bolt_commit::StepExecutor;
-use crate::cluster::Cluster;
-use crate::connector::sink::SinkProgress;
-use crate::message::acking::{Ack, Offsets, OffsetsRequest};
-use crate::message::fetch::Records;
-use crate::message::{Data, Deployment, Message, not_to};
 use crate::recovery::interface::{TaskRecovery, Woken};
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::FileDownload;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};

@@ -8,7 +8,7 @@
 //! first to arrive counts. Sources depend on timing, so a source replica that comes second restarts
 //! from the position of the first. When a worker is lost, the other replicas are already running.
 //!
-//! This is the task half; [Kafka](crate::connectors::kafka) stores the topics. The
+//! This is the task half; a service like Kafka stores the topics. The
 //! coordinator has no part in this mechanism.
 
 use alloc::boxed::Box;
@@ -17,18 +17,18 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
-use stormglass_sim::time::Span;
-
-use crate::message::topics::{
+use stormglass_protocol::message::topics::{
     ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
-use crate::message::{Data, Deployment, Message};
-use crate::model::sink_output::TransactionRecords;
-use crate::names::Site;
-use crate::observation::Observation;
-use crate::observation::acking::AckingEvent;
+use stormglass_protocol::message::{Data, Deployment, Message};
+use stormglass_protocol::model::sink_output::TransactionRecords;
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_protocol::probes::Site;
+use stormglass_sim::time::Span;
+
 use crate::recovery::interface::{TaskRecovery, Woken};
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::changelog_progress::ChangelogProgress;
 use crate::task::links::{Env, Failed};
 use crate::task::local_changelog::{self, LocalChangelog};

@@ -6,18 +6,18 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_protocol::connector::sink::SinkProgress;
+use stormglass_protocol::message::fetch::Records;
+use stormglass_protocol::message::topics::TopicRead;
+use stormglass_protocol::message::{Data, Deployment, Message};
+use stormglass_protocol::model::assignment::Assignment;
+use stormglass_protocol::model::checkpoint::{Barrier, CheckpointKind};
+use stormglass_protocol::model::command::{ClientRequestId, Request};
+use stormglass_protocol::model::files::FileId;
+use stormglass_protocol::model::snapshot::Snapshot;
 
-use crate::connector::sink::SinkProgress;
 use crate::coordinator::env::Env as CoordinatorEnv;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
-use crate::message::fetch::Records;
-use crate::message::topics::TopicRead;
-use crate::message::{Data, Deployment, Message};
-use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{Barrier, CheckpointKind};
-use crate::model::command::{ClientRequestId, Request};
-use crate::model::files::FileId;
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::runtime::TaskRuntime;
 use crate::task::timer_tokens::Token;

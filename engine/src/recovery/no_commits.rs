@@ -10,12 +10,12 @@
 
 use alloc::boxed::Box;
 
+use stormglass_protocol::message::Message;
+use stormglass_protocol::model::command::Request;
 use stormglass_sim::time::Span;
 
 use crate::coordinator::env::{Env, TimerKind};
 use crate::coordinator::metadata::ApplyResult;
-use crate::message::Message;
-use crate::model::command::Request;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
 const REPLACE_TIMER: u64 = TimerKind::Covered.token();

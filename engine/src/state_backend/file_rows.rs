@@ -4,9 +4,8 @@ use alloc::collections::BTreeMap;
 
 use stormglass_api::state_table::delta::for_each_row;
 use stormglass_api::state_table::rows::GroupedKey;
+use stormglass_protocol::model::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
-
-use super::snapshot::Snapshot;
 
 /// Encoded rows of a checkpoint file. `None` is a tombstone for a row of an earlier file.
 #[derive(Clone, Debug, Default)]

@@ -13,18 +13,18 @@ use stormglass_api::topology::stream::Stream;
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::tuple::{Head, MessageId, Tuple};
 use stormglass_api::value::Value;
+use stormglass_protocol::message::Data;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::step::{StepKind, tuple_step};
 use stormglass_sim::time::{Instant, Span};
 
-use crate::message::Data;
-use crate::observation::Observation;
-use crate::observation::step::{StepKind, tuple_step};
 use crate::task::emitter::Emitter;
-use crate::task::foreign_state::ForeignReads;
 use crate::task::inputs::Inputs;
 use crate::task::links::{Env, Failed};
 use crate::task::lookups::TaskLookups;
 use crate::task::outbox::Outbox;
 use crate::task::states::States;
+use crate::task::states::foreign::ForeignReads;
 use crate::task::{bugs, timer_tokens};
 
 /// Runtime state of a bolt task.

@@ -43,8 +43,6 @@ stormglass_api::planted_bugs! {
         "a sink ignores back-pressure from the receiver",
     CREDITS_HELD_BACK = "credits-held-back" from "like FLINK-16641":
         "credits for a worker wait with a batch that itself waits for credit",
-    BACKLOG_OVERTAKEN = "backlog-overtaken" from "STORM-996":
-        "a small message overtakes larger ones that wait for a connection with a full buffer",
     OPEN_BATCH_LEFT_BEHIND = "open-batch-left-behind"
         from "an unaligned checkpoint without the buffer that is being filled":
         "a barrier overtakes the batch that is being filled, whose tuples are neither before the \
@@ -82,12 +80,6 @@ stormglass_api::planted_bugs! {
         "a restored source has forgotten the highest event time of its partitions",
     END_OF_INPUT_MISSED = "end-of-input-missed" from "a bounded input without a last watermark":
         "a source does not report the end of its input, and the last windows stay open",
-    UPLOAD_NOT_COMPLETED = "upload-not-completed" from "a writer that never closes its stream":
-        "a task acknowledges a checkpoint when an object store has all parts of its file, and does \
-         not complete the upload",
-    REFUSED_REQUEST_FORGOTTEN = "refused-request-forgotten"
-        from "a `503 Slow Down` without a retry":
-        "a task forgets a request that an object store refused because there were too many",
     OUTDATED_ROWS_READ = "outdated-rows-read" from "an LSM tree with an old list of files":
         "with remote state, a task reads rows from the files that it has read first, though newer \
          ones have other versions",

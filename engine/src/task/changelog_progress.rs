@@ -5,10 +5,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Root;
+use stormglass_protocol::message::Data;
+use stormglass_protocol::message::topics::{InboxOffset, TaskIncarnation, TaskTransaction};
+use stormglass_protocol::model::sink_output::TransactionRecords;
 
-use crate::message::Data;
-use crate::message::topics::{InboxOffset, TaskIncarnation, TaskTransaction};
-use crate::model::sink_output::TransactionRecords;
 use crate::task::local_changelog::LocalChangelog;
 
 /// Transactional progress of a task. Survives a change of generation together with the task.

@@ -20,6 +20,10 @@ use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::tuple::{Head, MessageId};
 use stormglass_api::value::Value;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_protocol::observation::detail::Detail;
+use stormglass_protocol::observation::step::{HeldUse, StepKind, TaskStep, copy_state};
 use stormglass_sim::time::Instant;
 
 use super::links::{Env, Failed};
@@ -27,10 +31,6 @@ use super::manual_acks::HeldTuple;
 use super::meter::outer_size;
 use super::outbox::{EmitOptions, Outbox};
 use crate::acker::TreeVerdict;
-use crate::observation::Observation;
-use crate::observation::acking::AckingEvent;
-use crate::observation::detail::Detail;
-use crate::observation::step::{HeldUse, StepKind, TaskStep, copy_state};
 use crate::task::bugs;
 
 /// Context in which a task executes its inputs, one at a time.

@@ -1,81 +1,26 @@
 //! A worker's connections, and the environment in which its tasks run.
 
-use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem::discriminant;
 
-use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
-use stormglass_sim::node::{ConnId, Lane, NodeId, WriteError};
+use stormglass_api::ids::{Attempt, CheckpointId, Generation, ServiceId, TaskId};
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::connector::client::{ClientLinks, ServiceClient};
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::service::ClientId;
+use stormglass_protocol::model::assignment::Assignment;
+use stormglass_protocol::observation::detail::Detail;
+use stormglass_protocol::observation::{CheckpointStep, Observation};
+use stormglass_protocol::probes::Site;
+use stormglass_protocol::services::link::Link;
+use stormglass_protocol::store_client::Stores;
+use stormglass_sim::node::{ConnId, Lane, NodeId};
 use stormglass_sim::time::Span;
 
-use super::store_client::Stores;
-use crate::cluster::Cluster;
 use crate::coordinator::rebalance::LoadCounter;
-use crate::message::service::ClientId;
-use crate::message::{Credit, Message};
-use crate::model::assignment::Assignment;
-use crate::names::Site;
-use crate::observation::detail::Detail;
-use crate::observation::{CheckpointStep, Observation};
-use crate::protocol::Cx;
-use crate::task::bugs;
-
-/// An outgoing connection, with a backlog of messages that did not fit into its buffer.
-#[derive(Clone, Debug)]
-pub(crate) struct Link {
-    pub(crate) node: NodeId,
-    pub(crate) conn: Option<ConnId>,
-    pub(crate) is_open: bool,
-    backlog: VecDeque<Message>,
-    /// Credits to piggyback on the next data message.
-    pub(crate) pending_credits: Vec<Credit>,
-}
-
-impl Link {
-    pub(crate) fn connect(node: NodeId, cx: &mut Cx) -> Self {
-        let conn = Some(cx.connect(node));
-        let (backlog, riding) = (VecDeque::new(), Vec::new());
-        Link { node, conn, is_open: false, backlog, pending_credits: riding }
-    }
-
-    /// Reconnects after a lost connection, and drops the backlog.
-    pub(crate) fn reconnect(&mut self, cx: &mut Cx) {
-        self.backlog.clear();
-        self.is_open = false;
-        self.conn = Some(cx.connect(self.node));
-    }
-
-    /// Closes the connection.
-    pub(crate) fn close(&mut self, cx: &mut Cx) {
-        self.is_open = false;
-        if let Some(conn) = self.conn.take() {
-            cx.close(conn);
-        }
-    }
-
-    /// Writes a message, or queues it until the buffer has room. Without a connection the message
-    /// is dropped; the sender learns of that from the connection's close event.
-    pub(crate) fn send(&mut self, message: Message, cx: &mut Cx) {
-        let Some(conn) = self.conn else { return };
-        if !self.backlog.is_empty() && !cx.bug(bugs::BACKLOG_OVERTAKEN) {
-            return self.backlog.push_back(message);
-        }
-        if let Err(WriteError::Full(message)) = cx.write(conn, message) {
-            self.backlog.push_back(message);
-        }
-    }
-
-    /// Writes the backlog until the buffer is full.
-    pub(crate) fn drain(&mut self, cx: &mut Cx) {
-        let Some(conn) = self.conn else { return };
-        while let Some(message) = self.backlog.pop_front() {
-            if let Err(WriteError::Full(message)) = cx.write(conn, message) {
-                return self.backlog.push_front(message);
-            }
-        }
-    }
-}
+use crate::task::timer_tokens;
 
 /// All connections of one generation.
 #[derive(Clone, Debug)]
@@ -83,28 +28,21 @@ pub(crate) struct Links {
     /// Links to the other workers of this generation.
     pub(crate) peers: Vec<Link>,
     pub(crate) stores: Stores,
-    /// Connections of tasks to services. A lost one is removed.
-    pub(crate) clients: Vec<(ClientId, Link)>,
-    /// Clients that have failed the job.
-    pub(crate) failed_clients: Vec<ClientId>,
+    pub(crate) clients: ClientLinks,
 }
 
 impl Links {
     /// Returns the link that owns a connection.
     pub(crate) fn find(&mut self, conn: ConnId) -> Option<&mut Link> {
         let stores = &mut self.stores.links;
-        let clients = self.clients.iter_mut().map(|(_, link)| link);
+        let clients = self.clients.open.iter_mut().map(|(_, link)| link);
         let mut all = self.peers.iter_mut().chain(stores).chain(clients);
         all.find(|link| link.conn == Some(conn))
     }
 
     /// Returns the index in `clients` of a connection.
     pub(crate) fn client_index(&self, conn: ConnId) -> Option<usize> {
-        self.clients.iter().position(|(_, link)| link.conn == Some(conn))
-    }
-
-    pub(crate) fn has_failed(&self, client: ClientId) -> bool {
-        self.failed_clients.contains(&client)
+        self.clients.open.iter().position(|(_, link)| link.conn == Some(conn))
     }
 
     pub(crate) fn all_open(&self) -> bool {
@@ -113,13 +51,13 @@ impl Links {
 
     /// Whether all connections that cannot be reopened within a generation still exist.
     pub(crate) fn is_intact(&self) -> bool {
-        self.failed_clients.is_empty() && self.peers.iter().all(|link| link.conn.is_some())
+        self.clients.failed.is_empty() && self.peers.iter().all(|link| link.conn.is_some())
     }
 
     /// Closes all connections.
     pub(crate) fn close(&mut self, cx: &mut Cx) {
         // In the order in which they were opened.
-        let clients = self.clients.iter_mut().map(|(_, link)| link);
+        let clients = self.clients.open.iter_mut().map(|(_, link)| link);
         for link in self.peers.iter_mut().chain(&mut self.stores.links).chain(clients) {
             link.close(cx);
         }
@@ -302,3 +240,37 @@ pub(crate) fn tuples_per_slice(cpu_each: Span, max: u32) -> u32 {
 
 /// Marks that a user's spout or bolt returned an error, so that the worker must exit.
 pub(crate) struct Failed;
+
+impl<'b> Env<'_, 'b> {
+    pub(crate) fn service_client(
+        &mut self,
+        task: TaskId,
+        service: ServiceId,
+    ) -> ServiceClient<'_, 'b> {
+        self.client(task, Some(service), false)
+    }
+
+    /// Returns the client of a source task. That of a spout without a service reaches no process.
+    pub(crate) fn source_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
+        self.client(task, self.cluster.topology.component_of(task).service, false)
+    }
+
+    pub(crate) fn changelog_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
+        self.client(task, self.cluster.changelog_service(), true)
+    }
+
+    fn client(
+        &mut self,
+        task: TaskId,
+        service: Option<ServiceId>,
+        is_changelog: bool,
+    ) -> ServiceClient<'_, 'b> {
+        let cluster = self.cluster;
+        let nodes = service.map_or(&[][..], |service| &cluster.services[service.index()]);
+        self.flush_observations();
+        let id =
+            ClientId { task, generation: self.generation, lane: self.lane(task), is_changelog };
+        let (cx, links, control) = (&mut *self.cx, &mut self.links.clients, &mut *self.control);
+        ServiceClient { id, nodes, cx, cluster, links, control, timer_token: timer_tokens::client }
+    }
+}

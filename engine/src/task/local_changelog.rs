@@ -14,16 +14,16 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::TaskId;
+use stormglass_protocol::cluster::Backend;
+use stormglass_protocol::message::topics::{InboxOffset, TopicState};
+use stormglass_protocol::model::changelog::Changelog;
+use stormglass_protocol::model::frame::{FrameEncoder, read_frame};
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::{DiskOp, FileName};
 use stormglass_sim::payload::Payload;
 
-use crate::message::topics::{InboxOffset, TopicState};
-use crate::model::frame::{FrameEncoder, read_frame};
-use crate::names::Probe;
-use crate::state_backend::Backend;
-use crate::state_backend::changelog::Changelog;
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::Env;
 
 mod embedded;

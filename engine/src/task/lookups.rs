@@ -1,4 +1,4 @@
-//! Drives the [`AsyncLookup`] of a bolt's service. See [`lookup`](crate::connector::lookup).
+//! Drives the [`AsyncLookup`] of a bolt's service. See [`lookup`](stormglass_protocol::connector::lookup).
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -10,16 +10,16 @@ use stormglass_api::ids::{ServiceId, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_api::topology::stream::{Stream, TableAccess};
 use stormglass_api::tuple::{MessageId, Tuple};
-
-use super::foreign_state::ForeignRows;
-use super::inputs::Inputs;
-use super::links::Env;
-use crate::connector::BoundConnector;
-use crate::connector::client::ClientEvent;
-use crate::connector::lookup::{
+use stormglass_protocol::connector::BoundConnector;
+use stormglass_protocol::connector::client::ClientEvent;
+use stormglass_protocol::connector::lookup::{
     AsyncLookup, LookupContext, LookupSetup, PendingLookup, SentLookups,
 };
-use crate::message::Data;
+use stormglass_protocol::message::Data;
+
+use super::inputs::Inputs;
+use super::links::Env;
+use crate::task::states::foreign::ForeignRows;
 
 /// The look-ups of one bolt task in one generation.
 #[derive(Clone, Debug)]

@@ -2,9 +2,8 @@
 
 use stormglass_api::ids::TaskId;
 use stormglass_api::value::Value;
+use stormglass_protocol::host::Cx;
 use stormglass_sim::node::Work;
-
-use crate::protocol::Cx;
 
 /// Real memory per tuple in addition to its values: its head, and the checkers' records.
 const TUPLE_BYTES: u64 = 160;

@@ -10,6 +10,11 @@ use stormglass_api::planted::RareEvent;
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_api::tuple::{Batch, Head, OpenBatch};
 use stormglass_api::value::Value;
+use stormglass_protocol::message::acking::Ack;
+use stormglass_protocol::message::{Data, Message};
+use stormglass_protocol::model::checkpoint::Barrier;
+use stormglass_protocol::observation::{CheckpointStep, Observation};
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -17,11 +22,6 @@ use super::links::{Env, TaskLocation, tuples_per_slice};
 use super::manual_acks::HeldTuples;
 use super::meter::Meter;
 use crate::acker::edge_id;
-use crate::message::acking::Ack;
-use crate::message::{Data, Message};
-use crate::model::checkpoint::Barrier;
-use crate::names::Probe;
-use crate::observation::{CheckpointStep, Observation};
 use crate::task::{bugs, timer_tokens};
 
 mod firing;

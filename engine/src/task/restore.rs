@@ -10,16 +10,17 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{Partition, Root, TaskId};
 use stormglass_api::state_table::insert_group;
 use stormglass_api::state_table::operator::repartition;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::store::Get;
+use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
+use stormglass_protocol::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
+use stormglass_protocol::model::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::ascending;
 use stormglass_sim::time::{Instant, Span};
 
 use super::links::Env;
 use super::source::state::SourceState;
-use crate::message::{Get, Message};
-use crate::model::checkpoint::CompletedCheckpoint;
-use crate::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::bugs;
 
 #[derive(Clone, Debug)]

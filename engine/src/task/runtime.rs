@@ -6,6 +6,13 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::state_table::Key;
 use stormglass_api::topology::ComponentKind;
 use stormglass_api::value::Value;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::model::checkpoint::Barrier;
+use stormglass_protocol::model::files::{FileId, FileReadError};
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_protocol::observation::{AbortReason, Observation};
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::payload::Payload;
 
 use super::bolt::BoltTask;
@@ -19,13 +26,6 @@ use super::snapshot_upload::SnapshotUploads;
 use super::source::Source;
 use super::states::States;
 use super::states::remote::RemoteState;
-use crate::message::Message;
-use crate::model::checkpoint::Barrier;
-use crate::model::files::{FileId, FileReadError};
-use crate::names::Probe;
-use crate::observation::acking::AckingEvent;
-use crate::observation::{AbortReason, Observation};
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::changelog_progress::ChangelogProgress;
 
 /// The part of a task on which a recovery mechanism operates.

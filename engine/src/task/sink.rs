@@ -9,18 +9,18 @@ use alloc::sync::Arc;
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::Delivery;
 use stormglass_api::tuple::Head;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::connector::client::ClientEvent;
+use stormglass_protocol::connector::sink::SinkProgress;
+use stormglass_protocol::message::{Data, Message};
+use stormglass_protocol::model::checkpoint::Barrier;
+use stormglass_protocol::model::sink_output::{SinkOutput, TransactionRecords};
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::probes::Probe;
 
 use super::inputs::Inputs;
 use super::links::Env;
-use crate::cluster::Cluster;
-use crate::connector::client::ClientEvent;
-use crate::connector::sink::SinkProgress;
-use crate::message::{Data, Message};
-use crate::model::checkpoint::Barrier;
-use crate::model::sink_output::{SinkOutput, TransactionRecords};
-use crate::names::Probe;
-use crate::observation::Observation;
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::bugs;
 use crate::task::links::Failed;
 

@@ -6,15 +6,16 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::planted::RareEvent;
+use stormglass_protocol::cluster::Backend;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::model::checkpoint::Barrier;
+use stormglass_protocol::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::observation::{AbortReason, CheckpointStep};
+use stormglass_protocol::probes::{Probe, Site};
 
 use super::links::Env;
-use crate::message::Message;
-use crate::model::checkpoint::Barrier;
-use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use crate::names::{Probe, Site};
-use crate::observation::{AbortReason, CheckpointStep};
-use crate::state_backend::snapshot::Snapshot;
-use crate::state_backend::{Backend, MAX_MEMORY_STATE_BYTES};
+use crate::state_backend::MAX_MEMORY_STATE_BYTES;
 
 /// A task's unacknowledged snapshots, and the acknowledged ones on which increments may build.
 #[derive(Clone, Debug)]

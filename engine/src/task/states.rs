@@ -12,16 +12,16 @@ use stormglass_api::time::BEGINNING;
 use stormglass_api::time::clock::WatermarkValve;
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
+use stormglass_protocol::cluster::Backend;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::model::checkpoint::{Barrier, CompletedCheckpoint};
+use stormglass_protocol::model::snapshot::{Increment, Snapshot};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::step::{SnapshotScope, TaskStep};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::payload::Payload;
 
 use super::links::Env;
-use crate::cluster::Cluster;
-use crate::model::checkpoint::{Barrier, CompletedCheckpoint};
-use crate::observation::Observation;
-use crate::observation::step::{SnapshotScope, TaskStep};
-use crate::state_backend::Backend;
-use crate::state_backend::snapshot::{Increment, Snapshot};
 use crate::task::bugs;
 use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::backing::Backing;
@@ -29,8 +29,10 @@ use crate::task::states::key_groups::{empty_keyed_state, observe_groups};
 use crate::task::states::remote::RemoteState;
 
 pub(crate) mod backing;
+pub(crate) mod foreign;
 mod key_groups;
 pub(crate) mod local;
+pub(crate) mod prefetch;
 pub(crate) mod remote;
 mod row_cache;
 

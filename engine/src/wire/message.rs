@@ -37,12 +37,12 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
 use stormglass_api::tuple::{Batch, Head, OpenBatch};
 use stormglass_api::value::Value;
+use stormglass_protocol::message::acking::Acks;
+use stormglass_protocol::message::{Credit, Data, Message};
+use stormglass_protocol::model::checkpoint::Barrier;
 use stormglass_sim::node::Lane;
 use stormglass_sim::time::Instant;
 
-use crate::message::acking::Acks;
-use crate::message::{Credit, Data, Message};
-use crate::model::checkpoint::Barrier;
 use crate::wire::thrift::ThriftType::{Binary, Bool, Double, I16, I32, I64, List, Struct};
 use crate::wire::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol, skip, write_stop};
 

@@ -6,14 +6,14 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId, Tree};
 use stormglass_api::tuple::{Head, OpenBatch};
 use stormglass_api::value::Value;
+use stormglass_protocol::cluster::wire::{Compression, WireFault, WireProtocol, WireSettings};
+use stormglass_protocol::message::acking::{Ack, Acks};
+use stormglass_protocol::message::{Credit, Data, Message};
+use stormglass_protocol::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind};
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::time::Instant;
 
 use super::frame::{self, FrameId};
-use super::settings::{Compression, WireFault, WireProtocol, WireSettings};
-use crate::message::acking::{Ack, Acks};
-use crate::message::{Credit, Data, Message};
-use crate::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind};
 
 const FROM: NodeId = NodeId::new(3, 1);
 const KEY: [u8; 32] = [9; 32];

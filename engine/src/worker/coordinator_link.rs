@@ -3,13 +3,13 @@
 use alloc::sync::Arc;
 
 use stormglass_api::planted::RareEvent;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::raft::Term;
+use stormglass_protocol::services::link::Link;
 use stormglass_sim::node::NodeId;
 
-use crate::message::Message;
-use crate::observation::Observation;
-use crate::protocol::Cx;
-use crate::raft::Term;
-use crate::task::links::Link;
 use crate::task::timer_tokens;
 use crate::worker::{MAIN, RECONNECT_DELAY, Worker, bugs};
 

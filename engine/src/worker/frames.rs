@@ -3,18 +3,18 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::cluster::wire::WireFault;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::wire::WireEvent;
 use stormglass_sim::node::{ConnId, Lane, Message as _, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::cluster::Cluster;
-use crate::message::Message;
-use crate::observation::Observation;
-use crate::observation::wire::WireEvent;
-use crate::protocol::Cx;
 use crate::task::links::Env;
 use crate::wire::frame::{self, FrameId};
-use crate::wire::settings::WireFault;
 use crate::worker::bugs;
 
 /// Receiver state of a connection that carries frames.

@@ -10,14 +10,14 @@ use alloc::sync::Arc;
 use stormglass_api::grouping::java;
 use stormglass_api::value;
 use stormglass_api::value::Value;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::query::Query;
+use stormglass_protocol::observation::{Observation, OperationId};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
 use super::{MAIN, Worker};
-use crate::message::Message;
-use crate::message::query::Query;
-use crate::observation::{Observation, OperationId};
-use crate::protocol::Cx;
 
 /// CPU time per query.
 const QUERY_CPU: Span = Span::micros(5);

@@ -1,12 +1,13 @@
 //! Handling of the stores' replies in a worker.
 
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::{Message, not_to};
+use stormglass_protocol::model::files::Replicas;
+use stormglass_protocol::store_client::UploadStatus;
+
 use super::Worker;
 use super::task_driver::Task;
-use crate::message::{Message, not_to};
-use crate::model::files::Replicas;
-use crate::protocol::Cx;
 use crate::task::links::Env;
-use crate::task::store_client::UploadStatus;
 
 impl Worker {
     pub(crate) fn on_store_message(&mut self, message: Message, cx: &mut Cx) {

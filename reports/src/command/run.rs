@@ -15,9 +15,8 @@ use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 
-use crate::{files, shell};
-use crate::cli::values;
 use crate::cli::script::ScriptArgs;
+use crate::cli::values;
 use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
 use crate::export::OutputArgs;
@@ -25,6 +24,7 @@ use crate::page::{Terminal, printable};
 use crate::stderr::note;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
+use crate::{files, shell};
 
 /// Arguments of `run`.
 #[derive(Clone, Debug, Args)]

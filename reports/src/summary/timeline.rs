@@ -29,10 +29,10 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::acking::AckingEvent;
-use stormglass_engine::raft::RaftPoint;
 use stormglass_format::scenario::Role;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_protocol::raft::RaftPoint;
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;

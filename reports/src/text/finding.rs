@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use stormglass_engine::observation::RegisterOp;
+use stormglass_protocol::observation::RegisterOp;
 use stormglass_scenarios::checkers::finding::{Finding, MessageTemplate, RegisterCall};
 use stormglass_sim::node::NodeId;
 

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::observation::{AbortReason, Suspicion};
 use stormglass_format::budget::{DestroyedCopy, LossProof, quorum};
 use stormglass_format::scenario::Role;
+use stormglass_protocol::observation::{AbortReason, Suspicion};
 use stormglass_scenarios::checkers::pending::{
     CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun,
 };

@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use stormglass_engine::coordinator::restart::RestartStrategy;
+use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::time::Span;
 use stormglass_sql::{FlinkVersion, flink_duration};
 

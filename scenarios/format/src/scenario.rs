@@ -41,17 +41,17 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::cluster::{
+use stormglass_connectors::cassandra::model::settings::TableSettings;
+use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
+use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
+use stormglass_connectors::rabbitmq::model::settings::QueueSettings;
+use stormglass_protocol::cluster::control::RestartStrategy;
+use stormglass_protocol::cluster::wire::WireSettings;
+use stormglass_protocol::cluster::{
     AckingSettings, ChangelogSettings, CheckpointSettings, FlowSettings, MicroBatchSettings,
     ReceiverSettings, ReplaySettings, ReplicationSettings, StoreSettings,
 };
-use stormglass_engine::connectors::cassandra::model::settings::TableSettings;
-use stormglass_engine::connectors::hdfs::name_node::GrowingFileSettings;
-use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
-use stormglass_engine::connectors::rabbitmq::model::settings::QueueSettings;
-use stormglass_engine::coordinator::restart::RestartStrategy;
-use stormglass_engine::micro_batches::spouts::SpoutKind;
-use stormglass_engine::wire::settings::WireSettings;
+use stormglass_protocol::micro_batches::spouts::SpoutKind;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::{

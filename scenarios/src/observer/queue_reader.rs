@@ -6,9 +6,9 @@ use std::sync::Arc;
 use stormglass_api::component::Record;
 use stormglass_api::ids::{Child, Root};
 use stormglass_api::topology::Topology;
-use stormglass_engine::connector::sink::SinkBatch;
-use stormglass_engine::connectors::kafka::joined::PublishedTopic;
-use stormglass_engine::message::Message;
+use stormglass_protocol::cluster::joins::PublishedTopic;
+use stormglass_protocol::connector::sink::SinkBatch;
+use stormglass_protocol::message::Message;
 use stormglass_sim::time::Instant;
 
 use crate::oracle::dataflow::queue_broker_of;

@@ -24,7 +24,7 @@ use stormglass_api::log::{InputLog, PartitionLog};
 use stormglass_api::state::cell::CellKind;
 use stormglass_api::topology::{Component, ComponentKind, SourceKind};
 use stormglass_api::value::Value;
-use stormglass_engine::observation::Observation;
+use stormglass_protocol::observation::Observation;
 use stormglass_sim::hash;
 
 use crate::checkers::checker::Findings;

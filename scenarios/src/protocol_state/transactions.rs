@@ -5,8 +5,8 @@ use crate::spared::SparedHistory;
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, Root, TaskId};
-use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Phase;
+use stormglass_protocol::observation::Observation;
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
 type TransactionKey = (TaskId, Generation, CheckpointId);

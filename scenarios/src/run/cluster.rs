@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use stormglass_api::log::{InputLog, PartitionEnd};
-use stormglass_engine::checkpoint_store;
 use stormglass_engine::coordinator::metadata::Metadata;
-use stormglass_engine::model::files::{FileRef, checksum};
 use stormglass_engine::node::Node;
 use stormglass_format::scenario::Role;
+use stormglass_protocol::model::file_names::path_of;
+use stormglass_protocol::model::files::{FileRef, checksum};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::payload::Payload;
@@ -245,7 +245,7 @@ impl SimulatedCluster {
 
     /// Returns the intact copies of a checkpoint file, as the stores would read them.
     pub(super) fn intact_copies(&self, file: &FileRef) -> impl Iterator<Item = Payload> {
-        let (path, expected) = (checkpoint_store::path_of(file.id), file.checksum);
+        let (path, expected) = (path_of(file.id), file.checksum);
         let stores = self.layout.iter_nodes(Role::Store);
         let copies = stores.filter_map(move |at| self.world.cached_file(at.machine, &path));
         copies.filter(move |copy| checksum(copy) == expected)

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
-use stormglass_engine::names::Probe;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Threshold;
+use stormglass_protocol::probes::Probe;
 
 use super::cluster::SimulatedCluster;
 use super::inspect::{self, load, loss_proofs};

@@ -1,10 +1,10 @@
 //! Injects the faults of a plan into the world, and tracks their effects.
 
-use stormglass_engine::message::Message;
-use stormglass_engine::message::console::{ConsoleMessage, ConsoleRequest, DebeziumFault};
 use stormglass_format::budget::Name;
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{ActionKind, Harm, ProtocolPhases, ProtocolRole};
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::console::{CaptureFault, ConsoleMessage, ConsoleRequest};
 use stormglass_sim::fault::{ArmedId, Fault};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -406,13 +406,13 @@ const fn console_request(action: &PlannedAction) -> Option<ConsoleRequest> {
         }
         PlannedAction::Trim { keep } => Some(ConsoleRequest::Trim { keep: *keep }),
         PlannedAction::RepeatSnapshot { down } => {
-            Some(ConsoleRequest::LoseChanges(DebeziumFault::RepeatSnapshot { down: *down }))
+            Some(ConsoleRequest::LoseChanges(CaptureFault::RepeatSnapshot { down: *down }))
         }
         PlannedAction::CutKeyChange { .. } => {
-            Some(ConsoleRequest::LoseChanges(DebeziumFault::CutKeyChange))
+            Some(ConsoleRequest::LoseChanges(CaptureFault::CutKeyChange))
         }
         PlannedAction::RestoreOffsets { age } => {
-            Some(ConsoleRequest::LoseChanges(DebeziumFault::RestoreOffsets { age: *age }))
+            Some(ConsoleRequest::LoseChanges(CaptureFault::RestoreOffsets { age: *age }))
         }
         _ => None,
     }

@@ -4,22 +4,23 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{Partition, ServiceId};
 use stormglass_api::log::InputLog;
-use stormglass_api::topology::Topology;
-use stormglass_engine::checkpoint_store::{Store, path_of};
+use stormglass_api::topology::{ServiceBinding, Topology};
+use stormglass_connectors::hdfs::writer::FileWriter;
+use stormglass_engine::checkpoint_store::Store;
 use stormglass_engine::clients::operator::{Client, Workload};
 use stormglass_engine::clients::query::QueryClient;
-use stormglass_engine::cluster::Cluster;
-use stormglass_engine::connector::{BoundConnector, ServiceSetup};
-use stormglass_engine::connectors::hdfs::writer::FileWriter;
-use stormglass_engine::connectors::kafka::joined::TopicJoins;
 use stormglass_engine::coordinator::Coordinator;
-use stormglass_engine::model::checkpoint::InitialSavepoint;
 use stormglass_engine::node::Node;
-use stormglass_engine::services::directory::InDirectory;
 use stormglass_engine::supervisor::Supervisor;
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{Medium, Role, Scenario, Target};
 use stormglass_inputs::records;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::cluster::joins::TopicJoins;
+use stormglass_protocol::connector::{BoundConnector, ServiceSetup};
+use stormglass_protocol::model::checkpoint::InitialSavepoint;
+use stormglass_protocol::model::file_names::path_of;
+use stormglass_protocol::services::directory::InDirectory;
 use stormglass_sim::machine::{DiskSpec, Domain, MachineSpec};
 use stormglass_sim::net::{Latency, NetworkSpec};
 use stormglass_sim::node::{FileName, MachineId, NodeId};
@@ -138,7 +139,13 @@ impl ClusterLayout {
     }
 
     /// Makes the job read its first topic from the brokers of another job.
-    pub(super) fn read_topic(&mut self, brokers: Vec<NodeId>, duration: Span) {
+    pub(super) fn read_topic(
+        &mut self,
+        publisher: ServiceBinding,
+        brokers: Vec<NodeId>,
+        duration: Span,
+    ) {
+        self.joins.publisher = Some(publisher);
         (self.joins.read_from, self.topic_duration) = (brokers, duration);
     }
 
@@ -543,7 +550,7 @@ impl ClusterLayout {
                 scenario.topic_places().filter(|place| place.medium == Some(Medium::GrowingFiles));
             let partitions = topics.flat_map(|topic| topic.partitions).map(Partition).collect();
             let writer = FileWriter::new(cluster, partitions, scenario.files, place);
-            world.boot(node, Node::Writer(Box::new(writer)));
+            world.boot(node, Node::Service(Box::new(writer)));
         }
         let until = Instant::ZERO + records::duration(log).max(self.topic_duration);
         for (number, node) in (1..).zip(self.iter_nodes(Role::Client)) {

@@ -7,11 +7,11 @@ use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
-use stormglass_engine::connectors::kafka::joined::PublishedTopic;
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{Guarantee, InputSource, Metric, Scenario};
 use stormglass_inputs::records;
 use stormglass_inputs::rows::ExpectedRows;
+use stormglass_protocol::cluster::joins::PublishedTopic;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_api::value::Value;
-use stormglass_engine::connectors::kafka::joined::TopicContents;
-use stormglass_engine::connectors::kafka::model::log::Isolation;
+use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Guarantee;
 use stormglass_inputs::rows::{ExpectedRows, RowDifference, RowField};
+use stormglass_protocol::cluster::joins::Isolation;
 use stormglass_sim::node::NodeId;
 
 use super::cluster::SimulatedCluster;

@@ -6,7 +6,7 @@ use stormglass_api::ids::{ComponentId, Generation, TaskId};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
-use stormglass_engine::observation::step::{SnapshotScope, StepKind, TaskStep};
+use stormglass_protocol::observation::step::{SnapshotScope, StepKind, TaskStep};
 
 /// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
 pub(super) const STEP_BUDGET: u64 = 160 << 20;

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::acking::{AckingEvent, StateVersionChange};
-use stormglass_engine::observation::fact::Fact;
-use stormglass_engine::observation::input::InputEvent;
-use stormglass_engine::observation::queue::QueueBrokerEvent;
-use stormglass_engine::observation::step::{StepKind, TaskStep};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::acking::{AckingEvent, StateVersionChange};
+use stormglass_protocol::observation::fact::Fact;
+use stormglass_protocol::observation::input::InputEvent;
+use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_protocol::observation::step::{StepKind, TaskStep};
 
 use super::state_links::{KeyHistory, MAX_LATER_RESULTS};
 use super::{Trace, TraceEvent};

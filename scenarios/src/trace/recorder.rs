@@ -9,9 +9,9 @@ use stormglass_api::log::InputLog;
 use stormglass_api::time::END;
 use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_engine::message::Data;
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::step::{StepKind, TaskStep, tuple_step};
+use stormglass_protocol::message::Data;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::step::{StepKind, TaskStep, tuple_step};
 use stormglass_sim::hash;
 use stormglass_sim::watch::Stamp;
 

@@ -66,9 +66,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stormglass_api::ids::Root;
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_engine::connector::{Connector, ConnectorKind};
-use stormglass_engine::connectors;
 use stormglass_multilang::Programs;
+use stormglass_protocol::connector::{Connector, ConnectorKind};
 use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 
 use crate::configurable::records::{GENERATORS, Generator};
@@ -153,7 +152,8 @@ impl fmt::Debug for Registry {
 
 impl Default for Registry {
     fn default() -> Self {
-        let connectors = connectors::KINDS.iter().map(|kind| (kind.name, *kind)).collect();
+        let connectors =
+            stormglass_connectors::KINDS.iter().map(|kind| (kind.name, *kind)).collect();
         let empty = Registry {
             factories: BTreeMap::new(),
             generators: BTreeMap::new(),

@@ -60,7 +60,7 @@ fn orders_change_as_rows_of_a_table_do() {
     use std::collections::BTreeSet;
 
     use stormglass_api::ids::{Partition, Root};
-    use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
+    use stormglass_connectors::postgres::model::record::ChangeRecord;
 
     let (mut existing, mut removed, mut transaction) = (BTreeSet::new(), 0, (0, BTreeSet::new()));
     for offset in 0..2_000 {

@@ -19,7 +19,7 @@ pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
         })?;
         let handlers =
             to.parse_args_with(Punctuated::<Ident, Token![,]>::parse_separated_nonempty)?;
-        messages.push((quote!(crate::message::#name::#ident { .. }), handlers));
+        messages.push((quote!($crate::message::#name::#ident { .. }), handlers));
     }
     let handlers: BTreeSet<&Ident> = messages.iter().flat_map(|(_, handlers)| handlers).collect();
     let rules = |is_handled: bool| -> TokenStream {
@@ -34,8 +34,12 @@ pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
     };
     let (to, not_to) = (rules(true), rules(false));
     Ok(quote! {
-        macro_rules! to { #to }
-        macro_rules! not_to { #not_to }
-        pub(crate) use {not_to, to};
+        #[doc(hidden)]
+        #[macro_export]
+        macro_rules! messages_to { #to }
+        #[doc(hidden)]
+        #[macro_export]
+        macro_rules! messages_not_to { #not_to }
+        pub use {messages_not_to as not_to, messages_to as to};
     })
 }

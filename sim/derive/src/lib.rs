@@ -8,8 +8,8 @@
 //!   handlers.
 //! * `input`: helpers that read the annotated type.
 //!
-//! Generated code refers to `stormglass_sim` and `stormglass_engine`. A crate that has them under
-//! other names imports them beside the type: `use stormglass::engine as stormglass_engine;`.
+//! Generated code refers to `stormglass_sim`, `stormglass_api` and `stormglass_protocol`. A crate
+//! that has them under other names imports them: `use stormglass::api as stormglass_api;`.
 
 use proc_macro::TokenStream;
 use syn::{DeriveInput, Error, Result};

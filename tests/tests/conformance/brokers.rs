@@ -8,13 +8,12 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use stormglass_api::planted::BugSwitches;
-use stormglass_engine::connectors::rabbitmq::bugs;
-use stormglass_engine::connectors::rabbitmq::model::messages::{
-    ConsumerId, DeathReason, DeliveryTag, MessageProperties, Queue, QueueDelivery, QueueEvent,
+use stormglass_connectors::rabbitmq::bugs;
+use stormglass_connectors::rabbitmq::model::messages::{
+    ConsumerId, DeliveryTag, MessageProperties, Queue, QueueDelivery, QueueEvent,
 };
-use stormglass_engine::connectors::rabbitmq::model::settings::{
-    QueueKind, QueueOverflow, QueueSettings,
-};
+use stormglass_connectors::rabbitmq::model::settings::{QueueKind, QueueOverflow, QueueSettings};
+use stormglass_protocol::observation::queue::DeathReason;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};

@@ -6,8 +6,8 @@
 
 use serde_json::{Value, json};
 use stormglass_api::planted::PlantedBug;
-use stormglass_engine::connectors::cassandra::bugs::LAST_TO_ARRIVE_WINS;
-use stormglass_engine::connectors::cassandra::model::replica::TableReplica;
+use stormglass_connectors::cassandra::bugs::LAST_TO_ARRIVE_WINS;
+use stormglass_connectors::cassandra::model::replica::TableReplica;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{scenario, setup};
 

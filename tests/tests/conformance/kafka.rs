@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use stormglass_api::planted::BugSwitches;
-use stormglass_engine::connectors::kafka::bugs::SEGMENT_EXPIRES_EARLY;
+use stormglass_connectors::kafka::bugs::SEGMENT_EXPIRES_EARLY;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{scenario, setup};
 

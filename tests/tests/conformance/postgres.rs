@@ -8,9 +8,9 @@
 
 use serde_json::Value;
 use stormglass_api::value;
-use stormglass_engine::connectors::postgres::model::changes::{ChangeEvent, ChangeReader, OldRow};
-use stormglass_engine::connectors::postgres::model::publication::ChangeKind;
-use stormglass_engine::connectors::postgres::model::transactions::DatabaseError;
+use stormglass_connectors::postgres::model::changes::{ChangeEvent, ChangeReader, OldRow};
+use stormglass_connectors::postgres::model::publication::ChangeKind;
+use stormglass_connectors::postgres::model::transactions::DatabaseError;
 
 use crate::Outcome;
 
@@ -200,7 +200,7 @@ fn strip_row<'a>(line: &'a str, values: &[Option<value::Value>]) -> Option<&'a s
 #[test]
 fn a_bug_in_the_model_fails_a_recorded_case_and_a_campaign() {
     use stormglass_api::planted::BugSwitches;
-    use stormglass_engine::connectors::postgres::bugs::COMMIT_PREPARED_DISCARDS;
+    use stormglass_connectors::postgres::bugs::COMMIT_PREPARED_DISCARDS;
     use stormglass_tests::runs::{scenario, setup};
 
     let differs_only_with_the_bug = |case: &Value| {

@@ -44,6 +44,18 @@ const RULES: &[Rule] = &[
         ],
     },
     Rule {
+        name: "engine crates",
+        why: "jobs and connectors need no runtime, and the runtime knows no connector by name",
+        check: engine_crates,
+        counterexamples: &[
+            &[("engine/src/task/a.rs", "use stormglass_connectors::kafka::KafkaSettings;")],
+            &[("engine/protocol/src/a.rs", "fn f(_: stormglass_connectors::hdfs::A) {}")],
+            &[("engine/connectors/src/a.rs", "use stormglass_engine::worker::Worker;")],
+            &[("engine/sql/plan/src/a.rs", "use stormglass_protocol::cluster::Cluster;")],
+            &[("engine/api/src/a.rs", "use stormglass_engine::node::Node;")],
+        ],
+    },
+    Rule {
         name: "vocabulary",
         why: "the engine can be hosted by anyone who implements the vocabulary of nodes",
         check: vocabulary,
@@ -323,6 +335,23 @@ fn engine_layers(tree: &[Source]) -> Vec<String> {
                 complaints.push(format!("{}: `{top}` imports `{module}`", source.path));
             }
         }
+    }
+    complaints
+}
+
+fn engine_crates(tree: &[Source]) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for source in tree.iter().filter(|source| source.is_product()) {
+        let Some(path) = source.path.strip_prefix("engine/") else { continue };
+        let forbidden: &[&str] = match path.split('/').next() {
+            Some("src" | "protocol" | "connectors") => {
+                &["stormglass_engine", "stormglass_connectors"]
+            }
+            _ => &["stormglass_engine", "stormglass_connectors", "stormglass_protocol"],
+        };
+        complaints.extend(check_lines(source, |line| {
+            forbidden.iter().find(|name| has_word(line, name)).map(|name| format!("uses `{name}`"))
+        }));
     }
     complaints
 }

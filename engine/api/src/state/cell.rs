@@ -142,14 +142,15 @@ impl Cell {
 
     /// Converts contents of an older version.
     pub(crate) fn migrate(&self, contents: Value, change: Change) -> Value {
-        let (stride, has_ttl) = (self.kind.stride(), self.ttl.is_some());
-        let value_offset = match (stride, has_ttl) {
-            (0, false) => return if contents == Value::Null { contents } else { change(contents) },
-            _ => self.stride().max(2 * usize::from(stride == 0)) - 1,
+        let element_len = match (self.kind.stride(), self.ttl) {
+            (0, None) => return if contents == Value::Null { contents } else { change(contents) },
+            // A single value follows its timestamp.
+            (0, Some(_)) => 2,
+            _ => self.stride(),
         };
         let Value::List(mut items) = contents else { return contents };
-        let values = alloc::sync::Arc::make_mut(&mut items);
-        for value in values.iter_mut().skip(value_offset).step_by(value_offset + 1) {
+        for element in alloc::sync::Arc::make_mut(&mut items).chunks_exact_mut(element_len) {
+            let value = &mut element[element_len - 1];
             *value = change(core::mem::replace(value, Value::Null));
         }
         Value::List(items)

@@ -165,11 +165,7 @@ fn apply_ttl(cell: &Cell, cx: &mut dyn BoltContext) {
     if renews_on_read(cell) && !stored_items(cell, cx).is_empty() {
         let now = cx.stamp();
         update_items(cell, cx, &mut |items| {
-            items
-                .iter_mut()
-                .skip(offset)
-                .step_by(stride)
-                .for_each(|stamp| *stamp = Value::Int(now));
+            items.chunks_exact_mut(stride).for_each(|element| element[offset] = Value::Int(now));
         });
     }
 }

@@ -216,32 +216,12 @@ impl WatermarkValve {
         Value::List(Arc::new(values))
     }
 
-    /// Makes the idle channels of an encoded state active. A job that starts from a savepoint
-    /// detects idleness again, as in Flink, because new tasks cannot know what the old ones sent.
-    pub fn forget_idleness(state: &mut Value) {
-        let Value::List(values) = state else { return };
-        let mut rest = Arc::make_mut(values).get_mut(1..).unwrap_or_default();
-        while let Some(count) = rest.first().and_then(Value::as_int)
-            && let Some((input, others)) = rest.split_at_mut_checked(2 + 2 * count as usize)
-        {
-            let states = input.iter_mut().skip(3).step_by(2);
-            for state in states.filter(|state| **state == Value::Int(ChannelState::Idle as i64)) {
-                *state = Value::Int(ChannelState::Aligned as i64);
-            }
-            rest = others;
-        }
-    }
-
-    /// Restores the state that [`Self::to_value`] returned.
-    ///
-    /// An input whose parallelism has changed keeps its watermark until each of its new channels
-    /// has passed it. The other inputs keep their channels too, because bolts do not send a
-    /// watermark again. With another number of inputs, each starts at the task's watermark.
-    pub fn restore(&mut self, state: &Value) {
-        let Value::List(values) = state else { return };
+    /// Decodes the state that [`Self::to_value`] returned. It does not name the inputs' tasks.
+    fn from_value(state: &Value) -> Option<Self> {
+        let Value::List(values) = state else { return None };
         let mut numbers = values.iter().filter_map(Value::as_int);
-        self.watermark = numbers.next().unwrap_or(BEGINNING);
-        let mut stored = Vec::new();
+        let mut valve =
+            WatermarkValve { watermark: numbers.next().unwrap_or(BEGINNING), inputs: Vec::new() };
         while let (Some(count), Some(watermark)) = (numbers.next(), numbers.next()) {
             let mut channel = || {
                 let watermark = numbers.next()?;
@@ -252,15 +232,38 @@ impl WatermarkValve {
                 };
                 Some(Channel { watermark, state })
             };
-            stored.push((watermark, (0..count).map_while(|_| channel()).collect::<Vec<_>>()));
+            let channels = (0..count).map_while(|_| channel()).collect();
+            valve.inputs.push(Input { first_task: TaskId(0), watermark, channels });
         }
-        if stored.len() != self.inputs.len() {
-            stored = vec![(self.watermark, Vec::new()); self.inputs.len()];
+        Some(valve)
+    }
+
+    /// Makes the idle channels of an encoded state active. A job that starts from a savepoint
+    /// detects idleness again, as in Flink, because new tasks cannot know what the old ones sent.
+    pub fn forget_idleness(state: &mut Value) {
+        let Some(mut valve) = Self::from_value(state) else { return };
+        let channels = valve.inputs.iter_mut().flat_map(|input| &mut input.channels);
+        for channel in channels.filter(|channel| channel.state == ChannelState::Idle) {
+            channel.state = ChannelState::Aligned;
         }
-        for (input, (watermark, channels)) in self.inputs.iter_mut().zip(stored) {
-            input.watermark = watermark;
-            if channels.len() == input.channels.len() {
-                input.channels = channels;
+        *state = valve.to_value();
+    }
+
+    /// Restores the state that [`Self::to_value`] returned.
+    ///
+    /// An input whose parallelism has changed keeps its watermark until each of its new channels
+    /// has passed it. The other inputs keep their channels too, because bolts do not send a
+    /// watermark again. With another number of inputs, each starts at the task's watermark.
+    pub fn restore(&mut self, state: &Value) {
+        let Some(stored) = Self::from_value(state) else { return };
+        self.watermark = stored.watermark;
+        if stored.inputs.len() != self.inputs.len() {
+            return self.inputs.iter_mut().for_each(|input| input.watermark = stored.watermark);
+        }
+        for (input, stored) in self.inputs.iter_mut().zip(stored.inputs) {
+            input.watermark = stored.watermark;
+            if stored.channels.len() == input.channels.len() {
+                input.channels = stored.channels;
             }
         }
     }

@@ -1,13 +1,13 @@
 use alloc::vec::Vec;
 
+use stormglass_protocol::cluster::control::Detector;
+use stormglass_protocol::cluster::control::Scheduler;
+use stormglass_protocol::cluster::{ControlSettings, LoadSettings, ReplacementSettings};
+use stormglass_protocol::observation::Suspicion;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use super::super::detector::Detector;
-use super::super::schedule::Scheduler;
 use super::{Decision, JobFacts, Rebalance, SlotFacts, Stage, decide};
-use crate::cluster::{ControlSettings, LoadSettings, ReplacementSettings};
-use crate::observation::Suspicion;
 
 const SETTINGS: ControlSettings = ControlSettings {
     heartbeat_interval: Span::secs(1),

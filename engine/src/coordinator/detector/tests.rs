@@ -1,9 +1,10 @@
 use alloc::vec::Vec;
 
 use proptest::prelude::*;
+use stormglass_protocol::cluster::control::Detector;
 use stormglass_sim::time::{Instant, Span};
 
-use super::{Detector, Heartbeats};
+use super::Heartbeats;
 use crate::coordinator::bugs;
 
 const FIXED: Detector = Detector::Fixed { timeout: Span::secs(30) };

@@ -5,17 +5,17 @@ use proptest::prelude::*;
 use stormglass_api::codec::Decode;
 use stormglass_api::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId, Txid};
 use stormglass_api::planted::BugSwitches;
+use stormglass_protocol::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
+use stormglass_protocol::model::command::{Command, GenerationEnd, Request};
+use stormglass_protocol::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
+use stormglass_protocol::model::state_transaction::{TransactionPhase, TxState};
+use stormglass_protocol::observation::RegisterOp;
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
 use crate::coordinator::bugs;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
-use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
-use crate::model::command::{Command, GenerationEnd, Request};
-use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use crate::model::state_transaction::{TransactionPhase, TxState};
-use crate::observation::RegisterOp;
 
 const A: NodeId = NodeId::new(4, 1);
 const B: NodeId = NodeId::new(5, 1);

@@ -3,14 +3,15 @@ use alloc::vec::Vec;
 
 use proptest::prelude::*;
 use stormglass_api::ids::{Generation, TaskId};
+use stormglass_protocol::cluster::control::RebalanceSettings;
+use stormglass_protocol::model::assignment::{LoadReport, TaskLoad};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::coordinator::rebalance::{
-    LoadCounter, LoadMeter, RebalanceDecision, RebalanceFacts, RebalanceSettings, TaskRate, decide,
+    LoadCounter, LoadMeter, RebalanceDecision, RebalanceFacts, TaskRate, decide,
 };
 use crate::coordinator::schedule::executors;
-use crate::model::assignment::{LoadReport, TaskLoad};
 
 const A: NodeId = NodeId::new(1, 1);
 const B: NodeId = NodeId::new(2, 1);

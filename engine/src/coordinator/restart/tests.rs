@@ -4,10 +4,12 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::Decode;
 use stormglass_api::ids::Generation;
+use stormglass_protocol::cluster::control::RestartStrategy;
+use stormglass_protocol::model::command::JobFailures;
 use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::{Instant, Span};
 
-use super::{FailureFacts, JobFailures, RestartStrategy, decide};
+use super::{FailureFacts, decide};
 
 /// Returns the restart delay after each failure (times in seconds); `None` means no restart.
 fn delays(strategy: &RestartStrategy, failures: &[u64], random: u64) -> Vec<Option<Span>> {

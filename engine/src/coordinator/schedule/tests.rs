@@ -6,9 +6,10 @@ use stormglass_api::ids::TaskId;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
+use stormglass_protocol::cluster::control::Scheduler;
 use stormglass_sim::node::NodeId;
 
-use super::{Edge, Executor, ScheduleRequest, Scheduler, edges, executors, interleaved, schedule};
+use super::{Edge, Executor, ScheduleRequest, edges, executors, interleaved, schedule};
 
 mod properties;
 

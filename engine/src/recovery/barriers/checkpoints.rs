@@ -17,15 +17,16 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation};
+use stormglass_protocol::cluster::CheckpointSettings;
+use stormglass_protocol::model::assignment::Assignment;
+use stormglass_protocol::model::checkpoint::{
+    Barrier, BarrierAlignment, CheckpointKind, CompletedCheckpoint,
+};
+use stormglass_protocol::model::command::ClientRequestId;
+use stormglass_protocol::model::files::{FileId, FileRef, SnapshotHandle};
+use stormglass_protocol::observation::AbortReason;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
-
-use crate::cluster::CheckpointSettings;
-use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind, CompletedCheckpoint};
-use crate::model::command::ClientRequestId;
-use crate::model::files::{FileId, FileRef, SnapshotHandle};
-use crate::observation::AbortReason;
 
 pub mod failures;
 

@@ -6,6 +6,14 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{Addressee, Attempt, CheckpointId, Generation, TaskId};
 use stormglass_api::planted::RareEvent;
 use stormglass_api::topology::ComponentKind;
+use stormglass_protocol::message::{Message, not_to};
+use stormglass_protocol::model::assignment::Assignment;
+use stormglass_protocol::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
+use stormglass_protocol::model::command::{ClientRequestId, Command, Request};
+use stormglass_protocol::model::files::FileId;
+use stormglass_protocol::model::permit::CommitPermit;
+use stormglass_protocol::observation::{AbortReason, Observation, Resource};
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
@@ -15,14 +23,6 @@ use super::checkpoints::{
 use crate::coordinator::bugs::SAVEPOINT_NOT_RESTORED;
 use crate::coordinator::env::{Env, TimerKind};
 use crate::coordinator::metadata::{ApplyResult, Metadata};
-use crate::message::{Message, not_to};
-use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
-use crate::model::command::{ClientRequestId, Command, Request};
-use crate::model::files::FileId;
-use crate::model::permit::CommitPermit;
-use crate::names::Probe;
-use crate::observation::{AbortReason, Observation, Resource};
 use crate::recovery::barriers::bugs;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 

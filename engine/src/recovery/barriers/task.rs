@@ -11,17 +11,19 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_protocol::connector::sink::SinkProgress;
+use stormglass_protocol::message::{Deployment, Message, not_to};
+use stormglass_protocol::model::checkpoint::{
+    Barrier, BarrierAlignment, BarrierMode, CompletedCheckpoint,
+};
+use stormglass_protocol::model::permit::CommitPermit;
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::model::snapshot::in_flight::{InFlight, TupleIdHasher};
+use stormglass_protocol::observation::{AbortReason, CheckpointStep, Observation};
+use stormglass_protocol::probes::{Probe, Site};
 use stormglass_sim::node::TimerId;
 
-use crate::connector::sink::SinkProgress;
-use crate::message::{Deployment, Message, not_to};
-use crate::model::checkpoint::{Barrier, BarrierAlignment, BarrierMode, CompletedCheckpoint};
-use crate::model::permit::CommitPermit;
-use crate::names::{Probe, Site};
-use crate::observation::{AbortReason, CheckpointStep, Observation};
 use crate::recovery::interface::{TaskRecovery, Woken};
-use crate::state_backend::snapshot::Snapshot;
-use crate::state_backend::snapshot::in_flight::{InFlight, TupleIdHasher};
 use crate::task::inputs::unaligned::InFlightCollection;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::FileDownload;

@@ -17,11 +17,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
+use stormglass_protocol::model::files::SnapshotHandle;
+use stormglass_protocol::model::state_transaction::{CheckpointAction, TransactionPhase, TxState};
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
-
-use crate::model::files::SnapshotHandle;
-use crate::model::state_transaction::{CheckpointAction, TransactionPhase, TxState};
 
 /// State machine of the checkpoint spout, for one coordinator term and one generation.
 #[derive(Clone, Debug)]

@@ -7,23 +7,23 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Addressee, Attempt, CheckpointId, ControlSender, Generation, TaskId};
 use stormglass_api::topology::ComponentKind;
+use stormglass_protocol::cluster::AckingSettings;
+use stormglass_protocol::message::acking::{CheckpointTuple, Emission};
+use stormglass_protocol::message::{Message, not_to};
+use stormglass_protocol::model::assignment::Assignment;
+use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_protocol::model::command::{Command, Request, TransactionProgress};
+use stormglass_protocol::model::files::SnapshotHandle;
+use stormglass_protocol::model::state_transaction::TransactionPhase;
+use stormglass_protocol::observation::{AbortReason, Observation};
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::node::Lane;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
 use super::checkpoint_spout::{CheckpointSpout, SpoutDecision};
-use crate::cluster::AckingSettings;
 use crate::coordinator::env::{Env, TimerKind};
 use crate::coordinator::metadata::ApplyResult;
-use crate::message::acking::{CheckpointTuple, Emission};
-use crate::message::{Message, not_to};
-use crate::model::assignment::Assignment;
-use crate::model::checkpoint::CheckpointKind;
-use crate::model::command::{Command, Request, TransactionProgress};
-use crate::model::files::SnapshotHandle;
-use crate::model::state_transaction::TransactionPhase;
-use crate::names::Probe;
-use crate::observation::{AbortReason, Observation};
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 use crate::recovery::stateful_bolts::bugs;
 

@@ -5,9 +5,9 @@ use stormglass_api::state::key_groups::KeyGroups;
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::rows::decode_row;
 use stormglass_api::value::Value;
+use stormglass_protocol::model::snapshot::Increment;
 
 use super::*;
-use crate::state_backend::snapshot::Increment;
 
 fn state() -> KeyedState {
     KeyedState::new(0..8, KeyGroups::plain(8), 1)

@@ -10,12 +10,12 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::TaskId;
 use stormglass_api::state_table::delta::{GroupMerger, entry_changes};
 use stormglass_api::storage_engine::{EntryChange, StorageEngine, StoredEntry};
+use stormglass_protocol::message::topics::{InboxOffset, TopicState};
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::payload::Payload;
 
-use crate::message::topics::{InboxOffset, TopicState};
-use crate::names::Probe;
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::Env;
 use crate::task::states::local::MARKER_KEY;
 

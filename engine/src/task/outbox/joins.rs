@@ -11,10 +11,10 @@ use stormglass_api::grouping::Route;
 use stormglass_api::ids::{Child, Root, StreamId, TaskId, Tree};
 use stormglass_api::tuple::Head;
 use stormglass_api::value::Value;
+use stormglass_protocol::message::acking::Ack;
 
 use super::Outbox;
 use crate::acker::edge_id;
-use crate::message::acking::Ack;
 
 /// The trees that a task has started.
 #[derive(Clone, Debug, Default)]

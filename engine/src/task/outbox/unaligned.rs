@@ -8,14 +8,14 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::tuple::Batch;
+use stormglass_protocol::message::Data;
+use stormglass_protocol::model::checkpoint::{Barrier, BarrierAlignment};
+use stormglass_protocol::model::snapshot::in_flight::InFlight;
+use stormglass_protocol::observation::CheckpointStep;
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::time::{Instant, Span};
 
 use super::{Channel, NO_CHANNEL, Outbox};
-use crate::message::Data;
-use crate::model::checkpoint::{Barrier, BarrierAlignment};
-use crate::names::Probe;
-use crate::observation::CheckpointStep;
-use crate::state_backend::snapshot::in_flight::InFlight;
 use crate::task::bugs;
 use crate::task::links::{Env, TaskLocation};
 

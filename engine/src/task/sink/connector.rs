@@ -14,21 +14,21 @@ use stormglass_api::ids::{CheckpointId, ServiceId, TaskId};
 use stormglass_api::topology::{Component, Delivery, Grouping, Topology};
 use stormglass_api::value;
 use stormglass_api::value::Value;
+use stormglass_protocol::connector::BoundConnector;
+use stormglass_protocol::connector::client::{ClientEvent, ServiceClient};
+use stormglass_protocol::connector::output::OutputId;
+use stormglass_protocol::connector::sink::{
+    Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
+};
+use stormglass_protocol::message::Data;
+use stormglass_protocol::model::checkpoint::Barrier;
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::table::TableEvent;
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
-use crate::connector::BoundConnector;
-use crate::connector::client::{ClientEvent, ServiceClient};
-use crate::connector::output::OutputId;
-use crate::connector::sink::{
-    Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
-};
-use crate::message::Data;
-use crate::model::checkpoint::Barrier;
-use crate::names::Probe;
-use crate::observation::Observation;
-use crate::observation::table::TableEvent;
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::bugs;
 use crate::task::links::{Env, Failed};
 

@@ -6,18 +6,18 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, Partition, Root, TaskId};
 use stormglass_api::topology::Component;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::connector::BoundConnector;
+use stormglass_protocol::connector::client::ClientEvent;
+use stormglass_protocol::connector::source::{BoundReader, FetchEnd, SourceContext, SourceReader};
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::acking::{Offsets, OffsetsRequest};
+use stormglass_protocol::message::fetch::{Fetch, Records};
+use stormglass_protocol::model::files::{FileId, FileReadError};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
 use super::Source;
-use crate::cluster::Cluster;
-use crate::connector::client::ClientEvent;
-use crate::connector::source::{BoundReader, FetchEnd, SourceContext, SourceReader};
-use crate::connectors::kafka::source::JoinedSource;
-use crate::message::Message;
-use crate::message::acking::{Offsets, OffsetsRequest};
-use crate::message::fetch::{Fetch, Records};
-use crate::model::files::{FileId, FileReadError};
 use crate::task::links::Env;
 use crate::task::restore::{DownloadStatus, FileDownload};
 use crate::task::{bugs, timer_tokens};
@@ -40,8 +40,11 @@ pub(super) struct HostedReader {
 impl HostedReader {
     pub(super) fn new(task: TaskId, component: &Component, cluster: &Cluster) -> Self {
         let mut code = component.source.new_reader().expect("each spout was given a reader");
-        if component.partitions.start == 0 && !cluster.joins.read_from.is_empty() {
-            code = Box::new(JoinedSource::new(&cluster.joins.read_from, task, code));
+        if component.partitions.start == 0
+            && let Some(publisher) = &cluster.joins.publisher
+        {
+            let joined = publisher.connector().joined_source(&cluster.joins.read_from, task, code);
+            code = joined.expect("the scenario was validated");
         }
         HostedReader {
             code,

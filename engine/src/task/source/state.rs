@@ -8,10 +8,9 @@ use stormglass_api::state_table::values::{decode_values, encode_values};
 use stormglass_api::time::progress::SourceProgress;
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
+use stormglass_protocol::cluster::Recovery;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
-
-use crate::cluster::Recovery;
 
 /// Spout state, event-time progress and batch ends. All are per partition, and move with their
 /// partition on a rescale.

@@ -8,11 +8,11 @@ use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_api::time::progress::{AlignedPartition, SourceProgress};
 use stormglass_api::time::{END, WatermarkStrategy};
 use stormglass_api::topology::Component;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::fetch::Records;
+use stormglass_protocol::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::message::Message;
-use crate::message::fetch::Records;
-use crate::observation::Observation;
 use crate::task::bugs;
 use crate::task::emitter::Emitter;
 use crate::task::links::Env;

@@ -17,15 +17,16 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::delta::Keys;
 use stormglass_api::state_table::rows::GroupedKey;
+use stormglass_protocol::cluster::Backend;
+use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
+use stormglass_protocol::model::files::FileRef;
+use stormglass_protocol::model::snapshot::{Increment, Snapshot};
+use stormglass_protocol::probes::Probe;
 
 use super::local::LocalStore;
 use super::remote::RemoteState;
 use super::row_cache::RowCache;
-use crate::model::checkpoint::CompletedCheckpoint;
-use crate::model::files::FileRef;
-use crate::names::Probe;
-use crate::state_backend::snapshot::{Increment, Snapshot};
-use crate::state_backend::{Backend, CheckpointMarker};
+use crate::state_backend::CheckpointMarker;
 use crate::task::bugs;
 use crate::task::links::Env;
 

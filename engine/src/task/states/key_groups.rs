@@ -3,9 +3,9 @@
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::topology::{Component, Topology};
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::observation::Observation;
 
-use crate::observation::Observation;
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::Env;
 
 /// Reports the fingerprint of each key group in a snapshot to the checkers.

@@ -10,15 +10,16 @@ use stormglass_api::planted::RareEvent;
 use stormglass_api::state_table::delta::{GroupMerger, Keys, range_of};
 use stormglass_api::state_table::{GroupSnapshot, KeyedState, insert_group};
 use stormglass_api::storage_engine::{EntryChange, KeyRange, StorageError, StoredEntry};
+use stormglass_protocol::cluster::Backend;
+use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
+use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_protocol::probes::Probe;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::{DiskError, DiskOp, FileName, Lane};
 use stormglass_sim::payload::Payload;
 
-use crate::model::checkpoint::CompletedCheckpoint;
-use crate::names::Probe;
+use crate::state_backend::CheckpointMarker;
 use crate::state_backend::log::{Log, ReplayTarget, recover};
-use crate::state_backend::snapshot::Snapshot;
-use crate::state_backend::{Backend, CheckpointMarker};
 use crate::task::bugs;
 use crate::task::links::Env;
 

@@ -13,27 +13,27 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::topology::{Delivery, ServiceBinding, SourceBinding, Topology};
 use stormglass_api::tuple::Tuple;
+use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_engine::checkpoint_store::Store;
 use stormglass_engine::clients::operator::{Client, ClientStep, Workload};
-use stormglass_engine::cluster::{
+use stormglass_engine::coordinator::Coordinator;
+use stormglass_engine::node::Node;
+use stormglass_engine::supervisor::Supervisor;
+use stormglass_engine::worker::Worker;
+use stormglass_protocol::cluster::Backend;
+use stormglass_protocol::cluster::control::Detector;
+use stormglass_protocol::cluster::control::RestartStrategy;
+use stormglass_protocol::cluster::control::Scheduler;
+use stormglass_protocol::cluster::wire::WireSettings;
+use stormglass_protocol::cluster::{
     CheckpointSettings, Cluster, ControlSettings, FlowSettings, LoadSettings, RaftSettings,
     ReceiverSettings, Recovery, ReplacementSettings, StateSettings, StoreSettings,
 };
-use stormglass_engine::connector::source::{BoundReader, SourceSetup};
-use stormglass_engine::connector::{BoundConnector, Connector, ServiceSetup};
-use stormglass_engine::connectors::kafka::KafkaSettings;
-use stormglass_engine::coordinator::Coordinator;
-use stormglass_engine::coordinator::detector::Detector;
-use stormglass_engine::coordinator::restart::RestartStrategy;
-use stormglass_engine::coordinator::schedule::Scheduler;
-use stormglass_engine::message::ClientOperation;
-use stormglass_engine::model::checkpoint::BarrierMode;
-use stormglass_engine::node::Node;
-use stormglass_engine::raft;
-use stormglass_engine::state_backend::Backend;
-use stormglass_engine::supervisor::Supervisor;
-use stormglass_engine::wire::settings::WireSettings;
-use stormglass_engine::worker::Worker;
+use stormglass_protocol::connector::source::{BoundReader, SourceSetup};
+use stormglass_protocol::connector::{BoundConnector, Connector, ServiceSetup};
+use stormglass_protocol::message::ClientOperation;
+use stormglass_protocol::model::checkpoint::BarrierMode;
+use stormglass_protocol::raft;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Size;

@@ -16,13 +16,12 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::message::{ClientOperation, ClientRequest, Message};
-use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::model::command::Command;
-use stormglass_engine::observation::RegisterOp;
-use stormglass_engine::raft::{
-    self, Entry, EntryBody, Index, MessageKind, RaftPoint, ReplicaId, Term,
-};
+use stormglass_protocol::message::{ClientOperation, ClientRequest, Message};
+use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_protocol::model::command::Command;
+use stormglass_protocol::observation::RegisterOp;
+use stormglass_protocol::raft;
+use stormglass_protocol::raft::{Entry, EntryBody, Index, MessageKind, RaftPoint, ReplicaId, Term};
 
 use super::cluster::address;
 use super::message_text::{LineTokens, node, number};

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::ComponentId;
-use stormglass_engine::message::Message;
-use stormglass_engine::message::service::ClientId;
-use stormglass_engine::message::topics::{
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::service::ClientId;
+use stormglass_protocol::message::topics::{
     ChangelogRequest, InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead,
 };
-use stormglass_engine::model::sink_output::{SinkOutput, TransactionRecords};
-use stormglass_engine::state_backend::snapshot::{Increment, Snapshot};
+use stormglass_protocol::model::sink_output::{SinkOutput, TransactionRecords};
+use stormglass_protocol::model::snapshot::{Increment, Snapshot};
 
 use super::cluster::address;
 use super::kafka::client;

@@ -6,7 +6,7 @@ use serde::Serialize;
 use stormglass_api::ids::ComponentId;
 use stormglass_api::topology::HIDDEN_FIELD;
 use stormglass_api::value::Value;
-use stormglass_engine::observation::step::TaskStep;
+use stormglass_protocol::observation::step::TaskStep;
 use stormglass_scenarios::trace::difference::{StepDivergence, TableDifference};
 use stormglass_studies::failure::explain::lives::wrong_tables;
 

@@ -70,8 +70,8 @@ fn the_prelude_has_all_that_the_guide_uses() {
     let words = |text: &str| -> Vec<String> {
         text.split(|c: char| !c.is_alphanumeric() && c != '_').map(String::from).collect()
     };
-    let engine = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/src");
-    let mut folders = vec![engine.join("api"), engine.join("operators")];
+    let api = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/api/src");
+    let mut folders = vec![api];
     let mut public = Vec::new();
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder).unwrap() {

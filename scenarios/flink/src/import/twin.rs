@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_format::flink_config::{FlinkBackend, FlinkCheckpoints};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, Exchange, Profile};
+use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::settings::{SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Size, Text};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use stormglass_engine::connectors::cassandra::model::quorum::Consistency;
+use stormglass_connectors::cassandra::model::quorum::Consistency;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Drift;
 

@@ -9,8 +9,8 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_multilang::{Programs, PythonFile};
+use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
 };

@@ -2,9 +2,9 @@
 //! state (see the engine's `micro_batches`).
 
 use stormglass_api::topology::{ComponentKind, Delivery, Topology};
-use stormglass_engine::cluster::MicroBatchSettings;
-use stormglass_engine::micro_batches::batch_table::TableKind;
-use stormglass_engine::micro_batches::spouts::SpoutKind;
+use stormglass_protocol::cluster::MicroBatchSettings;
+use stormglass_protocol::micro_batches::batch_table::TableKind;
+use stormglass_protocol::micro_batches::spouts::SpoutKind;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Alignment, Guarantee, Operation, RecoveryMechanism, Scenario};

@@ -1,7 +1,7 @@
 //! Checks faults.
 
-use stormglass_engine::connectors::kafka::KafkaSettings;
-use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
+use stormglass_connectors::kafka::KafkaSettings;
+use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 
 use super::target::{check_target, check_time};
 use super::{action, trigger};

@@ -1,6 +1,6 @@
 //! Checks the settings for input from growing files.
 
-use stormglass_engine::connectors::hdfs::name_node::GrowingFileSettings;
+use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
 
 use super::queue::reject_offset_faults;
 use crate::problem::{InvalidValue, invalid, require_positive};

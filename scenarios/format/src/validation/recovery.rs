@@ -1,6 +1,6 @@
 //! Checks that the recovery mechanism, the barrier settings and the guarantee are compatible.
 
-use stormglass_engine::cluster::{
+use stormglass_protocol::cluster::{
     AckingSettings, ChangelogSettings, MicroBatchSettings, ReplaySettings, ReplicationSettings,
 };
 use stormglass_sim::time::Span;

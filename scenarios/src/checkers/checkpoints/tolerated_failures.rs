@@ -7,8 +7,8 @@
 //! checkpoint was aborted.
 
 use stormglass_api::ids::CheckpointId;
-use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::observation::{AbortReason, Observation};
+use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_protocol::observation::{AbortReason, Observation};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 
 use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};

@@ -16,11 +16,11 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{ComponentId, TaskId};
 use stormglass_api::topology::stream::TableAccess;
-use stormglass_engine::connectors::cassandra::model::rows::RowKey;
-use stormglass_engine::message::service::ClientId;
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::detail::Detail;
-use stormglass_engine::observation::table::TableEvent;
+use stormglass_connectors::cassandra::model::rows::RowKey;
+use stormglass_protocol::message::service::ClientId;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::detail::Detail;
+use stormglass_protocol::observation::table::TableEvent;
 use stormglass_sim::node::NodeId;
 
 use super::lookups::TablePromises;
@@ -180,13 +180,15 @@ impl Checker for TableUpdateChecker {
     }
 
     fn on_detail(&mut self, node: NodeId, detail: &Detail) {
-        let &Detail::Increment { request, incarnation, counter, number } = detail else { return };
+        let &Detail::Increment { request, incarnation, table, key, number } = detail else {
+            return;
+        };
         if self
             .applied_increments
             .insert((node, request), incarnation)
             .is_some_and(|last| last != incarnation)
         {
-            add(&mut self.counters.entry(counter).or_default().sent, number);
+            add(&mut self.counters.entry(RowKey { table, key }).or_default().sent, number);
         }
     }
 

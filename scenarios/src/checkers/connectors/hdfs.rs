@@ -13,9 +13,9 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::ids::Partition;
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::hdfs::GrowingFileEvent;
 use stormglass_format::scenario::Role;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::hdfs::GrowingFileEvent;
 
 use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};

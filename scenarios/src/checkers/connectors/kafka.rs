@@ -4,9 +4,9 @@
 //! Does not verify the data of a broker that is down, or how soon a silent leader is replaced.
 
 use stormglass_api::ids::Partition;
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::input::InputEvent;
 use stormglass_format::scenario::Role;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::input::InputEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 

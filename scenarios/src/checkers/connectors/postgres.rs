@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_api::ids::{Generation, Partition, ServiceId};
 use stormglass_api::log::InputLog;
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_engine::connector::BoundConnector;
-use stormglass_engine::connectors::postgres::debezium::service::{DebeziumSettings, is_read_from};
-use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
-use stormglass_engine::observation::Observation;
+use stormglass_connectors::postgres::debezium::service::{DebeziumSettings, is_read_from};
+use stormglass_connectors::postgres::model::record::ChangeRecord;
 use stormglass_format::scenario::Role;
+use stormglass_protocol::connector::BoundConnector;
+use stormglass_protocol::observation::Observation;
 use stormglass_sim::node::NodeId;
 
 use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription};

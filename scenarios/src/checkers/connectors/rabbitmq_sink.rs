@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::queue::QueueBrokerEvent;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::queue::QueueBrokerEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 

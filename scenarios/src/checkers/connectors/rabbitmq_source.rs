@@ -15,9 +15,9 @@ use std::sync::Arc;
 use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Component, SourceKind};
-use stormglass_engine::connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::queue::QueueBrokerEvent;
+use stormglass_connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::queue::QueueBrokerEvent;
 use stormglass_sim::time::Instant;
 
 use crate::checkers::checker::{CheckedEvent, Checker, RunDescription, ServiceAddresses};

@@ -6,7 +6,7 @@
 //! that.
 
 use stormglass_api::ids::{Generation, Sender, TaskId};
-use stormglass_engine::observation::Observation;
+use stormglass_protocol::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

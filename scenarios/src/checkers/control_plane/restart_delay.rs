@@ -8,9 +8,9 @@
 //! that the job does restart (see `progress`).
 
 use stormglass_api::ids::Generation;
-use stormglass_engine::coordinator::restart::RestartStrategy;
-use stormglass_engine::observation::Observation;
 use stormglass_format::budget::Name;
+use stormglass_protocol::cluster::control::RestartStrategy;
+use stormglass_protocol::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 
 use super::false_suspicion::is_early;

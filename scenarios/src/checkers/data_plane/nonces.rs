@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::wire::WireEvent;
 use stormglass_format::scenario::Role;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::wire::WireEvent;
 use stormglass_sim::node::NodeId;
 
 use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};

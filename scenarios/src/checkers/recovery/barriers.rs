@@ -19,11 +19,11 @@ use std::sync::Arc;
 use stormglass_api::ids::{CheckpointId, CommitNumber, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::{ComponentKind, Delivery};
-use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_format::scenario::{Guarantee, StateBackend};
+use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::queue::QueueBrokerEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 

@@ -19,8 +19,8 @@ use stormglass_api::log::InputLog;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_api::value::fingerprint;
-use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::acking::AckingEvent;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::acking::AckingEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 

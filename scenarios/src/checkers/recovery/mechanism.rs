@@ -1,8 +1,8 @@
 //! Interface of the checkers for recovery mechanisms.
 
 use stormglass_api::ids::{CheckpointId, Partition};
-use stormglass_engine::observation::Observation;
 use stormglass_format::budget::{DestroyedCopy, LossProof};
+use stormglass_protocol::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 

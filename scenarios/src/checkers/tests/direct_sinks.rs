@@ -2,9 +2,9 @@
 
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::topology::Delivery;
-use stormglass_engine::connectors::rabbitmq::model::messages::DeathReason;
-use stormglass_engine::observation::Observation as O;
-use stormglass_engine::observation::queue::QueueBrokerEvent;
+use stormglass_protocol::observation::Observation as O;
+use stormglass_protocol::observation::queue::DeathReason;
+use stormglass_protocol::observation::queue::QueueBrokerEvent;
 
 use super::mini::{Event, MiniEngine};
 use super::{Invariant, check_history, expect_violation, insert, last, position, topologies};

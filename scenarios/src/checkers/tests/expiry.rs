@@ -1,8 +1,8 @@
 //! Corrupted histories: transactions that time out. The transaction timeout is 250 ns, and there is
 //! one observation per nanosecond.
 
-use stormglass_engine::observation::Observation as O;
 use stormglass_format::scenario::Assumption;
+use stormglass_protocol::observation::Observation as O;
 use stormglass_sim::time::{Instant, Span};
 
 use super::mini::{Event, MiniEngine};

@@ -1,6 +1,6 @@
 //! Corrupted histories: in-flight data of unaligned checkpoints.
 
-use stormglass_engine::observation::Observation as O;
+use stormglass_protocol::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine};
 use super::{Invariant, check_history, expect_violation, last, position, topologies};

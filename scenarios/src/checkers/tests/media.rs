@@ -1,14 +1,14 @@
 //! Tests of the checkers of queues, growing files, nonces and counters, with handwritten histories.
 
 use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
-use stormglass_engine::connectors::cassandra::model::rows::RowKey;
-use stormglass_engine::message::service::ClientId;
-use stormglass_engine::observation::Resource;
-use stormglass_engine::observation::detail::Detail;
-use stormglass_engine::observation::hdfs::GrowingFileEvent;
-use stormglass_engine::observation::queue::QueueBrokerEvent;
-use stormglass_engine::observation::table::TableEvent;
-use stormglass_engine::observation::wire::WireEvent;
+use stormglass_connectors::cassandra::model::rows::RowKey;
+use stormglass_protocol::message::service::ClientId;
+use stormglass_protocol::observation::Resource;
+use stormglass_protocol::observation::detail::Detail;
+use stormglass_protocol::observation::hdfs::GrowingFileEvent;
+use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_protocol::observation::table::TableEvent;
+use stormglass_protocol::observation::wire::WireEvent;
 use stormglass_topologies::Registry;
 
 use super::*;
@@ -156,8 +156,8 @@ fn a_counter_counts_a_copy_only_if_its_node_has_restarted() {
         let mut checker = TableUpdateChecker::new(&conditions_with(|_| {}));
         for &incarnation in incarnations {
             let request = (ClientId::SERVICE, 1, 0);
-            let counter = RowKey { table, key };
-            checker.on_detail(NODE, &Detail::Increment { request, incarnation, counter, number });
+            checker
+                .on_detail(NODE, &Detail::Increment { request, incarnation, table, key, number });
         }
         let history = [
             TableEvent::IncrementSent { table, key, number },

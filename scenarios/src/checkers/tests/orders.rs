@@ -1,8 +1,8 @@
 //! Corrupted histories: the order and the effects of executions.
 
 use stormglass_api::ids::{Child, Generation, KeyGroup, Root, Sender, TaskId};
-use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
+use stormglass_protocol::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine};
 use super::{Invariant, check_history, expect_violation, last, position, topologies};

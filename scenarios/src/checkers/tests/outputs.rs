@@ -1,8 +1,8 @@
 //! Corrupted histories: published outputs.
 
 use stormglass_api::ids::{CheckpointId, Partition};
-use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
+use stormglass_protocol::observation::Observation as O;
 use stormglass_sim::time::{Instant, Span};
 
 use super::mini::Event as Told;

@@ -3,8 +3,8 @@
 use stormglass_api::ids::{Root, Sender, TaskId};
 use stormglass_api::topology::builder::ComponentBuilder;
 use stormglass_api::value::Value;
-use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
+use stormglass_protocol::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine};
 use super::topologies::{RoundRobinGrouping, log, words_by};

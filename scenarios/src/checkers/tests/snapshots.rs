@@ -1,8 +1,8 @@
 //! Corrupted histories: checkpoints.
 
 use stormglass_api::ids::{Attempt, CheckpointId};
-use stormglass_engine::observation::Observation as O;
 use stormglass_format::budget::Name;
+use stormglass_protocol::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine};
 use super::orders::{fault_free_history, is_update};

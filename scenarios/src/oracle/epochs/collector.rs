@@ -7,7 +7,7 @@ use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId};
 use stormglass_api::time::{BEGINNING, LateKind, LateTuple};
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_engine::observation::step::{StepKind, TaskStep, copy_state};
+use stormglass_protocol::observation::step::{StepKind, TaskStep, copy_state};
 
 use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::TupleId;

@@ -12,13 +12,13 @@ use stormglass_api::ids::{
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_engine::message::Data;
-use stormglass_engine::observation::acking::AckingEvent;
-use stormglass_engine::observation::queue::QueueBrokerEvent;
-use stormglass_engine::observation::table::TableEvent;
-use stormglass_engine::observation::{Observation, Resource};
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::{PublishedRow, RowField};
+use stormglass_protocol::message::Data;
+use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_protocol::observation::table::TableEvent;
+use stormglass_protocol::observation::{Observation, Resource};
 use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 

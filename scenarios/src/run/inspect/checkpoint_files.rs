@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::{Attempt, CheckpointId, TaskId};
-use stormglass_engine::checkpoint_store;
 use stormglass_engine::coordinator::metadata::Metadata;
-use stormglass_engine::model::checkpoint::CompletedCheckpoint;
-use stormglass_engine::model::files::{FileId, FileRef};
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Role;
+use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
+use stormglass_protocol::model::file_names::path_of;
+use stormglass_protocol::model::files::{FileId, FileRef};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 
@@ -74,7 +74,7 @@ impl FileInspector {
         let stores = cluster.layout.nodes(Role::Store);
         for number in 0.. {
             let id = FileId::Snapshot { checkpoint, generation, attempt, task, number };
-            let path = checkpoint_store::path_of(id);
+            let path = path_of(id);
             let has = |node: &&NodeId| cluster.world.cached_file(node.machine, &path).is_some();
             let holders: Vec<NodeId> = stores.iter().filter(has).copied().collect();
             let lacks = |node: &&NodeId| {
@@ -97,7 +97,7 @@ impl FileInspector {
         for file in
             files_of(&completed).filter(|file| file.id.checkpoint() == Some(completed.checkpoint))
         {
-            let path = checkpoint_store::path_of(file.id);
+            let path = path_of(file.id);
             let lacks = |node: &NodeId| {
                 cluster.world.cached_file(node.machine, &path).is_none()
                     && !faults.may_have_lost_data(cluster, *node)

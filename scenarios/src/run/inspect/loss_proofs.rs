@@ -2,12 +2,12 @@
 //! checkers need them because no observation reports such a loss.
 
 use stormglass_api::ids::CheckpointId;
-use stormglass_engine::checkpoint_store;
-use stormglass_engine::connectors::kafka::broker::Broker;
-use stormglass_engine::model::files::{FileRef, checksum};
-use stormglass_engine::raft::storage;
+use stormglass_connectors::kafka::broker::Broker;
 use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, service_log};
 use stormglass_format::scenario::Role;
+use stormglass_protocol::model::file_names::path_of;
+use stormglass_protocol::model::files::{FileRef, checksum};
+use stormglass_protocol::raft::storage;
 use stormglass_sim::node::NodeId;
 
 use crate::run::cluster::{ProcessFile, SimulatedCluster};
@@ -87,7 +87,7 @@ pub(crate) fn file_loss_proof(
     checkpoint: CheckpointId,
     file: &FileRef,
 ) -> Option<LossProof> {
-    let (stores, path) = (cluster.layout.nodes(Role::Store), checkpoint_store::path_of(file.id));
+    let (stores, path) = (cluster.layout.nodes(Role::Store), path_of(file.id));
     let is_sound = |node: &NodeId| {
         let (cached, durable) = (
             cluster.world.cached_file(node.machine, &path),

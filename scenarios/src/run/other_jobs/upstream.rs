@@ -6,9 +6,8 @@ use std::sync::Arc;
 use stormglass_api::component::Spout;
 use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
-use stormglass_engine::connector::BoundConnector;
-use stormglass_engine::connectors::kafka::KafkaSettings;
-use stormglass_engine::connectors::kafka::joined::PublishedTopic;
+use stormglass_connectors::kafka::KafkaSettings;
+use stormglass_connectors::kafka::model::partitioner::partition_of;
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
@@ -17,6 +16,8 @@ use stormglass_format::scenario::{
 use stormglass_generators::faults;
 use stormglass_inputs::file::{InputFile, Loader};
 use stormglass_inputs::records;
+use stormglass_protocol::cluster::joins::PublishedTopic;
+use stormglass_protocol::connector::BoundConnector;
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::suggest;
@@ -278,6 +279,7 @@ fn primary_input(
             .map(|share| Instant::ZERO + duration.scale(share.0.into(), 1_000_000)),
         is_endless: scenario.input.endless,
         format: topic::write,
+        partitioner: partition_of,
     };
     let log = InputLog::new(vec![Vec::new(); partitions.into()]);
     Ok((log, Some(Upstream { setup, topic, duration, seal: None })))

@@ -10,24 +10,24 @@ use stormglass_api::value::Value;
 use stormglass_embedded::store::Redb;
 use stormglass_engine::clients::operator::ClientStep;
 use stormglass_engine::clients::query::QueryWorkload;
-use stormglass_engine::cluster::{
-    Cluster, ControlSettings, LoadSettings, RaftSettings, ReplacementSettings, StateSettings,
-};
-use stormglass_engine::cluster::{ReceiverSettings, StoreSettings};
-use stormglass_engine::coordinator::detector;
-use stormglass_engine::message::ClientOperation;
-use stormglass_engine::model::checkpoint::{BarrierMode, CheckpointKind};
-use stormglass_engine::model::command::Command;
-use stormglass_engine::model::input_files::InputFiles;
-use stormglass_engine::raft::{self, ClockBound, ReplicaId};
-use stormglass_engine::regions::FailoverRegions;
-use stormglass_engine::state_backend::Backend;
 use stormglass_format::plan::{Plan, PlannedOperation};
 use stormglass_format::scenario;
 use stormglass_format::scenario::{
     Alignment, DetectorKind, Guarantee, KeyedStateSettings, Medium, Operation, RecoveryMechanism,
     Role, Scenario, StateBackend,
 };
+use stormglass_protocol::cluster::regions::FailoverRegions;
+use stormglass_protocol::cluster::{Backend, control};
+use stormglass_protocol::cluster::{
+    Cluster, ControlSettings, LoadSettings, RaftSettings, ReplacementSettings, StateSettings,
+};
+use stormglass_protocol::cluster::{ReceiverSettings, StoreSettings};
+use stormglass_protocol::message::ClientOperation;
+use stormglass_protocol::model::checkpoint::{BarrierMode, CheckpointKind};
+use stormglass_protocol::model::command::Command;
+use stormglass_protocol::model::input_files::InputFiles;
+use stormglass_protocol::raft;
+use stormglass_protocol::raft::{ClockBound, ReplicaId};
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_sim::time::Instant;
@@ -155,8 +155,8 @@ fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
     ControlSettings {
         heartbeat_interval: interval,
         detector: match cluster.detector {
-            DetectorKind::Fixed => detector::Detector::Fixed { timeout: cluster.heartbeat_timeout },
-            DetectorKind::Phi => detector::Detector::Phi {
+            DetectorKind::Fixed => control::Detector::Fixed { timeout: cluster.heartbeat_timeout },
+            DetectorKind::Phi => control::Detector::Phi {
                 threshold_milli: (cluster.phi_threshold * 1e3 + 0.5) as u32,
                 window: PHI_WINDOW,
                 min_deviation: interval.scale(1, 10),

@@ -1,7 +1,7 @@
 //! Canaries: searches that must not catch a bug. If one ends differently than expected, the results
 //! for the real bugs cannot be trusted.
 
-use stormglass_engine::connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE;
+use stormglass_connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE;
 use stormglass_scenarios::checkers::finding::Invariant;
 
 use super::search::BugProgress;

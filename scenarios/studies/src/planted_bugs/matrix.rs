@@ -4,14 +4,11 @@
 //! list the bugs in the order of this table.
 
 use stormglass_api::{operators, time};
-use stormglass_engine::connectors::{
-    cassandra, hdfs, kafka, part_files, postgres, rabbitmq, s3, table_format,
-};
+use stormglass_connectors::{cassandra, hdfs, kafka, part_files, postgres, rabbitmq, table_format};
+use stormglass_engine::checkpoint_store::{self, object_store};
 use stormglass_engine::recovery::{acking, barriers, changelog, stateful_bolts};
-use stormglass_engine::{
-    acker, checkpoint_store, clients, coordinator, micro_batches, raft, services, supervisor, task,
-    worker,
-};
+use stormglass_engine::{acker, clients, coordinator, supervisor, task, worker};
+use stormglass_protocol::{micro_batches, raft, services, store_client};
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_sql as sql;
 
@@ -205,7 +202,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(task::bugs::CREDITS_HELD_BACK in "swarm-flow" breaks Progress | NoStall,
         harmless: "credits for half of a channel's window are sent at once, so that no sender runs \
                    out for those that wait"),
-    bug!(task::bugs::BACKLOG_OVERTAKEN in "thin-links"
+    bug!(services::bugs::BACKLOG_OVERTAKEN in "thin-links"
         breaks DurableFiles | LegalOrder | ConsistentCut),
     bug!(worker::bugs::SOURCE_LEFT_THROTTLED in "overtaken" breaks NoStall | Progress),
     bug!(task::bugs::OPEN_BATCH_LEFT_BEHIND in "overtaken" breaks ConsistentCut | LegalOrder),
@@ -301,9 +298,9 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(cassandra::bugs::READ_REPAIR_SKIPPED in "swarm-table" with READ_ONLY,
         breaks AcknowledgedRows),
     bug!(cassandra::bugs::LAST_TO_ARRIVE_WINS in "table" breaks AcknowledgedRows | ReplicasAgree),
-    bug!(task::bugs::UPLOAD_NOT_COMPLETED in "objects" breaks DurableFiles),
-    bug!(task::bugs::REFUSED_REQUEST_FORGOTTEN in "objects" breaks Progress | NoStall),
-    bug!(s3::bugs::ABANDONED_UPLOAD_KEPT in "objects" breaks MemoryReleased),
+    bug!(store_client::bugs::UPLOAD_NOT_COMPLETED in "objects" breaks DurableFiles),
+    bug!(store_client::bugs::REFUSED_REQUEST_FORGOTTEN in "objects" breaks Progress | NoStall),
+    bug!(object_store::bugs::ABANDONED_UPLOAD_KEPT in "objects" breaks MemoryReleased),
     bug!(hdfs::bugs::LEASE_UNCHECKED in "growing-files" breaks SingleWriter),
     bug!(hdfs::bugs::UNFLUSHED_READ in "growing-files" breaks FlushedData),
     bug!(hdfs::bugs::RENAME_NOT_SYNCED in "growing-files"

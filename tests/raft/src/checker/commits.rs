@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::raft::{
+use stormglass_protocol::raft::{
     Entry, Index, Membership, RaftDurableState, ReplicaId, Term, fingerprint,
 };
 

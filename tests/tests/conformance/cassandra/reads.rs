@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use serde_json::{Value, json};
-use stormglass_engine::connectors::cassandra::model::replica::LiveRow;
+use stormglass_connectors::cassandra::model::replica::LiveRow;
 
 use super::schema::{Column, PartitionKey, Role, RowKey, Schema};
 use super::syntax::{Comparison, Relation, Select, Selector};

@@ -1,6 +1,6 @@
 //! The definition of a table.
 
-use stormglass_engine::connectors::cassandra::model::change::TableColumn;
+use stormglass_connectors::cassandra::model::change::TableColumn;
 
 use super::syntax::Parser;
 use super::types::{Datum, Type, token};

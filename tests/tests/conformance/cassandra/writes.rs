@@ -5,9 +5,9 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use stormglass_engine::connectors::cassandra::model::cell::WriteTime;
-use stormglass_engine::connectors::cassandra::model::change::TableChange;
-use stormglass_engine::connectors::cassandra::model::replica::LivePartition;
+use stormglass_connectors::cassandra::model::cell::WriteTime;
+use stormglass_connectors::cassandra::model::change::TableChange;
+use stormglass_connectors::cassandra::model::replica::LivePartition;
 
 use super::reads::{SelectedRow, allowed_keys, compare};
 use super::schema::{Column, PartitionKey, Role, RowKey};

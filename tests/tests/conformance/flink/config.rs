@@ -2,9 +2,9 @@
 //! compared.
 
 use serde_json::{Value, json};
-use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_format::flink_config::{FlinkBackend, FlinkCheckpoints, FlinkConfig};
 use stormglass_format::problem::Diagnostic;
+use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sql::FlinkVersion;
 
 use crate::Outcome;

@@ -4,19 +4,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use smol_str::SmolStr;
-use stormglass_engine::connectors::kafka::model::assignors::Assignor;
-use stormglass_engine::connectors::kafka::model::broker::Topic;
-use stormglass_engine::connectors::kafka::model::consumer::{
-    ConsumerSettings, ResetPolicy, TopicConsumer,
-};
-use stormglass_engine::connectors::kafka::model::error::TopicError;
-use stormglass_engine::connectors::kafka::model::membership::{
-    GroupMember, GroupProtocol, MemberSettings,
-};
-use stormglass_engine::connectors::kafka::model::producer::{OutgoingRecord, TopicProducer};
-use stormglass_engine::connectors::kafka::model::record::{
-    StoredRecord, TopicPartition, TopicRecord,
-};
+use stormglass_connectors::kafka::model::assignors::Assignor;
+use stormglass_connectors::kafka::model::broker::Topic;
+use stormglass_connectors::kafka::model::consumer::{ConsumerSettings, ResetPolicy, TopicConsumer};
+use stormglass_connectors::kafka::model::error::TopicError;
+use stormglass_connectors::kafka::model::membership::{GroupMember, GroupProtocol, MemberSettings};
+use stormglass_connectors::kafka::model::producer::{OutgoingRecord, TopicProducer};
+use stormglass_connectors::kafka::model::record::{StoredRecord, TopicPartition, TopicRecord};
 
 use super::replay::{Failure, Replayer, isolation};
 use super::step::{CaseError, Step, duration};

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
-use stormglass_engine::connectors::kafka::model::broker::Topics;
-use stormglass_engine::connectors::kafka::model::consumer::TopicConsumer;
-use stormglass_engine::connectors::kafka::model::error::TopicError;
-use stormglass_engine::connectors::kafka::model::log::Isolation;
-use stormglass_engine::connectors::kafka::model::membership::GroupMember;
-use stormglass_engine::connectors::kafka::model::producer::TopicProducer;
-use stormglass_engine::connectors::kafka::model::record::{
+use stormglass_connectors::kafka::model::broker::Topics;
+use stormglass_connectors::kafka::model::consumer::TopicConsumer;
+use stormglass_connectors::kafka::model::error::TopicError;
+use stormglass_connectors::kafka::model::membership::GroupMember;
+use stormglass_connectors::kafka::model::producer::TopicProducer;
+use stormglass_connectors::kafka::model::record::{
     BatchContent, Marker, TopicPartition, TopicRecord,
 };
-use stormglass_engine::connectors::kafka::model::settings::{
+use stormglass_connectors::kafka::model::settings::{
     BrokerSettings, ProducerSettings, TopicSettings,
 };
-use stormglass_engine::connectors::kafka::model::transactions::TransactionState;
+use stormglass_connectors::kafka::model::transactions::TransactionState;
+use stormglass_protocol::cluster::joins::Isolation;
 
 use super::step::{CaseError, Step, setting_text};
 

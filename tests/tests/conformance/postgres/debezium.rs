@@ -6,11 +6,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde_json::{Map, Value, json};
-use stormglass_engine::connectors::postgres::debezium::event::DebeziumEvent;
-use stormglass_engine::connectors::postgres::debezium::{
-    Debezium, DebeziumConfig, DebeziumSnapshot,
-};
-use stormglass_engine::connectors::postgres::model::publication::ChangeKind;
+use stormglass_connectors::postgres::debezium::event::DebeziumEvent;
+use stormglass_connectors::postgres::debezium::{Debezium, DebeziumConfig, DebeziumSnapshot};
+use stormglass_connectors::postgres::model::publication::ChangeKind;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Text;
 

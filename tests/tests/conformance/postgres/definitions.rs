@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use stormglass_api::value::Value;
-use stormglass_engine::connectors::postgres::model::publication::{
+use stormglass_connectors::postgres::model::publication::{
     ChangeKind, Publication, PublishedTable, RowFilter,
 };
-use stormglass_engine::connectors::postgres::model::rows::DatabaseTransaction;
-use stormglass_engine::connectors::postgres::model::table::{
+use stormglass_connectors::postgres::model::rows::DatabaseTransaction;
+use stormglass_connectors::postgres::model::table::{
     ColumnSchema, ColumnStorage, ForeignKey, GeneratedColumn, ReferentialAction, ReplicaIdentity,
     TableId, TableSchema,
 };

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::value::Value;
-use stormglass_engine::connectors::postgres::model::rows::{DatabaseTransaction, RowId};
-use stormglass_engine::connectors::postgres::model::schema::DatabaseSchema;
-use stormglass_engine::connectors::postgres::model::statement::Statement;
-use stormglass_engine::connectors::postgres::model::table::TableId;
-use stormglass_engine::connectors::postgres::model::transactions::DatabaseError;
+use stormglass_connectors::postgres::model::rows::{DatabaseTransaction, RowId};
+use stormglass_connectors::postgres::model::schema::DatabaseSchema;
+use stormglass_connectors::postgres::model::statement::Statement;
+use stormglass_connectors::postgres::model::table::TableId;
+use stormglass_connectors::postgres::model::transactions::DatabaseError;
 
 use super::definitions::{Bound, TableMetadata};
 use super::expression::{Expression, Scope, cast, holds};

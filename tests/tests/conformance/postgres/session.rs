@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::connectors::postgres::model::rows::DatabaseTransaction;
-use stormglass_engine::connectors::postgres::model::table::TableId;
-use stormglass_engine::connectors::postgres::model::transactions::Database;
+use stormglass_connectors::postgres::model::rows::DatabaseTransaction;
+use stormglass_connectors::postgres::model::table::TableId;
+use stormglass_connectors::postgres::model::transactions::Database;
 
 use super::definitions::TableMetadata;
 use super::rows::SourceKind;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
-use stormglass_engine::connectors::kafka::bugs::PUBLISHED_TWICE;
+use stormglass_connectors::kafka::bugs::PUBLISHED_TWICE;
 use stormglass_engine::task::bugs::{
     FETCHED_OFFSET_UNCHECKED, OFFSET_RESET_SILENT, SINK_WINDOW_IGNORED,
 };

@@ -2,8 +2,8 @@
 //! unchanged, down to each nanosecond and each random draw.
 
 use stormglass_engine::node::Node;
-use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Role;
+use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::fault::{

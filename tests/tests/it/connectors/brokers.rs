@@ -1,6 +1,6 @@
 //! Several brokers replicate the input and the committed offsets, and sinks publish to a named one.
 
-use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
+use stormglass_connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 

@@ -1,7 +1,7 @@
 //! Named services, and the sinks that write to them.
 
 use stormglass_api::planted::PlantedBug;
-use stormglass_engine::connectors::{part_files, table_format};
+use stormglass_connectors::{part_files, table_format};
 use stormglass_format::budget::LossProof;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{CheckKind, RunOutcome, Skipped};

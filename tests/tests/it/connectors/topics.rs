@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
+use stormglass_connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::rows::RowRecording;

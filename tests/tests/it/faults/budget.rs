@@ -137,7 +137,7 @@ fn what_is_wrong_stays_wrong_beyond_the_budget() {
     let three = scenario("cluster.coordinators = 3");
     let faults = [corrupt_log(3_000, 1), corrupt_log(4_000, 2)].concat();
     let mut setup = setup(&three, &faults);
-    setup.bugs = vec![stormglass_engine::connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE];
+    setup.bugs = vec![stormglass_connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE];
     let outcome = setup.run();
     let invariants: Vec<Invariant> =
         outcome.violations().iter().map(|violation| violation.invariant()).collect();

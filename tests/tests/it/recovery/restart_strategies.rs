@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::scenario::Scenario;
+use stormglass_protocol::observation::{AbortReason, Observation, Suspicion};
 use stormglass_scenarios::checkers::finding::Witness;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Verdict, Why};
 use stormglass_sim::time::Span;
@@ -150,7 +150,7 @@ fn delays_grow_over_a_change_of_leaders() {
 
 #[test]
 fn a_failed_job_does_not_hide_a_broken_invariant() {
-    use stormglass_engine::connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE;
+    use stormglass_connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE;
     let text = "name = \"restarts\"
          topology.name = \"word-count\"
          input = { rate = \"50/s\", words = { count = 3_000 } }

@@ -5,11 +5,12 @@ use alloc::vec::Vec;
 
 use proptest::prelude::*;
 use stormglass_api::ids::TaskId;
+use stormglass_protocol::cluster::control::Scheduler;
 use stormglass_sim::node::NodeId;
 
 use crate::coordinator::schedule::load::{TARGET_PERMILLE, TRIGGER_PERMILLE};
 use crate::coordinator::schedule::{
-    Edge, Executor, ScheduleRequest, Scheduler, executors, interleaved, local, schedule,
+    Edge, Executor, ScheduleRequest, executors, interleaved, local, schedule,
 };
 
 const ALL: [Scheduler; 4] =

@@ -7,9 +7,8 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::CheckpointId;
-
-use crate::model::checkpoint::CheckpointKind;
-use crate::observation::AbortReason;
+use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_protocol::observation::AbortReason;
 
 /// Counter of consecutive checkpoint failures.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -2,6 +2,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
+use stormglass_protocol::cluster::CheckpointSettings;
+use stormglass_protocol::model::assignment::Assignment;
+use stormglass_protocol::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
+use stormglass_protocol::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
+use stormglass_protocol::observation::AbortReason;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -10,11 +15,6 @@ use super::{
     AbortedCheckpoint, AcknowledgeResult, CheckpointAck, CheckpointRegistry, CheckpointRequest,
     ClientRequestId,
 };
-use crate::cluster::CheckpointSettings;
-use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
-use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use crate::observation::AbortReason;
 
 const SETTINGS: CheckpointSettings = CheckpointSettings {
     interval: Span::secs(2),

@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, Txid};
+use stormglass_protocol::model::state_transaction::TxState;
 
 use super::txids::Txids;
-use crate::model::state_transaction::TxState;
 
 /// A state with its checkpoint id in the store; `None` for the initial, empty state.
 type Version<S> = (Option<CheckpointId>, S);

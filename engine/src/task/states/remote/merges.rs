@@ -6,11 +6,11 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_protocol::model::checkpoint::Barrier;
+use stormglass_protocol::model::files::{FileId, FileReadError, FileRef};
+use stormglass_protocol::model::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
 
-use crate::model::checkpoint::Barrier;
-use crate::model::files::{FileId, FileReadError, FileRef};
-use crate::state_backend::snapshot::Snapshot;
 use crate::task::links::Env;
 use crate::task::restore::{DownloadStatus, FileDownload};
 use crate::task::states::key_groups::{empty_keyed_state, observe_groups};

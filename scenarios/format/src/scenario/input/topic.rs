@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use stormglass_api::ids::Partition;
-use stormglass_engine::connectors::postgres::debezium::service::DebeziumSettings;
+use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_sql::TableDescription;
 
 use crate::scenario::{InputSettings, InputSource, Medium, Scenario};

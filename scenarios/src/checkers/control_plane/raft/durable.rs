@@ -9,7 +9,7 @@
 //! Committing an entry of an older term by counting replicas passes this check: the entry is
 //! durable, although the commit is unsafe.
 
-use stormglass_engine::raft::{Index, Term};
+use stormglass_protocol::raft::{Index, Term};
 use stormglass_sim::node::NodeId;
 
 use super::{RaftChecker, Replica};

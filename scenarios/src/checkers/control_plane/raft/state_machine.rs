@@ -4,7 +4,7 @@
 //!
 //! Does not verify: the effect of applying an entry.
 
-use stormglass_engine::raft::{Index, Term};
+use stormglass_protocol::raft::{Index, Term};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 
 use crate::checkers::checker::CheckedEvent;

@@ -6,8 +6,8 @@ mod elections;
 mod logs;
 mod machines;
 
-use stormglass_engine::observation::Observation as O;
-use stormglass_engine::raft::{Index, RaftPoint, ReplicaId, Term};
+use stormglass_protocol::observation::Observation as O;
+use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use stormglass_api::ids::{ComponentId, ServiceId, TaskId};
 use stormglass_api::topology::{Component, ComponentKind};
-use stormglass_engine::observation::Observation;
+use stormglass_protocol::observation::Observation;
 
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, Witness};

@@ -19,10 +19,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Root, TaskId};
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
-use stormglass_engine::observation::queue::QueueBrokerEvent;
-use stormglass_engine::observation::table::TableEvent;
-use stormglass_engine::observation::{Observation, Resource};
 use stormglass_format::scenario::Guarantee;
+use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_protocol::observation::table::TableEvent;
+use stormglass_protocol::observation::{Observation, Resource};
 use stormglass_sim::node::NodeId;
 
 use super::sums::{Sum, SumChecker};

@@ -14,8 +14,8 @@
 //! checkpoint.
 
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
-use stormglass_engine::model::checkpoint::CheckpointKind;
-use stormglass_engine::observation::Observation;
+use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_protocol::observation::Observation;
 
 use crate::checkers::checker::CheckedEvent;
 use crate::checkers::finding::{Finding, MissingStep, Subject, Witness};

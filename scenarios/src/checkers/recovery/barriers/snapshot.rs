@@ -9,7 +9,7 @@ use std::sync::Arc;
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Component;
-use stormglass_engine::model::checkpoint::CheckpointKind;
+use stormglass_protocol::model::checkpoint::CheckpointKind;
 
 use super::lineage::Lineage;
 use crate::oracle::dataflow::Dataflow;

@@ -1,5 +1,6 @@
+use stormglass_protocol::model::state_transaction::TransactionPhase;
+
 use super::*;
-use crate::model::state_transaction::TransactionPhase;
 
 const COMMITTED: TxState = TxState { txid: Txid(4), phase: TransactionPhase::Committed };
 

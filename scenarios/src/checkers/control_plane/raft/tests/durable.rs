@@ -1,6 +1,6 @@
 //! Tests of `durable-quorum` and `one-change`.
 
-use stormglass_engine::raft::{Index, RaftPoint, Term};
+use stormglass_protocol::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 
 use super::{Invariant, RaftHistory, two_committed};

@@ -1,6 +1,6 @@
 //! Tests of elections and votes.
 
-use stormglass_engine::raft::{Index, RaftPoint, ReplicaId, Term};
+use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
 
 use super::{Invariant, RaftHistory, entry, two_committed};

@@ -1,7 +1,7 @@
 //! Tests of log matching and of logs after a crash.
 
 use proptest::prelude::*;
-use stormglass_engine::raft::{Index, Term};
+use stormglass_protocol::raft::{Index, Term};
 
 use super::{Invariant, RaftHistory, entry, two_committed};
 use crate::checkers::control_plane::raft::log::{PossibleLogs, TermLog};

@@ -1,7 +1,7 @@
 //! Tests of committing and applying entries.
 
-use stormglass_engine::observation::Observation as O;
-use stormglass_engine::raft::{Index, RaftPoint, Term};
+use stormglass_protocol::observation::Observation as O;
+use stormglass_protocol::raft::{Index, RaftPoint, Term};
 
 use super::{Invariant, entry, two_committed};
 use crate::checkers::finding::RaftFinding as F;

@@ -1,0 +1,40 @@
+//! Cassandra, the kind `cassandra`: the [`model`] of a replica, the [`node`] process, and the sink
+//! and the look-ups of a task. They exchange the datagrams of `message`.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+
+use stormglass_api::topology::Delivery;
+use stormglass_protocol::connector::lookup::{AsyncLookup, LookupSetup};
+use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_protocol::connector::{Connector, ServiceProcess, ServiceSetup};
+
+#[doc(hidden)]
+pub mod bugs;
+mod driver;
+mod lookup;
+mod message;
+pub mod model;
+pub mod node;
+mod sink;
+
+use model::settings::TableSettings;
+
+impl Connector for TableSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        Box::new(node::TableNode::new(*self, setup))
+    }
+
+    fn check(&self, nodes: u16) -> Result<(), String> {
+        self.validate(nodes).map_err(|(key, rule, remedy)| format!("`{key}`: {rule}; {remedy}"))
+    }
+
+    fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
+        setup.writer(&[Delivery::Idempotent], sink::RowWriter::new(*self, setup.component.id))
+    }
+
+    fn lookup(&self, _: &LookupSetup<'_>) -> Result<Box<dyn AsyncLookup>, String> {
+        Ok(Box::new(lookup::RowLookup::new(self.timeout)))
+    }
+}

@@ -1,0 +1,411 @@
+//! A node of the distributed table, modeled on Cassandra. Every node has a replica of all rows and
+//! accepts any request.
+//!
+//! The node that a task contacts coordinates the request. It forwards the request to all
+//! replicas, including its own, and replies once the consistency level is met. A write that a
+//! replica does not confirm in time is stored as a hint and resent until it is confirmed. A read
+//! returns the latest write found; if the replicas differ, that write is first written back at the
+//! same consistency level (read repair). A failed request gets no reply, and may still take effect.
+//!
+//! Each node also compares its rows with the other nodes in turn, and receives those that it lacks
+//! (anti-entropy repair). A hint may therefore be lost with its node.
+//!
+//! A replica confirms and serves only durable data. Its rows are in one file, which is rewritten
+//! for each group of writes. A replica that has lost its disk fetches the rows of all others before
+//! it confirms or serves anything (Cassandra's bootstrap).
+//!
+//! `updates` implements counters and conditional writes. A batch writes several rows, and is atomic
+//! on each replica because every node has all rows.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_protocol::connector::{ServiceProcess, ServiceSetup};
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::service::ClientId;
+use stormglass_protocol::model::files::Replicas;
+use stormglass_protocol::observation::detail::Detail;
+use stormglass_protocol::services::durable_value::DurableValue;
+use stormglass_sim::node::{Event, Lane, NodeId};
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::{Instant, Span};
+
+use super::message::{TableCall, TableReply, TableRequest, TableRequestId};
+use crate::cassandra::bugs;
+use crate::cassandra::model::rows::{LatestRows, RowKey};
+use crate::cassandra::model::settings::TableSettings;
+
+mod members;
+mod pending;
+mod updates;
+
+use members::TableCluster;
+use pending::ReplicaRequest;
+use updates::{ConditionalWrite, SeenIncrements};
+
+const MAIN: Lane = Lane(0);
+/// CPU time to handle a message.
+const MESSAGE_CPU: Span = Span::micros(5);
+/// Interval at which a node checks for timed-out requests.
+const TICK: Span = Span::millis(100);
+
+/// Request number for messages whose reply is ignored.
+const NO_REPLY: u32 = 0;
+/// Request number for fetching all rows during bootstrap.
+const BOOTSTRAP: u32 = u32::MAX;
+
+/// Sender and id of a request that waits for a reply.
+type ReplyTo = ((NodeId, ClientId), TableRequestId);
+/// A requester that waits for a durable write, and the row whose ballots its reply must include.
+type WriteWaiter = (ReplyTo, Option<RowKey>);
+
+/// The process of a table node.
+#[derive(Clone, Debug)]
+pub struct TableNode {
+    table: Arc<TableCluster>,
+    rows: DurableValue<LatestRows>,
+    /// Rows received since the last disk write began, and the requesters that wait for them.
+    queued: (LatestRows, Vec<WriteWaiter>),
+    /// Requesters that wait for the disk write in progress.
+    writing: Vec<WriteWaiter>,
+    /// Number of the last request sent by this incarnation.
+    last_request: u32,
+    /// Requests that wait for replicas, by number.
+    requests: SortedMap<u32, ReplicaRequest>,
+    /// Conditional writes that wait for votes.
+    conditional: SortedMap<u32, ConditionalWrite>,
+    seen_increments: SeenIncrements,
+    /// Rows that each node has not confirmed.
+    hints: Vec<LatestRows>,
+    /// Nodes whose rows are still needed for bootstrap; `None` until the node has checked for a
+    /// lost disk.
+    bootstrap_from: Option<Replicas>,
+    /// Whether all rows that this node ever confirmed are on its disk.
+    is_bootstrapped: bool,
+    /// Index of the node used for the last repair.
+    repair_peer: usize,
+    next_repair: Instant,
+}
+
+impl TableNode {
+    pub(super) fn new(settings: TableSettings, setup: &ServiceSetup<'_>) -> Self {
+        let with_zone = |node: &NodeId| (*node, setup.cluster.zone_of(*node));
+        let nodes = setup.nodes().iter().map(with_zone).collect();
+        TableNode {
+            table: Arc::new(TableCluster { nodes, settings }),
+            rows: DurableValue::new("table/rows", "table/rows.new"),
+            queued: Default::default(),
+            writing: Vec::new(),
+            last_request: 0,
+            requests: SortedMap::new(),
+            conditional: SortedMap::new(),
+            seen_increments: SeenIncrements::default(),
+            hints: alloc::vec![LatestRows::default(); setup.nodes().len()],
+            bootstrap_from: None,
+            is_bootstrapped: false,
+            repair_peer: 0,
+            next_repair: Instant::ZERO,
+        }
+    }
+
+    pub const fn durable_rows(&self) -> &LatestRows {
+        self.rows.get()
+    }
+}
+
+impl ServiceProcess for TableNode {
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        let table = &*Arc::clone(&self.table);
+        match event {
+            Event::Start => {
+                self.rows.start(cx);
+                cx.set_timer(MAIN, TICK, 0);
+            }
+            Event::Disk { ticket, result } => {
+                match self.rows.on_disk(ticket, result.as_ref(), cx) {
+                    Ok(Some(_)) => self.confirm(cx),
+                    Ok(None) => {}
+                    Err(_) => cx.exit(),
+                }
+            }
+            Event::Datagram { from, message: Message::Service(message) }
+                if self.rows.is_ready() =>
+            {
+                cx.spend(MAIN, MESSAGE_CPU);
+                self.check_for_lost_disk(table, cx);
+                if let Some(call) = message.body() {
+                    self.on_request(from, message.client, call, table, cx);
+                } else if let Some(reply) = message.body() {
+                    self.on_reply(from, reply, table, cx);
+                }
+            }
+            Event::Timer { .. } => {
+                self.tick(table, cx);
+                cx.set_timer(MAIN, TICK, 0);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl TableNode {
+    /// Starts a bootstrap if the disk was lost, that is, if the node has restarted and has no rows.
+    fn check_for_lost_disk(&mut self, table: &TableCluster, cx: &mut Cx) {
+        if self.bootstrap_from.is_none() {
+            let is_lost = cx.incarnation() > 1 && self.durable_rows().is_empty();
+            let at = table.nodes.iter().position(|(node, _)| *node == cx.me());
+            let others = all_nodes(table).without(at.unwrap_or_default() as u16);
+            let lost = is_lost && !cx.bug(bugs::EMPTY_REPLICA_ANSWERS);
+            self.bootstrap_from = Some(if lost { others } else { Replicas::default() });
+            self.is_bootstrapped = !lost;
+        }
+    }
+
+    fn on_request(
+        &mut self,
+        from: NodeId,
+        client: ClientId,
+        call: &TableCall,
+        table: &TableCluster,
+        cx: &mut Cx,
+    ) {
+        let reply_to = ((from, client), call.request);
+        match &call.operation {
+            TableRequest::Write(rows) => {
+                let write = ReplicaRequest::new(Some(reply_to), rows.clone(), table.settings.write);
+                self.send_to_replicas(write, table, cx);
+            }
+            TableRequest::Read(key) => {
+                let read =
+                    ReplicaRequest::new(Some(reply_to), LatestRows::default(), table.settings.read);
+                self.send_to_replicas(ReplicaRequest { read_key: Some(*key), ..read }, table, cx);
+            }
+            TableRequest::Replicate(rows) => {
+                self.queued.0.merge(rows);
+                self.queued.1.push((reply_to, None));
+                self.flush(cx);
+            }
+            TableRequest::Fetch(key) if self.is_bootstrapped => {
+                reply(reply_to, self.durable_rows().select(key), cx);
+            }
+            TableRequest::Add(row, amount, attempt) if self.is_bootstrapped => {
+                // The network may duplicate a request.
+                if self.seen_increments.insert((reply_to, *attempt), cx.now()) {
+                    cx.detail(&Detail::Increment {
+                        request: (client, call.request.number, *attempt),
+                        incarnation: cx.incarnation(),
+                        table: row.table,
+                        key: row.key,
+                        number: *amount,
+                    });
+                    self.increment(reply_to, *row, *amount, table, cx);
+                }
+            }
+            TableRequest::WriteIf { row, from, to } => {
+                self.write_if(reply_to, *row, (from.clone(), Arc::clone(to)), table, cx);
+            }
+            TableRequest::Prepare(row, ballot) if self.is_bootstrapped => {
+                self.on_ballot(reply_to, *row, *ballot, None, cx);
+            }
+            TableRequest::Accept(row, cell) if self.is_bootstrapped => {
+                self.on_ballot(reply_to, *row, cell.written.timestamp, Some(cell), cx);
+            }
+            TableRequest::Fetch(_)
+            | TableRequest::Add(..)
+            | TableRequest::Prepare(..)
+            | TableRequest::Accept(..) => {}
+            TableRequest::FetchAll => reply(reply_to, self.durable_rows().clone(), cx),
+            TableRequest::Compare(fingerprint) => {
+                if *fingerprint != self.durable_rows().fingerprint() {
+                    let request = TableRequest::Replicate(self.durable_rows().clone());
+                    let life = cx.incarnation();
+                    send(from, TableRequestId { epoch: life, number: NO_REPLY }, request, cx);
+                }
+            }
+        }
+    }
+
+    /// Sends a request to its replicas.
+    fn send_to_replicas(&mut self, mut pending: ReplicaRequest, table: &TableCluster, cx: &mut Cx) {
+        pending.deadline = cx.now() + table.settings.timeout;
+        if pending.targets == Replicas::default() {
+            pending.targets = all_nodes(table);
+        }
+        self.last_request += 1;
+        let request = TableRequestId { epoch: cx.incarnation(), number: self.last_request };
+        let to_request = |pending: &ReplicaRequest| match pending.read_key {
+            Some(key) => TableRequest::Fetch(key),
+            None => TableRequest::Replicate(pending.rows.clone()),
+        };
+        let call = TableCall { request, operation: to_request(&pending) };
+        let call = Message::service(ClientId::SERVICE, call);
+        if pending.rows.partitions().len() > 1 && cx.bug(bugs::BATCH_IN_PARTS) {
+            let to = (0..).zip(&table.nodes).filter(|(at, _)| pending.targets.contains(*at));
+            for (_, (node, _)) in to {
+                for key in pending.rows.partitions() {
+                    send(*node, request, TableRequest::Replicate(pending.rows.select(key)), cx);
+                }
+            }
+            self.requests.insert(self.last_request, pending);
+            return;
+        }
+        for (at, (node, _)) in (0..).zip(&table.nodes) {
+            if pending.targets.contains(at) {
+                cx.send(*node, call.clone());
+            }
+        }
+        self.requests.insert(self.last_request, pending);
+    }
+
+    /// Handles a replica's reply.
+    fn on_reply(&mut self, from: NodeId, reply: &TableReply, table: &TableCluster, cx: &mut Cx) {
+        let TableRequestId { epoch: life, number } = reply.request;
+        let mut nodes = (0..).zip(&table.nodes);
+        let Some((at, _)) = nodes.find(|(_, (node, _))| *node == from) else { return };
+        if number == BOOTSTRAP && life == cx.incarnation() {
+            self.queued.0.merge(&reply.rows);
+            self.bootstrap_from = self.bootstrap_from.map(|lacks| lacks.without(at));
+            return self.flush(cx);
+        }
+        if life == cx.incarnation() && self.conditional.get(&number).is_some() {
+            return self.on_vote(at, number, &reply.rows, table, cx);
+        }
+        let pending = self.requests.get_mut(&number).filter(|_| life == cx.incarnation());
+        let Some(pending) = pending.filter(|pending| !pending.replied.contains(at)) else { return };
+        if pending.read_key.is_some() {
+            pending.merge_reply(&reply.rows, cx);
+        }
+        if pending.is_local_first {
+            let Some(local) = self.requests.remove(&number) else { return };
+            let everywhere = ReplicaRequest::new(local.client, local.rows, local.level);
+            return self.send_to_replicas(everywhere, table, cx);
+        }
+        pending.replied = pending.replied.with(at);
+        if pending.client.is_some()
+            && table.meets_consistency(pending.level, pending.replied, cx.me())
+        {
+            self.on_consistency_met(number, table, cx);
+        } else if pending.replied == pending.targets {
+            self.requests.remove(&number);
+        }
+    }
+
+    /// Replies to the client, or starts a read repair, once the consistency level is met.
+    fn on_consistency_met(&mut self, number: u32, table: &TableCluster, cx: &mut Cx) {
+        let Some(pending) = self.requests.get_mut(&number) else { return };
+        let Some(client) = pending.client.take() else { return };
+        if pending.read_key.is_none() {
+            let rows =
+                if pending.returns_rows { pending.rows.clone() } else { LatestRows::default() };
+            if pending.replied == pending.targets {
+                self.requests.remove(&number);
+            }
+            return reply(client, rows, cx);
+        }
+        let Some(read) = self.requests.remove(&number) else { return };
+        if read.has_mismatch && !cx.bug(bugs::READ_REPAIR_SKIPPED) {
+            let repair = ReplicaRequest::new(Some(client), read.rows, read.level);
+            return self.send_to_replicas(
+                ReplicaRequest { returns_rows: true, ..repair },
+                table,
+                cx,
+            );
+        }
+        reply(client, read.rows, cx);
+    }
+
+    /// Expires requests, retries refused ballots, sends hints, and runs bootstrap and repair.
+    fn tick(&mut self, table: &TableCluster, cx: &mut Cx) {
+        let now = cx.now();
+        let if_expired = |(number, request): (&u32, &ReplicaRequest)| {
+            (request.deadline <= now).then_some(*number)
+        };
+        let expired: Vec<u32> = self.requests.iter().filter_map(if_expired).collect();
+        for pending in expired.into_iter().filter_map(|number| self.requests.remove(&number)) {
+            if pending.read_key.is_some() {
+                continue;
+            }
+            for (at, hint) in (0..).zip(&mut self.hints) {
+                if pending.targets.contains(at) && !pending.replied.contains(at) {
+                    hint.merge(&pending.rows);
+                }
+            }
+            if let Some(client) = pending.client.filter(|_| cx.bug(bugs::HINT_COUNTS)) {
+                reply(client, LatestRows::default(), cx);
+            }
+        }
+        self.retry_ballots(table, cx);
+        for at in 0..self.hints.len() {
+            let mut rows = core::mem::take(&mut self.hints[at]);
+            if !rows.is_empty() {
+                if cx.bug(bugs::HINT_STAMPED_ANEW) {
+                    rows.restamp((cx.wall_clock().nanos() / 1_000) as i64);
+                }
+                let hint = ReplicaRequest::new(None, rows, table.settings.write);
+                self.send_to_replicas(
+                    ReplicaRequest { targets: Replicas::one(at as u16), ..hint },
+                    table,
+                    cx,
+                );
+            }
+        }
+        if !self.rows.is_ready() {
+            return;
+        }
+        self.check_for_lost_disk(table, cx);
+        for (at, (node, _)) in (0..).zip(&table.nodes) {
+            if self.bootstrap_from.is_some_and(|lacks| lacks.contains(at)) {
+                let request = TableRequestId { epoch: cx.incarnation(), number: BOOTSTRAP };
+                send(*node, request, TableRequest::FetchAll, cx);
+            }
+        }
+        if self.is_bootstrapped && self.next_repair <= now {
+            self.next_repair = now + table.settings.repair_interval;
+            self.repair_peer = (self.repair_peer + 1) % table.nodes.len();
+            let (node, _) = table.nodes[self.repair_peer];
+            if node != cx.me() {
+                let request = TableRequestId { epoch: cx.incarnation(), number: NO_REPLY };
+                send(node, request, TableRequest::Compare(self.durable_rows().fingerprint()), cx);
+            }
+        }
+    }
+
+    /// Writes the queued rows to disk, unless a write or the bootstrap is in progress.
+    fn flush(&mut self, cx: &mut Cx) {
+        let has_all = self.bootstrap_from == Some(Replicas::default());
+        if self.rows.is_writing() || !has_all || self.is_bootstrapped && self.queued.1.is_empty() {
+            return;
+        }
+        let (updates, waiters) = core::mem::take(&mut self.queued);
+        self.writing = waiters;
+        let mut rows = self.durable_rows().clone();
+        rows.plant_bugs(|bug| cx.bug(bug));
+        match rows.merge(&updates) {
+            true => self.rows.write(rows, cx),
+            false => self.confirm(cx),
+        }
+    }
+
+    /// Replies to the requesters whose writes have become durable.
+    fn confirm(&mut self, cx: &mut Cx) {
+        self.is_bootstrapped |= self.bootstrap_from == Some(Replicas::default());
+        for (reply_to, row) in core::mem::take(&mut self.writing) {
+            let ballots = row.map(|row| self.durable_rows().ballots(&row));
+            reply(reply_to, ballots.unwrap_or_default(), cx);
+        }
+        self.flush(cx);
+    }
+}
+
+const fn all_nodes(table: &TableCluster) -> Replicas {
+    Replicas((1 << table.nodes.len()) - 1)
+}
+
+fn send(to: NodeId, request: TableRequestId, body: TableRequest, cx: &mut Cx) {
+    cx.send(to, Message::service(ClientId::SERVICE, TableCall { request, operation: body }));
+}
+
+fn reply(((to, client), request): ReplyTo, rows: LatestRows, cx: &mut Cx) {
+    cx.send(to, Message::service(client, TableReply { request, rows }));
+}

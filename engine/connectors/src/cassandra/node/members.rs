@@ -1,0 +1,38 @@
+//! The nodes of one table.
+
+use alloc::vec::Vec;
+
+use stormglass_protocol::model::files::Replicas;
+use stormglass_sim::node::NodeId;
+
+use crate::cassandra::model::quorum::Consistency;
+use crate::cassandra::model::settings::TableSettings;
+
+/// Members and settings of a distributed table.
+#[derive(Debug)]
+pub(super) struct TableCluster {
+    /// Table nodes, each with its zone (data centre).
+    pub(super) nodes: Vec<(NodeId, u16)>,
+    pub(super) settings: TableSettings,
+}
+
+impl TableCluster {
+    /// Whether the replies of `replied` satisfy `level`, for a request coordinated by
+    /// `coordinator`.
+    pub(super) fn meets_consistency(
+        &self,
+        level: Consistency,
+        replied: Replicas,
+        coordinator: NodeId,
+    ) -> bool {
+        let zone = self.nodes.iter().find(|(node, _)| *node == coordinator).map(|(_, zone)| *zone);
+        let (mut eligible, mut replies) = (0, 0);
+        for (at, (_, node_zone)) in (0..).zip(&self.nodes) {
+            if level != Consistency::LocalQuorum || Some(*node_zone) == zone {
+                eligible += 1;
+                replies += usize::from(replied.contains(at));
+            }
+        }
+        replies >= level.needed(eligible)
+    }
+}

@@ -1,0 +1,272 @@
+//! Read-modify-write operations: counters and conditional writes.
+//!
+//! **Counters:** each node has a shard of a counter, to which only that node adds. The counter is
+//! the sum of all shards, so increments need no consensus. A shard is replicated once it is durable
+//! on its own node.
+//!
+//! **Conditional writes** are ordered per row by Paxos ballots. The coordinating node asks the
+//! replicas to promise to ignore older ballots. A majority reveals the last value that may have
+//! been chosen. If that is the expected value, the node proposes the new one; otherwise it proposes
+//! the same value again, so that the value it has read is stable. Once a majority accepts the
+//! proposal, it is written to the row. A refused ballot is retried with a higher one after a random
+//! wait that doubles with each refusal, so that writers of one row do not livelock.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::service::ClientId;
+use stormglass_protocol::model::files::Replicas;
+use stormglass_sim::time::{Instant, Span};
+
+use super::members::TableCluster;
+use super::pending::ReplicaRequest;
+use super::{ReplyTo, TableNode, reply};
+use crate::cassandra::bugs;
+use crate::cassandra::message::{TableCall, TableRequest, TableRequestId};
+use crate::cassandra::model::cell::{StoredCell, WriteTime};
+use crate::cassandra::model::quorum::Consistency;
+use crate::cassandra::model::rows::{LatestRows, RowKey, StorageKey};
+
+/// Number of ballots per microsecond; each node has its own.
+const BALLOTS_PER_MICRO: i64 = 16;
+
+/// Maximum delay of a duplicated request (maximum segment lifetime, RFC 9293, 3.4.1).
+const DEDUP_WINDOW: Span = Span::secs(120);
+
+/// Recently received increments, by requester and attempt, for dropping network duplicates.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SeenIncrements {
+    known: BTreeSet<(ReplyTo, u32)>,
+    /// Increments in order of arrival.
+    recent: VecDeque<(Instant, (ReplyTo, u32))>,
+}
+
+impl SeenIncrements {
+    /// Records an increment. Returns false if it duplicates an earlier one.
+    pub(super) fn insert(&mut self, increment: (ReplyTo, u32), now: Instant) -> bool {
+        let is_old = |(arrived_at, _): &mut (Instant, _)| now.since(*arrived_at) > DEDUP_WINDOW;
+        while let Some((_, old)) = self.recent.pop_front_if(is_old) {
+            self.known.remove(&old);
+        }
+        let is_new = self.known.insert(increment);
+        if is_new {
+            self.recent.push_back((now, increment));
+        }
+        is_new
+    }
+}
+
+/// A conditional write that waits for votes.
+#[derive(Clone, Debug)]
+pub(super) struct ConditionalWrite {
+    client: ReplyTo,
+    row: RowKey,
+    /// Expected value of the row, and the new value.
+    change: (Option<Arc<[u8]>>, Arc<[u8]>),
+    ballot: i64,
+    /// Proposed value; `None` during the prepare phase.
+    proposed: Option<StoredCell>,
+    votes: Replicas,
+    /// Accepted value with the highest ballot among the replies.
+    newest: Option<StoredCell>,
+    /// Higher ballot that a replica has promised, if this one was refused.
+    refused: Option<i64>,
+    /// Number of earlier ballots of this write that were refused.
+    refusals: u32,
+    deadline: Instant,
+}
+
+fn cell(timestamp: i64, value: Option<Arc<[u8]>>) -> StoredCell {
+    StoredCell { written: WriteTime { timestamp, expires: None }, value }
+}
+
+/// Returns this node's index in the table.
+fn own_index(table: &TableCluster, cx: &Cx) -> u16 {
+    table.nodes.iter().position(|(node, _)| *node == cx.me()).unwrap_or_default() as u16
+}
+
+impl TableNode {
+    /// Returns this node's latest version of a partition, durable or not.
+    fn latest(&self, key: StorageKey) -> LatestRows {
+        let mut latest = self.rows.newest().select(&key);
+        latest.merge(&self.queued.0.select(&key));
+        latest
+    }
+
+    /// Adds to this node's shard of a counter.
+    pub(super) fn increment(
+        &mut self,
+        client: ReplyTo,
+        counter: RowKey,
+        amount: i64,
+        table: &TableCluster,
+        cx: &mut Cx,
+    ) {
+        let me = own_index(table, cx);
+        let mut rows = match cx.bug(bugs::COUNTER_UNLOCKED) {
+            true => self.durable_rows().select(&counter.counter()),
+            false => self.latest(counter.counter()),
+        };
+        rows.add(counter, me, amount);
+        self.queued.0.merge(&rows);
+        let local = ReplicaRequest::new(Some(client), rows, table.settings.write);
+        self.send_to_replicas(
+            ReplicaRequest { targets: Replicas::one(me), is_local_first: true, ..local },
+            table,
+            cx,
+        );
+    }
+
+    /// Starts a conditional write, which changes a row only if it has the expected value.
+    pub(super) fn write_if(
+        &mut self,
+        client: ReplyTo,
+        row: RowKey,
+        change: (Option<Arc<[u8]>>, Arc<[u8]>),
+        table: &TableCluster,
+        cx: &mut Cx,
+    ) {
+        let write = ConditionalWrite {
+            client,
+            row,
+            change,
+            ballot: 0,
+            proposed: None,
+            votes: Replicas::default(),
+            newest: None,
+            refused: None,
+            refusals: 0,
+            deadline: cx.now() + table.settings.timeout,
+        };
+        self.prepare(write, 0, table, cx);
+    }
+
+    /// Starts the prepare phase with a ballot higher than `above`.
+    fn prepare(&mut self, write: ConditionalWrite, above: i64, table: &TableCluster, cx: &mut Cx) {
+        let now = (cx.wall_clock().nanos() / 1_000) as i64;
+        let ballot = now.max(above / BALLOTS_PER_MICRO + 1) * BALLOTS_PER_MICRO
+            + i64::from(own_index(table, cx));
+        let body = TableRequest::Prepare(write.row, ballot);
+        let next = ConditionalWrite { ballot, proposed: None, newest: None, ..write };
+        self.ask_for_votes(next, body, table, cx);
+    }
+
+    fn ask_for_votes(
+        &mut self,
+        write: ConditionalWrite,
+        body: TableRequest,
+        table: &TableCluster,
+        cx: &mut Cx,
+    ) {
+        self.last_request += 1;
+        let request = TableRequestId { epoch: cx.incarnation(), number: self.last_request };
+        let call = Message::service(ClientId::SERVICE, TableCall { request, operation: body });
+        for (node, _) in &table.nodes {
+            cx.send(*node, call.clone());
+        }
+        let next = ConditionalWrite { votes: Replicas::default(), refused: None, ..write };
+        self.conditional.insert(self.last_request, next);
+    }
+
+    /// Handles a Paxos prepare, or an accept if `proposal` is set. The reply carries the promise
+    /// and the accepted value once they are durable; a reply with a higher promise is a refusal.
+    pub(super) fn on_ballot(
+        &mut self,
+        reply_to: ReplyTo,
+        row: RowKey,
+        ballot: i64,
+        proposal: Option<&StoredCell>,
+        cx: &mut Cx,
+    ) {
+        let latest = self.latest(row.promise());
+        let promised = latest.get(row.promise()).map_or(0, |cell| cell.written.timestamp);
+        if ballot < promised {
+            let mut rows = LatestRows::default();
+            rows.write(row.promise(), cell(promised, None));
+            return reply(reply_to, rows, cx);
+        }
+        // A duplicated prepare gets only one reply.
+        if ballot == promised && proposal.is_none() {
+            return;
+        }
+        self.queued.0.write(row.promise(), cell(ballot, None));
+        if let Some(accepted) = proposal {
+            self.queued.0.write(row.vote(), accepted.clone());
+        }
+        self.queued.1.push((reply_to, Some(row)));
+        self.flush(cx);
+    }
+
+    /// Handles a replica's reply with its promised ballot and accepted value.
+    pub(super) fn on_vote(
+        &mut self,
+        at: u16,
+        number: u32,
+        rows: &LatestRows,
+        table: &TableCluster,
+        cx: &mut Cx,
+    ) {
+        let Some(write) = self.conditional.get_mut(&number) else { return };
+        let promised = rows.get(write.row.promise()).map_or(0, |cell| cell.written.timestamp);
+        if promised != write.ballot {
+            write.refused = write.refused.max(Some(promised));
+            return;
+        }
+        write.votes = write.votes.with(at);
+        if write.proposed.is_none()
+            && let Some(accepted) = rows.get(write.row.vote())
+        {
+            let known = write.newest.as_ref().map(|newest| newest.written.timestamp);
+            let ignores = known.is_some() && cx.bug(bugs::FIRST_BALLOT_COUNTS);
+            if known < Some(accepted.written.timestamp) && !ignores {
+                write.newest = Some(accepted.clone());
+            }
+        }
+        if !table.meets_consistency(Consistency::Quorum, write.votes, cx.me()) {
+            return;
+        }
+        let Some(mut write) = self.conditional.remove(&number) else { return };
+        if let Some(chosen) = write.proposed {
+            let mut rows = LatestRows::default();
+            rows.write(write.row, chosen);
+            let write = ReplicaRequest::new(Some(write.client), rows, table.settings.write);
+            return self.send_to_replicas(
+                ReplicaRequest { returns_rows: true, ..write },
+                table,
+                cx,
+            );
+        }
+        let (from, to) = &write.change;
+        let mut rows = LatestRows::default();
+        write.newest.take().into_iter().for_each(|newest| rows.write(write.row, newest));
+        rows.write_if(write.row, from.as_deref(), cell(write.ballot, Some(Arc::clone(to))));
+        let value = rows.get(write.row).and_then(|cell| cell.value.clone());
+        let proposal = cell(write.ballot, value);
+        let body = TableRequest::Accept(write.row, proposal.clone());
+        write.proposed = Some(proposal);
+        self.ask_for_votes(write, body, table, cx);
+    }
+
+    /// Drops the conditional writes that timed out, and retries refused ones with random backoff.
+    pub(super) fn retry_ballots(&mut self, table: &TableCluster, cx: &mut Cx) {
+        let now = cx.now();
+        self.conditional.retain(|_, write| write.deadline > now);
+        let refused = self.conditional.iter().filter_map(|(at, write)| {
+            let promised = write.refused?;
+            (cx.random().trailing_zeros() > write.refusals).then_some((*at, promised))
+        });
+        for (number, promised) in refused.collect::<Vec<_>>() {
+            if let Some(write) = self.conditional.remove(&number) {
+                self.prepare(
+                    ConditionalWrite { refusals: write.refusals + 1, ..write },
+                    promised,
+                    table,
+                    cx,
+                );
+            }
+        }
+    }
+}

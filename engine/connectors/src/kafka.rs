@@ -1,0 +1,105 @@
+//! Kafka: the [`model`] of topics, the [`broker`] processes that host it, and its clients.
+//!
+//! The default services `broker` and `receiver` are of this kind. Sources read the input from it
+//! (`source`, or as a consumer [`group`]), [`sink`]s publish to it, and jobs that recover as Kafka
+//! Streams does keep their changelogs in it. A topic of a sink can have readers in a [`joined`]
+//! job.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+
+use stormglass_api::ids::{ServiceId, TaskId};
+use stormglass_api::topology::{Delivery, Topology};
+use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_protocol::connector::source::{SourceReader, SourceSetup};
+use stormglass_protocol::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::settings::Settings;
+
+pub mod broker;
+#[doc(hidden)]
+pub mod bugs;
+pub mod group;
+pub mod joined;
+pub mod model;
+pub mod sink;
+pub(crate) mod source;
+mod state;
+
+/// Maximum number of brokers of a service. The in-sync set is a mask of 16 bits.
+const MAX_BROKERS: u16 = 15;
+
+/// Kafka brokers, of which each has a replica of every partition. Transactions time out after
+/// sink.transaction-timeout.
+#[derive(Clone, Copy, Debug, Settings)]
+pub struct KafkaSettings {
+    /// Number of partitions of each sink's topic. If absent, one for each task of the sink. Tasks
+    /// that share a partition hold up each other's records until their transactions end.
+    #[setting(default)]
+    pub partitions: Option<u16>,
+    /// Makes the tasks of each spout members of a consumer group. If absent, each task has fixed
+    /// partitions, as in Flink.
+    #[setting(default)]
+    pub group: Option<group::ConsumerGroupSettings>,
+}
+
+impl KafkaSettings {
+    /// Name of the kind in scenarios.
+    pub const KIND: &str = "kafka";
+}
+
+impl Connector for KafkaSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        Box::new(broker::Broker::new(self.partitions, self.group, setup))
+    }
+
+    fn check(&self, nodes: u16) -> Result<(), String> {
+        if self.partitions == Some(0) {
+            return Err("a topic cannot have 0 partitions: write at least 1".into());
+        }
+        self.group.as_ref().map_or(Ok(()), group::ConsumerGroupSettings::check)?;
+        match nodes {
+            ..=MAX_BROKERS => Ok(()),
+            _ => Err(format!("{nodes} brokers are too many: write at most {MAX_BROKERS} `nodes`")),
+        }
+    }
+
+    fn is_fenced(&self) -> bool {
+        true
+    }
+
+    fn source(&self, setup: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
+        match self.group {
+            Some(settings) => group::reader::GroupReader::subscribe(settings, setup),
+            None => Ok(Box::new(source::TopicSource::default())),
+        }
+    }
+
+    fn joined_source(
+        &self,
+        nodes: &[NodeId],
+        task: TaskId,
+        own: Box<dyn SourceReader>,
+    ) -> Option<Box<dyn SourceReader>> {
+        Some(Box::new(source::JoinedSource::new(nodes, task, own)))
+    }
+
+    fn checker(
+        &self,
+        topology: &Arc<Topology>,
+        service: ServiceId,
+    ) -> Option<Box<dyn ServiceChecker>> {
+        self.group?;
+        Some(Box::new(group::checker::GroupChecker::new(topology, service)))
+    }
+
+    fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
+        let service = setup.component.service.map(|id| setup.topology.service(id));
+        if service.is_some_and(|service| service.name != "receiver") {
+            setup.require(&[Delivery::Transactional, Delivery::Plain, Delivery::Idempotent])?;
+        }
+        Ok(Box::new(sink::TopicWriter::new(setup.delivery)))
+    }
+}

@@ -1,0 +1,442 @@
+//! The broker process, which hosts the [model](super::model) of Kafka.
+//!
+//! Simulated producers append the input to its `logs`, and sources fetch from them. Each record is
+//! appended once, however often it is sent, because producers number their records (KIP-98).
+//! Retention deletes old segments; a fetch for them returns the first retained offset (Kafka's
+//! `OFFSET_OUT_OF_RANGE`). All that jobs write goes through the log of `requests`, and `replicas`
+//! keeps several brokers in sync.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use stormglass_api::ids::{Generation, Partition};
+use stormglass_api::planted::RareEvent;
+use stormglass_protocol::connector::{ServiceProcess, ServiceSetup};
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::console::{ConsoleMessage, ConsoleRequest};
+use stormglass_protocol::message::fetch::{FETCH_WAIT, Fetch, Records};
+use stormglass_protocol::message::service::{ClientId, Envelope};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::input::InputEvent;
+use stormglass_protocol::probes::Probe;
+use stormglass_protocol::services::fence::Fence;
+use stormglass_protocol::services::replies::Replies;
+use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::{Instant, Span};
+
+use super::group::ConsumerGroupSettings;
+use super::group::members::HostedMembers;
+use super::joined::TopicContents;
+use super::source::JoinedFetch;
+use super::state::BrokerState;
+use super::state::read_topic::ReadTopic;
+use crate::kafka::bugs;
+
+mod logs;
+mod replicas;
+mod requests;
+
+use logs::{BrokerLogs, LogSetup};
+use replicas::{ReplicaManager, Replication};
+use requests::RequestLog;
+
+/// Minimum time after which a waiting fetch checks again for committed records.
+const COMMIT_WAIT: Span = Span::millis(30);
+
+/// CPU time to serve a fetch.
+const FETCH_CPU: Span = Span::micros(5);
+
+/// The broker process. A record is readable on arrival or, with several brokers, once it is
+/// committed.
+#[derive(Clone, Debug)]
+pub struct Broker {
+    logs: BrokerLogs,
+    fence: Fence,
+    replies: Replies,
+    /// Whether the last record of each partition has been served.
+    drained: Vec<bool>,
+    /// `None` if jobs only read.
+    requests: Option<Box<RequestLog>>,
+    /// Replication state, if there are several brokers.
+    replicas: Option<Box<ReplicaManager>>,
+    rewind_fault: Option<RewindFault>,
+    /// Fetches that wait for a record, by timer token.
+    waiting: SortedMap<u64, (Arc<Envelope>, ConnId)>,
+    next_token: u64,
+}
+
+/// A fault that serves fetches from `records` before the requested offset, until a deadline.
+#[derive(Clone, Copy, Debug)]
+struct RewindFault {
+    request: u32,
+    records: u64,
+    until: Instant,
+    /// Whether the first effect has been reported.
+    is_reported: bool,
+}
+
+impl Broker {
+    /// Creates a broker whose sinks' topics have this number of partitions.
+    pub(super) fn new(
+        sink_partitions: Option<u16>,
+        group: Option<ConsumerGroupSettings>,
+        setup: &ServiceSetup<'_>,
+    ) -> Self {
+        let ServiceSetup { cluster, service, input, .. } = *setup;
+        let (topology, count) = (&cluster.topology, input.partitions.len() as u16);
+        let spouts = || topology.spouts().filter(|spout| spout.service == Some(service));
+        let partitions =
+            (0..count).filter(|at| spouts().any(|spout| spout.partitions.contains(at)));
+        let has_requests = cluster.recovery.acking().is_some() && spouts().next().is_some()
+            || topology.sinks().any(|sink| sink.service == Some(service))
+            || cluster.changelog_service() == Some(service);
+        let is_replicated = setup.nodes().len() > 1;
+        let logs = BrokerLogs::new(LogSetup {
+            service: &setup.binding().name,
+            input,
+            partitions: partitions.map(Partition).collect(),
+            retention: cluster.retention,
+            requests: has_requests.then_some(Partition(count + service.0)),
+            snapshot_after: cluster.sink.rewrite_after,
+            is_replicated,
+        });
+        let requests = || {
+            let state = BrokerState::new(cluster, service, sink_partitions);
+            Box::new(RequestLog::new(
+                logs.input_count(),
+                state,
+                group.map(|settings| HostedMembers::new(cluster, settings)),
+                is_replicated,
+                cluster.sink.service,
+            ))
+        };
+        Broker {
+            replicas: is_replicated.then(|| Box::new(ReplicaManager::new(setup, &logs))),
+            requests: has_requests.then(requests),
+            drained: alloc::vec![false; logs.input_count()],
+            logs,
+            fence: Fence::new(setup.resource()),
+            replies: Replies::default(),
+            rewind_fault: None,
+            waiting: SortedMap::new(),
+            next_token: 0,
+        }
+    }
+
+    /// Returns the end of a partition's records on this broker's disk. Returns `None` without
+    /// replication, or while the broker is loading its logs.
+    pub fn durable_end(&self, partition: Partition) -> Option<u64> {
+        let is_known = self.replicas.is_some() && self.logs.is_ready();
+        self.logs.index_of(partition).filter(|_| is_known).map(|at| self.logs.durable_end(at))
+    }
+
+    /// Returns the topic that another job reads, once it has ended.
+    pub fn sealed_topic(&self) -> Option<TopicContents> {
+        self.requests.as_ref()?.state.sealed_topic()
+    }
+
+    /// Whether this broker leads the topics of sinks, and all of them are compacted.
+    pub fn lists_rows(&self) -> bool {
+        self.requests.as_ref().is_some_and(|log| log.is_reported && log.state.keeps_all_rows())
+    }
+
+    /// Returns (partition, epoch, broker) for each in-sync replica of the partitions that this
+    /// broker leads.
+    pub fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {
+        self.replicas.iter().flat_map(|replicas| replicas.in_sync())
+    }
+}
+
+impl ServiceProcess for Broker {
+    fn rows(&self) -> Vec<Observation> {
+        let requests = self.requests.as_ref().filter(|_| self.lists_rows());
+        requests.map_or(Vec::new(), |requests| requests.state.final_rows())
+    }
+
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        self.replies.on_event(&event, cx);
+        match (&event, &mut self.replicas) {
+            (Event::Start, _) => {
+                self.fence.on_start(cx);
+                if !self.logs.input().repeats.is_empty() && cx.bug(bugs::PUBLISHED_TWICE) {
+                    self.logs.set_input(self.logs.input().with_duplicates());
+                }
+                self.logs.start(cx);
+            }
+            (Event::Disk { ticket, result }, replicas) => {
+                match (self.logs.on_disk(*ticket, result.as_ref(), cx), replicas, &self.requests) {
+                    (Err(_), ..) => return cx.exit(),
+                    (Ok(true), Some(replicas), _) => replicas.on_durable(&mut self.logs, cx),
+                    (Ok(true), None, Some(requests)) => {
+                        let durable_end = self.logs.durable_end(requests.log);
+                        self.logs.log_mut(requests.log).set_high_watermark(durable_end);
+                    }
+                    _ => {}
+                }
+                self.on_logs_changed(cx);
+            }
+            // Refuse connections until the logs are loaded. Other brokers repeat their messages.
+            (Event::Received { conn, .. }, _) if !self.logs.is_ready() => return cx.close(*conn),
+            (Event::Datagram { .. }, _) if !self.logs.is_ready() => return,
+            (Event::Timer { timer, .. }, _)
+                if self.requests.as_ref().is_some_and(|log| log.has_timer(*timer)) =>
+            {
+                self.requests.iter_mut().for_each(|requests| requests.on_expiry_timer());
+                return self.on_logs_changed(cx);
+            }
+            (Event::Timer { timer, .. }, Some(replicas)) => {
+                let is_handled = replicas.on_timer(*timer, &mut self.logs, cx);
+                if is_handled {
+                    return self.on_logs_changed(cx);
+                }
+            }
+            (Event::Datagram { from, message }, Some(replicas)) => {
+                if let Message::Service(envelope) = message
+                    && let Some(message) = envelope.body::<Replication>()
+                {
+                    replicas.on_message(message, &mut self.logs, cx);
+                } else {
+                    replicas.on_controller_reply(*from, message, &mut self.logs, cx);
+                }
+                return self.on_logs_changed(cx);
+            }
+            _ => {}
+        }
+        if let Event::Posted { message: Message::Console(console) } = event {
+            return self.on_console(console, cx);
+        }
+        let (conn, message) = match event {
+            Event::Received { conn, message, .. } => (conn, message),
+            Event::Timer { token, .. } => {
+                let waiting = self.waiting.remove(&token);
+                return waiting.into_iter().for_each(|(fetch, conn)| {
+                    self.on_fetch(&fetch, true, conn, cx);
+                });
+            }
+            Event::Closed { conn, reason, .. } => {
+                self.requests.iter_mut().for_each(|requests| requests.on_closed(conn, reason, cx));
+                return self.waiting.retain(|_, (_, other)| *other != conn);
+            }
+            _ => return,
+        };
+        match message {
+            Message::Fence { generation, spared } => {
+                self.replies.write(conn, self.fence.on_request(generation, spared, cx), cx);
+            }
+            Message::Service(request)
+                if request.body::<Fetch>().is_some() || request.body::<JoinedFetch>().is_some() =>
+            {
+                self.on_fetch(&request, false, conn, cx);
+            }
+            Message::Service(request) => self.on_request(request, conn, cx),
+            _ => {}
+        }
+    }
+}
+
+impl Broker {
+    /// Whether this broker leads the request log.
+    fn leads_requests(&self) -> bool {
+        let leads =
+            |log: &RequestLog| self.replicas.as_ref().is_none_or(|all| all.is_leader(log.log));
+        self.requests.as_deref().is_some_and(leads)
+    }
+
+    /// Applies the entries that are newly committed.
+    fn on_logs_changed(&mut self, cx: &mut Cx) {
+        let is_leader = self.leads_requests();
+        let was_sealed = self.read_topic().is_some_and(ReadTopic::is_sealed);
+        if let Some(requests) = self.requests.as_mut().filter(|_| self.logs.is_ready())
+            && requests.advance(is_leader, &mut self.logs, &mut self.replies, cx)
+        {
+            self.on_appended(cx);
+        }
+        self.wake_joined_fetches(was_sealed, cx);
+        self.clean_up_if_due(cx);
+    }
+
+    fn read_topic(&self) -> Option<&ReadTopic> {
+        self.requests.as_ref()?.state.read_topic()
+    }
+
+    /// Answers the waiting fetches of another job that now get records or the end of the topic.
+    fn wake_joined_fetches(&mut self, was_sealed: bool, cx: &mut Cx) {
+        let Some(topic) = self.read_topic() else { return };
+        let is_due = |request: &Envelope| {
+            let fetch = request.body::<JoinedFetch>();
+            fetch
+                .is_some_and(|fetch| topic.is_sealed() != was_sealed || topic.has_records(&fetch.0))
+        };
+        let due = self.waiting.iter().filter(|(_, (request, _))| is_due(request));
+        let due: Vec<u64> = due.map(|(token, _)| *token).collect();
+        for token in due {
+            let (request, conn) = self.waiting.remove(&token).expect("it was waiting");
+            self.on_fetch(&request, true, conn, cx);
+        }
+    }
+
+    fn on_appended(&mut self, cx: &mut Cx) {
+        self.logs.sync(cx);
+        self.replicas.iter_mut().for_each(|replicas| replicas.on_appended(cx));
+    }
+
+    fn clean_up_if_due(&mut self, cx: &mut Cx) {
+        if self.logs.is_ready() && self.logs.is_cleanup_due(cx.elapsed()) {
+            (0..self.drained.len()).for_each(|at| self.receive_input(at, cx));
+            self.logs.clean_up(cx);
+        }
+    }
+
+    /// Appends the records that have arrived at a sole broker. This needs no timer, because nobody
+    /// sees them before the next request. With several brokers, leaders append them as they arrive.
+    fn receive_input(&mut self, at: usize, cx: &mut Cx) {
+        if self.replicas.is_none() {
+            self.logs.produce(at, cx);
+        }
+    }
+
+    /// Handles a request for the request log. A broker that does not lead it closes the connection,
+    /// so that the client tries the next one (Kafka's `NOT_COORDINATOR`).
+    fn on_request(&mut self, request: Arc<Envelope>, conn: ConnId, cx: &mut Cx) {
+        let is_leader = self.leads_requests();
+        let Some(requests) = self.requests.as_mut().filter(|_| is_leader) else {
+            self.replies.forget(conn);
+            return cx.close(conn);
+        };
+        let ClientId { task, generation, .. } = request.client;
+        if self.fence.newest() > Generation(0) {
+            // The coordinator of the job waits for only one of several brokers to raise its fence.
+            let implied = if self.replicas.is_some() { generation } else { Generation(0) };
+            // A deposed coordinator may have sent a restarted broker an older generation.
+            self.fence.raise(requests.newest_generation(&self.logs).max(implied), cx);
+        }
+        if self.fence.admits(generation, task, conn, cx) {
+            requests.on_request(conn, request, &mut self.logs, &mut self.replies, cx);
+            self.on_appended(cx);
+        }
+    }
+
+    fn on_fetch(&mut self, request: &Arc<Envelope>, waited: bool, conn: ConnId, cx: &mut Cx) {
+        // The fence does not apply to the generations of another job.
+        if let Some(JoinedFetch(fetch)) = request.body() {
+            cx.spend(Lane(0), FETCH_CPU);
+            let topic = self.read_topic().expect("the job fetches from the service of the sink");
+            if !waited && !topic.has_records(fetch) {
+                return self.hold_fetch(request, conn, FETCH_WAIT, cx);
+            }
+            let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
+            let reply = Message::service(request.client, topic.reply(fetch, limit));
+            return self.replies.write(conn, reply, cx);
+        }
+        let fetch: &Fetch = request.body().expect("the caller has checked its type");
+        if !self.fence.admits(fetch.generation, fetch.task, conn, cx) {
+            return;
+        }
+        cx.spend(Lane(0), FETCH_CPU);
+        self.clean_up_if_due(cx);
+        let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
+        let (mut ranges, mut gone) = (Vec::new(), Vec::new());
+        for &(partition, from) in &fetch.from {
+            let at = self.logs.index_of(partition).expect("a spout reads from its own service");
+            self.receive_input(at, cx);
+            let Range { start, end } = self.logs.readable(at);
+            if from < start {
+                cx.probe(Probe::InputTrimmed);
+                let event = InputEvent::Trimmed { partition, asked: from, start };
+                cx.observe(Observation::Input(event));
+                gone.push((partition, from, start));
+                continue;
+            }
+            // An input partition has no gaps, and its offsets are those of the shared records.
+            let from = self.apply_rewind(from, start, cx);
+            let to = end.min(from + limit);
+            if from < to {
+                ranges.push((partition, from, to));
+            }
+            self.report_if_drained(at, to, cx);
+        }
+        if ranges.is_empty() && gone.is_empty() && !waited {
+            return self.delay_fetch(request, fetch, conn, cx);
+        }
+        let records = Records { trimmed: gone, ..Records::reply(fetch, self.logs.input(), ranges) };
+        self.replies.write(conn, Message::service(request.client, records), cx);
+    }
+
+    /// Delays a fetch until a record arrives in one of its partitions, or the maximum wait is over.
+    fn delay_fetch(&mut self, request: &Arc<Envelope>, fetch: &Fetch, conn: ConnId, cx: &mut Cx) {
+        let next = self.logs.input().next_arrival(&fetch.from, cx.elapsed());
+        let mut after = next.map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
+        if self.replicas.is_some() {
+            after = after.max(COMMIT_WAIT);
+        }
+        self.hold_fetch(request, conn, after, cx);
+    }
+
+    fn hold_fetch(&mut self, request: &Arc<Envelope>, conn: ConnId, after: Span, cx: &mut Cx) {
+        let token = self.next_token;
+        self.next_token += 1;
+        self.waiting.insert(token, (Arc::clone(request), conn));
+        cx.set_timer(Lane(0), after, token);
+    }
+
+    /// Handles a fault request from the console.
+    fn on_console(&mut self, console: ConsoleMessage, cx: &mut Cx) {
+        let ConsoleMessage { number: request, request: command } = console;
+        let now = cx.elapsed();
+        match command {
+            ConsoleRequest::Rewind { records, duration: lasting } => {
+                let (records, until) = (records.into(), now + lasting);
+                self.rewind_fault =
+                    Some(RewindFault { request, records, until, is_reported: false });
+            }
+            ConsoleRequest::Seal if self.logs.is_ready() && self.leads_requests() => {
+                self.requests.iter_mut().for_each(|requests| requests.seal(&mut self.logs, cx));
+                self.on_appended(cx);
+            }
+            ConsoleRequest::Seal | ConsoleRequest::LoseChanges(_) => {}
+            ConsoleRequest::Trim { keep } => {
+                for at in 0..self.drained.len() {
+                    self.receive_input(at, cx);
+                    let (readable, name) = (self.logs.readable(at), self.logs.name(at).clone());
+                    let start = readable.end.saturating_sub(keep.into());
+                    if start > readable.start {
+                        let deleted = self.logs.topics.delete_records(&name, Some(start));
+                        let (partition, start) =
+                            (self.logs.partition(at), deleted.expect("the offset is readable"));
+                        let event = InputEvent::Truncated { request, partition, start };
+                        cx.observe(Observation::Input(event));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the offset from which a fetch is served, which is earlier during a rewind fault.
+    fn apply_rewind(&mut self, from: u64, start: u64, cx: &mut Cx) -> u64 {
+        let Some(fault) = self.rewind_fault.as_mut().filter(|fault| cx.elapsed() < fault.until)
+        else {
+            return from;
+        };
+        let back = from.saturating_sub(fault.records).max(start);
+        if back < from {
+            cx.probe(Probe::FetchRewound);
+            if !fault.is_reported {
+                fault.is_reported = true;
+                cx.observe(Observation::Input(InputEvent::Rewound { request: fault.request }));
+            }
+        }
+        back
+    }
+
+    fn report_if_drained(&mut self, at: usize, to: u64, cx: &mut Cx) {
+        let partition = self.logs.partition(at);
+        if to == self.logs.records(at).len() && !self.drained[at] {
+            self.drained[at] = true;
+            cx.observe(Observation::PartitionDrained { partition });
+        }
+    }
+}

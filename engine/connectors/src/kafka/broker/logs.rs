@@ -1,0 +1,543 @@
+//! The logs of a broker: the model's [`Topics`], and the journal that has their changes on disk.
+//!
+//! The first logs are the partitions of the input. Their batches share the records of the
+//! [`InputLog`], so journal and replication carry only offsets, and are charged for the records.
+//! The last log is the [request log](super::requests), if jobs write to the broker. A snapshot
+//! replaces its older entries, and the journal is then written anew.
+//!
+//! A sole broker leaves the input in memory, as Kafka leaves it in the page cache. After a crash,
+//! the producers send it again.
+
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use smol_str::SmolStr;
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::Partition;
+use stormglass_api::log::{InputLog, PartitionLog};
+use stormglass_api::planted::BugSwitches;
+use stormglass_protocol::cluster::joins::Isolation;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::probes::Probe;
+use stormglass_protocol::services::durable_value::UnknownDiskState;
+use stormglass_protocol::services::journal::{Journal, JournalEvent};
+use stormglass_sim::node::{DiskError, DiskReply, DiskTicket};
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Size;
+
+use crate::kafka::bugs;
+use crate::kafka::model::broker::Topics;
+use crate::kafka::model::log::{LeaderEpoch, ProducedRecords, ProducerBatch, TopicLog};
+use crate::kafka::model::record::{
+    BatchContent, ProducerIdentity, RecordSet, SharedRecords, StoredBatch, TopicPartition,
+    TopicRecord,
+};
+use crate::kafka::model::settings::TopicSettings;
+use crate::kafka::state::entry::{Entry, shared};
+use crate::kafka::state::{INPUT_TOPIC, StateSnapshot};
+
+const REQUESTS_TOPIC: SmolStr = SmolStr::new_static("__requests");
+/// Segment size of the request log. Simulations last seconds, not days.
+const REQUESTS_SEGMENT_BYTES: u64 = 64 << 10;
+/// Number of segments over which the retained records of a partition are spread.
+const SEGMENTS_PER_RETENTION: i64 = 8;
+/// Maximum time between the first and the last record of a batch.
+const MAX_BATCH_SPAN: Span = Span::secs(1);
+/// Minimum time between two runs of retention. Kafka's
+/// `log.retention.check.interval.ms` is 5 minutes.
+const CLEANUP_INTERVAL: Span = Span::millis(100);
+
+/// Converts an instant to a timestamp of the model.
+pub(super) const fn to_millis(at: Instant) -> i64 {
+    (at.nanos() / 1_000_000) as i64
+}
+
+/// A partition of the input, as the records of batches.
+#[derive(Debug)]
+struct InputPartition(InputLog, usize);
+
+impl RecordSet for InputPartition {
+    fn record(&self, number: u64) -> TopicRecord {
+        let record = self.0.partitions[self.1].record(number).expect("the input has the record");
+        TopicRecord::new(to_millis(record.arrival), record.key(), record.value())
+            .with_headers(record.headers())
+    }
+    fn size(&self, numbers: Range<u64>) -> u64 {
+        self.0.partitions[self.1].size(numbers.start, numbers.end)
+    }
+}
+
+/// A batch as it is written to disk and sent to followers.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) struct BatchImage {
+    base_offset: u64,
+    last_offset: u64,
+    leader_epoch: u32,
+    max_timestamp: i64,
+    /// `None` for the records of the input at these offsets.
+    entry: Option<Arc<Entry>>,
+    /// Size of the batch in bytes.
+    pub(super) size: u64,
+}
+
+impl From<&Arc<StoredBatch>> for BatchImage {
+    fn from(batch: &Arc<StoredBatch>) -> Self {
+        let StoredBatch { base_offset, last_offset, leader_epoch, max_timestamp, .. } = **batch;
+        let (entry, size) = (batch.clone_shared(), batch.size());
+        BatchImage { base_offset, last_offset, leader_epoch, max_timestamp, entry, size }
+    }
+}
+
+/// A change of a log.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) enum LogChange {
+    Append(BatchImage),
+    /// Removes the batches from this offset on.
+    Truncate(u64),
+    /// Removes all batches, and continues at this offset, after these leader epochs. The request
+    /// log continues from a snapshot.
+    RestartAt(u64, Vec<LeaderEpoch>, Option<Arc<StateSnapshot>>),
+}
+
+impl LogChange {
+    /// Size in bytes of the records that the journal has only as offsets or fingerprints.
+    fn omitted_bytes(&self) -> u64 {
+        match self {
+            LogChange::Append(BatchImage { entry: Some(entry), .. }) => entry.change.records().1,
+            LogChange::Append(batch) => batch.size,
+            LogChange::RestartAt(.., Some(snapshot)) => snapshot.value_bytes(),
+            LogChange::Truncate(_) | LogChange::RestartAt(..) => 0,
+        }
+    }
+}
+
+/// The logs that a broker has.
+pub(super) struct LogSetup<'a> {
+    pub(super) service: &'a str,
+    pub(super) input: &'a InputLog,
+    /// Partitions of the input that lie in this service.
+    pub(super) partitions: Vec<Partition>,
+    pub(super) retention: Option<Span>,
+    /// Number of the request log at the controller, if there is such a log.
+    pub(super) requests: Option<Partition>,
+    /// Size of new entries at which a snapshot replaces them.
+    pub(super) snapshot_after: Size,
+    pub(super) is_replicated: bool,
+}
+
+/// A log's name in the model, and its progress on disk.
+#[derive(Clone, Debug)]
+struct HostedLog {
+    /// Number at the controller, and in the input.
+    partition: Partition,
+    name: TopicPartition,
+    is_journaled: bool,
+    /// End of the records that are on disk.
+    durable_end: u64,
+    /// Value of `durable_end` after the sync in progress.
+    syncing_end: u64,
+}
+
+/// The simulated producer of an input partition, which numbers its records by their offsets.
+#[derive(Clone, Debug)]
+struct InputProducer {
+    records: Arc<dyn RecordSet>,
+    /// Number of the input's retries that were sent.
+    retries_sent: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct BrokerLogs {
+    pub(super) topics: Topics,
+    input: InputLog,
+    logs: Vec<HostedLog>,
+    producers: Vec<InputProducer>,
+    identity: ProducerIdentity,
+    batch_span: Span,
+    has_retention: bool,
+    next_cleanup_at: Instant,
+    /// `None` if no log is journaled.
+    journal: Option<Journal>,
+    /// Changes for the next sync.
+    unsynced: Vec<(u16, LogChange)>,
+    /// The state at the start of the request log, unless that is offset 0.
+    snapshot: Option<Arc<StateSnapshot>>,
+    snapshot_after: u64,
+    /// Size of the entries since the last snapshot.
+    entry_bytes: u64,
+    /// Whether the next sync replaces the journal.
+    is_rewrite_due: bool,
+}
+
+impl BrokerLogs {
+    pub(super) fn new(setup: LogSetup<'_>) -> Self {
+        let LogSetup { input, retention, is_replicated, .. } = setup;
+        let retention_ms = retention.map(|span| span.as_nanos().div_ceil(1_000_000) as i64);
+        let segment_time = retention_ms.map_or(i64::MAX, |ms| ms / SEGMENTS_PER_RETENTION);
+        let input_settings = TopicSettings {
+            retention: retention_ms.unwrap_or(-1),
+            segment_time,
+            max_batch_bytes: u64::MAX,
+            ..TopicSettings::default()
+        };
+        let request_settings = TopicSettings {
+            retention: -1,
+            segment_bytes: REQUESTS_SEGMENT_BYTES,
+            max_batch_bytes: u64::MAX,
+            ..TopicSettings::default()
+        };
+        let (mut topics, mut logs) = (Topics::default(), Vec::new());
+        for (topic, partitions, settings, is_journaled) in [
+            (INPUT_TOPIC, &setup.partitions[..], input_settings, is_replicated),
+            (REQUESTS_TOPIC, setup.requests.as_slice(), request_settings, true),
+        ] {
+            topics.create(&topic, partitions.len() as u32, settings, 0).expect("the names differ");
+            for (number, &partition) in (0..).zip(partitions) {
+                let name = TopicPartition { topic: topic.clone(), partition: number };
+                if is_journaled {
+                    topics.log_mut(&name).expect("it was created").0.set_high_watermark(0);
+                }
+                logs.push(HostedLog {
+                    partition,
+                    name,
+                    is_journaled,
+                    durable_end: 0,
+                    syncing_end: 0,
+                });
+            }
+        }
+        let journal = || Journal::new(&format!("{}/transactions.log", setup.service));
+        let mut all = BrokerLogs {
+            identity: topics.init_producer(None, 0, 0),
+            topics,
+            input: InputLog::default(),
+            journal: logs.iter().any(|log| log.is_journaled).then(journal),
+            logs,
+            producers: Vec::new(),
+            batch_span: Span::millis(segment_time.min(MAX_BATCH_SPAN.as_millis()) as u64),
+            has_retention: retention.is_some(),
+            next_cleanup_at: Instant::ZERO,
+            unsynced: Vec::new(),
+            snapshot: None,
+            snapshot_after: setup.snapshot_after.0,
+            entry_bytes: 0,
+            is_rewrite_due: false,
+        };
+        all.set_input(input.clone());
+        all
+    }
+
+    pub(super) const fn input(&self) -> &InputLog {
+        &self.input
+    }
+
+    /// Replaces the records that the producers have not sent yet.
+    pub(super) fn set_input(&mut self, input: InputLog) {
+        let producer = |log: &HostedLog| {
+            let records = Arc::new(InputPartition(input.clone(), log.partition.0.into()));
+            InputProducer { records, retries_sent: 0 }
+        };
+        let of_input = self.logs.iter().filter(|log| log.name.topic == INPUT_TOPIC);
+        self.producers = of_input.map(producer).collect();
+        self.input = input;
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.logs.len()
+    }
+
+    /// Number of logs that are partitions of the input. They come first.
+    pub(super) fn input_count(&self) -> usize {
+        self.producers.len()
+    }
+
+    pub(super) fn partition(&self, at: usize) -> Partition {
+        self.logs[at].partition
+    }
+
+    pub(super) fn index_of(&self, partition: Partition) -> Option<usize> {
+        self.logs.binary_search_by_key(&partition, |log| log.partition).ok()
+    }
+
+    pub(super) fn records(&self, at: usize) -> &PartitionLog {
+        &self.input.partitions[usize::from(self.partition(at).0)]
+    }
+
+    pub(super) fn name(&self, at: usize) -> &TopicPartition {
+        &self.logs[at].name
+    }
+
+    pub(super) fn log(&self, at: usize) -> &TopicLog {
+        self.topics.log(&self.logs[at].name).expect("no topic is deleted")
+    }
+
+    pub(super) fn log_mut(&mut self, at: usize) -> &mut TopicLog {
+        self.topics.log_mut(&self.logs[at].name).expect("no topic is deleted").0
+    }
+
+    /// Returns the offsets that consumers can read.
+    pub(super) fn readable(&self, at: usize) -> Range<u64> {
+        self.log(at).range(Isolation::ReadUncommitted)
+    }
+
+    /// Returns the end of a log's records that are on disk.
+    pub(super) fn durable_end(&self, at: usize) -> u64 {
+        self.logs[at].durable_end
+    }
+
+    /// Appends the input records that have arrived, as the leader. Producers send a record until it
+    /// is committed, so they continue at the end of the log.
+    pub(super) fn produce(&mut self, at: usize, cx: &mut Cx) {
+        let now = cx.elapsed();
+        let mut from = self.log(at).end();
+        let end = self.records(at).end_after(from, now);
+        while from < end {
+            let input = self.records(at);
+            let until = input.arrival(from).expect("it has arrived") + self.batch_span;
+            let fits = input.arrival(end - 1) <= Some(until);
+            let to = if fits { end } else { input.end_after(from, until) };
+            let batch = self.input_batch(at, from..to);
+            let offset = self.append(at, &batch, now);
+            assert_eq!(offset, from, "a record's offset is its sequence number");
+            from = to;
+        }
+        while let Some(retries) = self.input.repeats.get(usize::from(self.partition(at).0))
+            && let Some(retry) = retries.get(self.producers[at].retries_sent)
+            && retry.at <= now
+        {
+            let offset = retry.offset;
+            self.producers[at].retries_sent += 1;
+            self.send_again(at, offset, cx);
+        }
+    }
+
+    /// Sends the batch with this record again, as a producer that has got no acknowledgement.
+    fn send_again(&mut self, at: usize, offset: u64, cx: &mut Cx) {
+        let (log, now) = (self.log(at), to_millis(cx.elapsed()));
+        let Some(sent) = log.batches_from(offset).flatten().next() else { return };
+        let (batch, end) =
+            (self.input_batch(at, sent.base_offset..sent.last_offset + 1), log.end());
+        // The answer is the batch's offset, or an error if five later batches have arrived.
+        let _ = self.topics.append(&self.logs[at].name, &batch, now);
+        assert_eq!(self.log(at).end(), end, "a batch that is sent again is not appended again");
+        cx.probe(Probe::RepeatRecognised);
+    }
+
+    fn input_batch(&self, at: usize, numbers: Range<u64>) -> ProducerBatch {
+        let last = self.records(at).arrival(numbers.end - 1).expect("it has arrived");
+        let (set, max_timestamp) = (Arc::clone(&self.producers[at].records), to_millis(last));
+        ProducerBatch {
+            producer: Some((self.identity, numbers.start as i32)),
+            transaction: None,
+            records: ProducedRecords::Shared(SharedRecords { set, numbers, max_timestamp }),
+        }
+    }
+
+    /// Appends a valid batch as the leader, and returns its offset.
+    fn append(&mut self, at: usize, batch: &ProducerBatch, now: Instant) -> u64 {
+        let appended = self.topics.append(&self.logs[at].name, batch, to_millis(now));
+        let (offset, _) = appended.expect("the broker's own batches are valid");
+        if self.logs[at].is_journaled {
+            let stored = self.log(at).batches_from(offset).flatten().next();
+            let image = BatchImage::from(stored.expect("it was appended"));
+            self.unsynced.push((at as u16, LogChange::Append(image)));
+        }
+        offset
+    }
+
+    /// Appends an entry to the request log as the leader, and returns its offset.
+    pub(super) fn append_entry(&mut self, entry: &Arc<Entry>, now: Instant) -> u64 {
+        self.entry_bytes += entry.size(0..1);
+        let records = ProducedRecords::Shared(shared(entry, 1, entry.at));
+        let batch = ProducerBatch { producer: None, transaction: None, records };
+        self.append(self.input_count(), &batch, now)
+    }
+
+    /// Returns the entries of the request log from an offset on.
+    pub(super) fn entries_from(&self, from: u64) -> impl Iterator<Item = (u64, &Entry)> {
+        let batches = self.log(self.input_count()).batches_from(from).flatten();
+        batches.filter_map(|batch| Some((batch.base_offset, batch.shared()?)))
+    }
+
+    pub(super) const fn snapshot(&self) -> Option<&Arc<StateSnapshot>> {
+        self.snapshot.as_ref()
+    }
+
+    /// Whether the new entries are larger than the limit, and than the journal was after the last
+    /// snapshot.
+    pub(super) fn is_snapshot_due(&self) -> bool {
+        let last = self.journal.as_ref().map_or(0, Journal::rewritten_size);
+        self.entry_bytes >= self.snapshot_after.max(last) && !self.is_rewriting()
+    }
+
+    /// Replaces the entries before an offset by the state after them.
+    pub(super) fn set_snapshot(&mut self, offset: u64, snapshot: StateSnapshot, cx: &mut Cx) {
+        let name = self.name(self.input_count()).clone();
+        self.topics.delete_records(&name, Some(offset)).expect("applied entries are readable");
+        (self.snapshot, self.entry_bytes, self.is_rewrite_due) =
+            (Some(Arc::new(snapshot)), 0, true);
+        self.clean_up(cx);
+        self.sync(cx);
+    }
+
+    /// Whether the journal is being replaced, or is about to be.
+    pub(super) fn is_rewriting(&self) -> bool {
+        self.is_rewrite_due || self.journal.as_ref().is_some_and(Journal::is_rewriting)
+    }
+
+    /// Returns the changes that restore all logs.
+    fn contents(&self) -> Vec<(u16, LogChange)> {
+        let mut changes = Vec::new();
+        for at in (0..self.logs.len()).filter(|at| self.logs[*at].is_journaled) {
+            let (log, start) = (self.log(at), self.readable(at).start);
+            let snapshot = self.snapshot.clone().filter(|_| at == self.input_count());
+            changes.push((at as u16, LogChange::RestartAt(start, log.epochs().into(), snapshot)));
+            let batches = log.batches_from(start).flatten();
+            changes.extend(batches.map(|batch| (at as u16, LogChange::Append(batch.into()))));
+        }
+        changes
+    }
+
+    /// Appends a leader's batch as a follower, unless the log has it.
+    pub(super) fn append_replica(&mut self, at: usize, batch: &BatchImage, now: Instant) {
+        if batch.last_offset >= self.log(at).end() {
+            self.change(at, LogChange::Append(batch.clone()), now);
+        }
+    }
+
+    /// Changes a log as a follower.
+    pub(super) fn change(&mut self, at: usize, change: LogChange, now: Instant) {
+        self.unsynced.push((at as u16, change.clone()));
+        self.apply(at, change, to_millis(now));
+    }
+
+    fn apply(&mut self, at: usize, change: LogChange, now: i64) {
+        let hosted = &mut self.logs[at];
+        let (log, settings) = self.topics.log_mut(&hosted.name).expect("no topic is deleted");
+        match change {
+            LogChange::Append(image) => {
+                let BatchImage { base_offset, last_offset, leader_epoch, max_timestamp, .. } =
+                    image;
+                // A trim can move the start of the log into a batch of the input.
+                let base_offset = base_offset.max(log.end());
+                let (producer, records) = match &image.entry {
+                    Some(entry) => {
+                        self.entry_bytes += entry.size(0..1);
+                        (None, shared(entry, 1, max_timestamp))
+                    }
+                    None => {
+                        let set = Arc::clone(&self.producers[at].records);
+                        let numbers = base_offset..last_offset + 1;
+                        (Some(self.identity), SharedRecords { set, numbers, max_timestamp })
+                    }
+                };
+                let batch = StoredBatch {
+                    base_offset,
+                    last_offset,
+                    producer,
+                    base_sequence: base_offset as i32,
+                    leader_epoch,
+                    is_transactional: false,
+                    max_timestamp,
+                    content: BatchContent::Shared(records),
+                    delete_horizon: None,
+                };
+                log.append_replica(batch, settings, now);
+            }
+            LogChange::Truncate(end) => log.truncate(end, now),
+            LogChange::RestartAt(start, epochs, snapshot) => {
+                log.restart_at(start, &epochs, now);
+                if snapshot.is_some() {
+                    (self.snapshot, self.entry_bytes) = (snapshot, 0);
+                }
+            }
+        }
+        hosted.durable_end = hosted.durable_end.min(log.end());
+        hosted.syncing_end = hosted.syncing_end.min(log.end());
+    }
+
+    /// Whether retention should run now.
+    pub(super) fn is_cleanup_due(&self, now: Instant) -> bool {
+        self.has_retention && now >= self.next_cleanup_at
+    }
+
+    /// Deletes old segments.
+    pub(super) fn clean_up(&mut self, cx: &mut Cx) {
+        let now = cx.elapsed();
+        self.next_cleanup_at = now + CLEANUP_INTERVAL;
+        if self.has_retention {
+            let bug = Some(bugs::SEGMENT_EXPIRES_EARLY).filter(|bug| cx.bug(*bug));
+            self.topics.planted = BugSwitches::new(bug);
+        }
+        self.topics.apply_retention(to_millis(now));
+    }
+
+    pub(super) fn start(&self, cx: &mut Cx) {
+        self.journal.iter().for_each(|journal| journal.start(cx));
+    }
+
+    /// Whether the journal is loaded.
+    pub(super) fn is_ready(&self) -> bool {
+        self.journal.as_ref().is_none_or(Journal::is_ready)
+    }
+
+    /// Whether all changes are on disk.
+    pub(super) fn is_synced(&self) -> bool {
+        !self.is_syncing() && self.unsynced.is_empty()
+    }
+
+    fn is_syncing(&self) -> bool {
+        self.journal.as_ref().is_some_and(Journal::is_syncing)
+    }
+
+    /// Writes the changes to disk, unless a sync is in progress.
+    pub(super) fn sync(&mut self, cx: &mut Cx) {
+        if self.is_syncing() || self.unsynced.is_empty() && !self.is_rewrite_due {
+            return;
+        }
+        for at in 0..self.logs.len() {
+            self.logs[at].syncing_end = self.log(at).end();
+        }
+        let (unsynced, is_rewrite) =
+            (core::mem::take(&mut self.unsynced), core::mem::take(&mut self.is_rewrite_due));
+        let changes = if is_rewrite { self.contents() } else { unsynced };
+        let omitted = changes.iter().map(|(_, change)| change.omitted_bytes()).sum();
+        let journal = self.journal.as_mut().expect("only journaled logs have changes");
+        match is_rewrite {
+            true => journal.rewrite(&changes, omitted, cx),
+            false => journal.write(&changes, omitted, cx),
+        }
+    }
+
+    /// Handles a completed disk operation. Returns true if the logs were loaded, or more of them is
+    /// durable.
+    ///
+    /// # Errors
+    /// If the operation failed or the journal is corrupt; the process must restart.
+    pub(super) fn on_disk(
+        &mut self,
+        ticket: DiskTicket,
+        result: Result<&DiskReply, &DiskError>,
+        cx: &mut Cx,
+    ) -> Result<bool, UnknownDiskState> {
+        let Some(journal) = &mut self.journal else { return Ok(false) };
+        match journal.on_disk::<(u16, LogChange)>(ticket, result, cx)? {
+            JournalEvent::Nothing => return Ok(false),
+            JournalEvent::Loaded(changes) => {
+                for (at, change) in changes.into_iter().flatten() {
+                    self.apply(at.into(), change, to_millis(cx.elapsed()));
+                }
+                for at in 0..self.logs.len() {
+                    self.logs[at].durable_end = self.log(at).end();
+                }
+            }
+            JournalEvent::Synced => {
+                self.logs.iter_mut().for_each(|log| log.durable_end = log.syncing_end);
+                self.sync(cx);
+            }
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,589 @@
+//! Replication of the logs across brokers, as in Kafka. Every broker has a replica of every
+//! partition.
+//!
+//! A partition has a leader, to which producers publish, and followers. A record is *committed*
+//! when all in-sync replicas have it on disk; only then is it readable, from any replica (KIP-392).
+//! A replica that is silent or falls behind leaves the in-sync set until it has caught up. If the
+//! leader is silent, only an in-sync replica may take over. A leader that has restarted may have
+//! lost records, so it hands over to another in-sync replica if there is one (KIP-966).
+//!
+//! The coordinators are the controller: their metadata has the leader and the in-sync set. These
+//! change only by compare-and-swap, so a stale leader cannot remove a replica that it must wait
+//! for.
+//!
+//! Leaders push their batches, where Kafka's followers fetch them. Each message has the leader's
+//! epochs, by which a follower finds the records that it must drop.
+
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::Partition;
+use stormglass_protocol::connector::ServiceSetup;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::service::{ClientId, MessageBody};
+use stormglass_protocol::message::{ClientOperation, ClientRequest, Message};
+use stormglass_protocol::model::command::{Command, LeaderAndIsr};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::input::InputEvent;
+use stormglass_protocol::probes::Probe;
+use stormglass_protocol::services::pending_request::{PendingRequest, TimerOutcome};
+use stormglass_sim::node::{Lane, NodeId, TimerId};
+use stormglass_sim::time::{Instant, Span};
+
+use super::logs::{BatchImage, BrokerLogs, LogChange};
+use crate::kafka::bugs;
+use crate::kafka::model::log::LeaderEpoch;
+use crate::kafka::state::StateSnapshot;
+
+/// Time after which a responsive replica that has not caught up leaves the in-sync set (Kafka's
+/// `replica.lag.time.max.ms`, default 30 s).
+const MAX_LAG: Span = Span::secs(5);
+/// Time after which a silent broker loses leadership and leaves the in-sync set (Kafka's
+/// `broker.session.timeout.ms`, default 9 s).
+pub(super) const SESSION_TIMEOUT: Span = Span::secs(3);
+/// Interval between a leader's heartbeats.
+const HEARTBEAT: Span = Span::millis(500);
+/// Time for which a leader batches records for its followers.
+const LINGER: Span = Span::millis(10);
+
+const _: () = assert!(2 * HEARTBEAT.0 < SESSION_TIMEOUT.0, "one lost heartbeat ends no session");
+const _: () = assert!(LINGER.0 < HEARTBEAT.0, "records do not wait for a heartbeat");
+
+/// A datagram from one broker to another.
+#[derive(Debug, Encode)]
+pub(super) enum Replication {
+    FromLeader(Vec<LeaderUpdate>),
+    /// The sender's index, and the end of its durable records in each partition.
+    FromFollower(u16, Vec<(Partition, LeaderAndIsr, u64)>),
+    /// A follower has missed a message: its index, the partition and epoch, and its log end.
+    Missing(u16, (Partition, u32), u64),
+}
+
+/// A leader's state and its new batches of one partition.
+#[derive(Debug, Encode)]
+pub(super) struct LeaderUpdate {
+    partition: Partition,
+    leadership: LeaderAndIsr,
+    epochs: Vec<LeaderEpoch>,
+    log_start: u64,
+    high_watermark: u64,
+    /// Offset that a follower must have reached to append `batches`.
+    from: u64,
+    batches: Vec<BatchImage>,
+    /// State at `log_start` of the request log, for a follower that is further behind.
+    snapshot: Option<Arc<StateSnapshot>>,
+}
+
+impl MessageBody for Replication {
+    fn size(&self) -> u64 {
+        let size = |update: &LeaderUpdate| {
+            let snapshot = update
+                .snapshot
+                .as_ref()
+                .map_or(0, |snapshot| snapshot.encode().len() as u64 + snapshot.value_bytes());
+            34 + snapshot
+                + 12 * update.epochs.len() as u64
+                + update.batches.iter().map(|batch| batch.size).sum::<u64>()
+        };
+        8 + match self {
+            Replication::FromLeader(updates) => updates.iter().map(size).sum(),
+            Replication::FromFollower(_, ends) => 18 * ends.len() as u64,
+            Replication::Missing(..) => 16,
+        }
+    }
+}
+
+/// A broker's replica of one partition.
+#[derive(Clone, Debug)]
+struct PartitionReplica {
+    partition: Partition,
+    /// Last known leadership; `None` until the controller has answered.
+    leadership: Option<LeaderAndIsr>,
+    role: ReplicaRole,
+    /// End of the records that are known to be durable on all in-sync replicas.
+    committed: u64,
+}
+
+#[derive(Clone, Debug)]
+enum ReplicaRole {
+    Leader {
+        /// Log end at the election. These records may already be committed, so a replica needs them
+        /// to join the in-sync set (KAFKA-7128).
+        epoch_start: u64,
+        /// In-sync set of the pending request to the controller. The request may take effect at any
+        /// time, so commits also wait for these replicas (KIP-497).
+        proposed_isr: u16,
+        /// State of each follower, by broker index.
+        followers: Vec<Follower>,
+    },
+    Follower {
+        leader_seen_at: Instant,
+        /// Whether the log has been truncated to that of the current leader.
+        is_reconciled: bool,
+    },
+    /// An earlier incarnation was the leader in the current epoch.
+    Resigning,
+}
+
+/// A leader's view of one follower.
+#[derive(Clone, Copy, Debug)]
+struct Follower {
+    /// End of the records on the follower's disk; `None` until it has reported.
+    durable_end: Option<u64>,
+    /// End of the records sent.
+    sent: u64,
+    /// Time of the follower's last message.
+    last_contact: Instant,
+    caught_up_at: Instant,
+    /// Time at which all records after `durable_end` were last sent again.
+    resent_at: Instant,
+    /// Log end at which the follower has last missed a message.
+    gap: Option<u64>,
+}
+
+/// Manages a broker's replicas of all partitions.
+#[derive(Clone, Debug)]
+pub(super) struct ReplicaManager {
+    brokers: Vec<NodeId>,
+    /// Index of this broker.
+    me: usize,
+    partitions: Vec<PartitionReplica>,
+    request: PendingRequest,
+    /// Timer of the next tick, and its time.
+    tick: Option<(TimerId, Instant)>,
+}
+
+impl ReplicaManager {
+    pub(super) fn new(setup: &ServiceSetup<'_>, logs: &BrokerLogs) -> Self {
+        let replica = |at| PartitionReplica {
+            partition: logs.partition(at),
+            leadership: None,
+            role: ReplicaRole::Follower { leader_seen_at: Instant::ZERO, is_reconciled: false },
+            committed: 0,
+        };
+        ReplicaManager {
+            brokers: setup.nodes().into(),
+            me: setup.member.into(),
+            partitions: (0..logs.count()).map(replica).collect(),
+            request: PendingRequest::new(Arc::clone(setup.cluster)),
+            tick: None,
+        }
+    }
+
+    pub(super) fn is_leader(&self, at: usize) -> bool {
+        matches!(self.partitions[at].role, ReplicaRole::Leader { .. })
+    }
+
+    /// See [`Broker::in_sync`](super::Broker::in_sync).
+    pub(super) fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {
+        let led = (0..self.partitions.len()).filter(|at| self.is_leader(*at));
+        let led = led.filter_map(|at| Some((at, self.partitions[at].leadership?)));
+        led.flat_map(|(at, leadership)| {
+            let (brokers, partition) =
+                (self.brokers.iter().enumerate(), self.partitions[at].partition);
+            let in_sync = brokers.filter(move |(n, _)| leadership.is_in_sync(*n));
+            in_sync.map(move |(_, broker)| (partition, leadership.epoch, *broker))
+        })
+    }
+
+    fn others(&self) -> impl Iterator<Item = usize> + use<> {
+        let me = self.me;
+        (0..self.brokers.len()).filter(move |broker| *broker != me)
+    }
+
+    /// Handles a timer. Returns false if it belongs to another component.
+    pub(super) fn on_timer(&mut self, timer: TimerId, logs: &mut BrokerLogs, cx: &mut Cx) -> bool {
+        if self.tick.take_if(|(own, _)| *own == timer).is_none() {
+            return self.request.on_timer(timer, cx) != TimerOutcome::Unrelated;
+        }
+        let mut ends = Vec::new();
+        for at in (0..logs.input_count()).filter(|at| self.is_leader(*at)) {
+            logs.produce(at, cx);
+            ends.push((logs.partition(at), logs.log(at).end()));
+        }
+        logs.sync(cx);
+        self.others().for_each(|broker| self.replicate(broker, logs, cx));
+        self.ask_controller(cx);
+        self.refresh_leadership(cx);
+        let next = logs.input().next_arrival(&ends, cx.elapsed()).unwrap_or(HEARTBEAT);
+        self.schedule_tick((next + LINGER).min(HEARTBEAT), cx);
+        true
+    }
+
+    /// Replicates the batches that were just appended.
+    pub(super) fn on_appended(&mut self, cx: &mut Cx) {
+        self.schedule_tick(Span::ZERO, cx);
+    }
+
+    /// Makes the next tick come after this time at the latest.
+    fn schedule_tick(&mut self, after: Span, cx: &mut Cx) {
+        let due = cx.now() + after;
+        if let Some((timer, _)) = self.tick.take_if(|(_, at)| *at > due) {
+            cx.cancel_timer(timer);
+        }
+        self.tick.get_or_insert_with(|| (cx.set_timer(Lane(0), after, u64::MAX), due));
+    }
+
+    /// Sends a follower the state and the new batches of the partitions that this broker leads.
+    fn replicate(&mut self, broker: usize, logs: &BrokerLogs, cx: &mut Cx) {
+        let mut updates = Vec::new();
+        for (at, replica) in self.partitions.iter_mut().enumerate() {
+            let (ReplicaRole::Leader { followers, .. }, Some(leadership)) =
+                (&mut replica.role, replica.leadership)
+            else {
+                continue;
+            };
+            let (log, follower) = (logs.log(at), &mut followers[broker]);
+            let from = match follower.durable_end {
+                // A follower receives no records until it has reported its end offset.
+                None => log.end(),
+                // Resend the records that did not arrive, at most once per heartbeat.
+                Some(end)
+                    if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2
+                        && cx.now().since(follower.resent_at) >= HEARTBEAT =>
+                {
+                    follower.resent_at = cx.now();
+                    end
+                }
+                Some(_) => follower.sent,
+            };
+            follower.sent = log.end();
+            let log_start = logs.readable(at).start;
+            let needs_snapshot = at == logs.input_count() && from < log_start;
+            updates.push(LeaderUpdate {
+                partition: logs.partition(at),
+                leadership,
+                epochs: log.epochs().to_vec(),
+                log_start,
+                snapshot: logs.snapshot().filter(|_| needs_snapshot).cloned(),
+                high_watermark: replica.committed,
+                from,
+                batches: log
+                    .batches_from(from.max(log_start))
+                    .flatten()
+                    .map(BatchImage::from)
+                    .collect(),
+            });
+        }
+        if !updates.is_empty() {
+            self.send(broker, Replication::FromLeader(updates), cx);
+        }
+    }
+
+    /// Reports the durable ends of the partitions that `leader` leads.
+    fn report_to(&self, leader: usize, logs: &BrokerLogs, cx: &mut Cx) {
+        let ends = self.partitions.iter().enumerate().filter_map(|(at, replica)| {
+            let leadership =
+                replica.leadership.filter(|leadership| usize::from(leadership.leader) == leader)?;
+            matches!(replica.role, ReplicaRole::Follower { is_reconciled: true, .. })
+                .then(|| (logs.partition(at), leadership, logs.durable_end(at)))
+        });
+        let ends: Vec<_> = ends.collect();
+        if !ends.is_empty() {
+            self.send(leader, Replication::FromFollower(self.me as u16, ends), cx);
+        }
+    }
+
+    fn send(&self, broker: usize, message: Replication, cx: &mut Cx) {
+        cx.send(self.brokers[broker], Message::service(ClientId::SERVICE, message));
+    }
+
+    pub(super) fn on_message(&mut self, message: &Replication, logs: &mut BrokerLogs, cx: &mut Cx) {
+        match message {
+            Replication::FromLeader(updates) => {
+                updates.iter().for_each(|update| self.on_update(update, logs, cx));
+                logs.sync(cx);
+                if let Some(update) = updates.first().filter(|_| logs.is_synced()) {
+                    self.report_to(update.leadership.leader.into(), logs, cx);
+                }
+            }
+            &Replication::Missing(from, (partition, epoch), end) => {
+                let at = logs.index_of(partition).expect("all brokers have the same logs");
+                let PartitionReplica { role, leadership, .. } = &mut self.partitions[at];
+                // All messages behind the missed one cause the same request.
+                if let ReplicaRole::Leader { followers, .. } = role
+                    && leadership.is_some_and(|known| known.epoch == epoch)
+                    && let follower = &mut followers[usize::from(from)]
+                    && follower.gap.replace(end) != Some(end)
+                {
+                    follower.sent = follower.sent.min(end);
+                    self.schedule_tick(Span::ZERO, cx);
+                }
+            }
+            Replication::FromFollower(from, ends) => {
+                for &(partition, leadership, end) in ends {
+                    self.on_report(usize::from(*from), partition, leadership, end, logs, cx);
+                }
+            }
+        }
+        self.advance_high_watermarks(logs, cx);
+    }
+
+    /// Makes a log follow that of its leader.
+    fn on_update(&mut self, update: &LeaderUpdate, logs: &mut BrokerLogs, cx: &mut Cx) {
+        let at = logs.index_of(update.partition).expect("all brokers have the same logs");
+        // An earlier incarnation may have known a later epoch than the sender does, so the
+        // controller must answer first.
+        if self.partitions[at].leadership.is_none_or(|known| update.leadership.epoch < known.epoch)
+        {
+            return;
+        }
+        self.apply_leadership(at, update.leadership, logs, cx);
+        let (replica, now) = (&mut self.partitions[at], cx.elapsed());
+        replica.role = ReplicaRole::Follower { leader_seen_at: cx.now(), is_reconciled: true };
+        replica.committed = replica.committed.max(update.high_watermark);
+        let common_end = logs.log(at).common_end(&update.epochs);
+        if common_end < logs.log(at).end() {
+            logs.change(at, LogChange::Truncate(common_end), now);
+        }
+        if common_end < update.log_start && (at < logs.input_count() || update.snapshot.is_some()) {
+            let (epochs, snapshot) = (update.epochs.clone(), update.snapshot.clone());
+            logs.change(at, LogChange::RestartAt(update.log_start, epochs, snapshot), now);
+        }
+        if update.from <= logs.log(at).end() {
+            update.batches.iter().for_each(|batch| logs.append_replica(at, batch, now));
+        } else if !update.batches.is_empty() {
+            let LeaderAndIsr { epoch, leader, .. } = update.leadership;
+            let missing =
+                Replication::Missing(self.me as u16, (update.partition, epoch), logs.log(at).end());
+            self.send(leader.into(), missing, cx);
+        }
+    }
+
+    fn on_report(
+        &mut self,
+        from: usize,
+        partition: Partition,
+        leadership: LeaderAndIsr,
+        end: u64,
+        logs: &mut BrokerLogs,
+        cx: &mut Cx,
+    ) {
+        let at = logs.index_of(partition).expect("all brokers have the same logs");
+        match (self.partitions[at].leadership, &mut self.partitions[at].role) {
+            (Some(known), _) if known.epoch < leadership.epoch => {
+                self.apply_leadership(at, leadership, logs, cx);
+            }
+            (Some(known), ReplicaRole::Leader { followers, .. })
+                if known.epoch == leadership.epoch =>
+            {
+                let follower = &mut followers[from];
+                if follower.durable_end.is_none() {
+                    follower.sent = end;
+                }
+                (follower.durable_end, follower.last_contact) = (Some(end), cx.now());
+                if end >= logs.durable_end(at) {
+                    follower.caught_up_at = cx.now();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Applies a partition's leadership, which is not older than the known one.
+    fn apply_leadership(
+        &mut self,
+        at: usize,
+        new: LeaderAndIsr,
+        logs: &mut BrokerLogs,
+        cx: &mut Cx,
+    ) {
+        let (replica, now) = (&mut self.partitions[at], cx.now());
+        let before = replica.leadership.replace(new);
+        if before.is_some_and(|before| before.epoch == new.epoch) {
+            return;
+        }
+        if usize::from(new.leader) != self.me {
+            replica.role = ReplicaRole::Follower { leader_seen_at: now, is_reconciled: false };
+            return;
+        }
+        if before.is_none() && cx.incarnation() > 1 {
+            replica.role = ReplicaRole::Resigning;
+            return;
+        }
+        logs.log_mut(at).begin_epoch(new.epoch);
+        let epoch_start = logs.log(at).end();
+        let follower = Follower {
+            durable_end: None,
+            sent: epoch_start,
+            last_contact: now,
+            caught_up_at: now,
+            gap: None,
+            resent_at: now,
+        };
+        let followers = vec![follower; self.brokers.len()];
+        replica.role = ReplicaRole::Leader { epoch_start, proposed_isr: 0, followers };
+        if new.epoch > 0 {
+            cx.probe(Probe::PartitionTakenOver);
+            let (partition, epoch, end) = (logs.partition(at), new.epoch, logs.durable_end(at));
+            cx.observe(Observation::Input(InputEvent::TakenOver { partition, epoch, end }));
+        }
+        self.schedule_tick(LINGER, cx);
+    }
+
+    /// Commits the records that all in-sync replicas have on disk, and makes the committed records
+    /// on this broker's disk readable.
+    fn advance_high_watermarks(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
+        for at in 0..self.partitions.len() {
+            let (replica, durable_end) = (&self.partitions[at], logs.durable_end(at));
+            if let (ReplicaRole::Leader { proposed_isr, followers, .. }, Some(leadership)) =
+                (&replica.role, replica.leadership)
+            {
+                let maximal_isr =
+                    LeaderAndIsr { in_sync: leadership.in_sync | proposed_isr, ..leadership };
+                let ends = self.others().filter(|broker| maximal_isr.is_in_sync(*broker));
+                let ends = ends.map(|broker| followers[broker].durable_end.unwrap_or(0));
+                let mut end = ends.fold(durable_end, u64::min);
+                if end < durable_end && cx.bug(bugs::COMMITTED_BY_LEADER_ALONE) {
+                    end = durable_end;
+                }
+                if end > replica.committed {
+                    self.partitions[at].committed = end;
+                    let (partition, epoch) = (logs.partition(at), leadership.epoch);
+                    cx.observe(Observation::Input(InputEvent::Committed { partition, epoch, end }));
+                    self.schedule_tick(LINGER, cx);
+                }
+            }
+            logs.log_mut(at).set_high_watermark(self.partitions[at].committed.min(durable_end));
+        }
+    }
+
+    /// Returns the leadership that this broker wants for a partition.
+    fn wanted_leadership(&self, at: usize, cx: &mut Cx) -> LeaderAndIsr {
+        let (replica, brokers, now) = (&self.partitions[at], self.brokers.len(), cx.now());
+        let Some(current) = replica.leadership else {
+            let (leader, in_sync) = ((at % brokers) as u16, (1u16 << brokers) - 1);
+            return LeaderAndIsr { epoch: 0, leader, in_sync };
+        };
+        let elect = |leader: usize| LeaderAndIsr {
+            epoch: current.epoch + 1,
+            leader: leader as u16,
+            in_sync: current.in_sync & !(1 << current.leader) | 1 << leader,
+        };
+        match &replica.role {
+            ReplicaRole::Leader { epoch_start, followers, .. } => {
+                let mut next = current;
+                for n in self.others() {
+                    let Follower { durable_end, last_contact, caught_up_at, .. } = followers[n];
+                    let behind = now.since(caught_up_at);
+                    let has_caught_up = durable_end >= Some(replica.committed.max(*epoch_start));
+                    let is_lost = now.since(last_contact) > SESSION_TIMEOUT || behind > MAX_LAG;
+                    if current.is_in_sync(n) && is_lost {
+                        cx.probe(Probe::ReplicaOutOfSync);
+                        next.in_sync &= !(1 << n);
+                    } else if has_caught_up && behind <= HEARTBEAT * 2 {
+                        next.in_sync |= 1 << n;
+                    }
+                }
+                next
+            }
+            ReplicaRole::Follower { leader_seen_at, .. }
+                if now.since(*leader_seen_at) > SESSION_TIMEOUT
+                    && (current.is_in_sync(self.me) || cx.bug(bugs::UNCLEAN_ELECTION)) =>
+            {
+                elect(self.me)
+            }
+            ReplicaRole::Follower { .. } => current,
+            ReplicaRole::Resigning => {
+                elect(self.others().find(|n| current.is_in_sync(*n)).unwrap_or(self.me))
+            }
+        }
+    }
+
+    /// Sends the next due change of a leadership to the controller, unless a request is pending.
+    fn ask_controller(&mut self, cx: &mut Cx) {
+        if self.request.is_busy() {
+            return;
+        }
+        for at in 0..self.partitions.len() {
+            let (expected, new) = (self.partitions[at].leadership, self.wanted_leadership(at, cx));
+            if expected != Some(new) {
+                return self.alter_partition(at, expected, new, cx);
+            }
+        }
+    }
+
+    /// Reads the leadership of a partition whose leader is silent. This broker may be in sync, or
+    /// even the leader, without knowing it.
+    fn refresh_leadership(&mut self, cx: &mut Cx) {
+        let is_silent = |replica: &PartitionReplica| match replica.role {
+            ReplicaRole::Follower { leader_seen_at: at, .. } => {
+                cx.now().since(at) > SESSION_TIMEOUT
+            }
+            _ => false,
+        };
+        if let Some(at) = self.partitions.iter().position(is_silent)
+            && let Some(known) = self.partitions[at].leadership.filter(|_| !self.request.is_busy())
+        {
+            self.alter_partition(at, None, known, cx);
+        }
+    }
+
+    fn alter_partition(
+        &mut self,
+        at: usize,
+        expected: Option<LeaderAndIsr>,
+        new: LeaderAndIsr,
+        cx: &mut Cx,
+    ) {
+        assert!(new.is_in_sync(new.leader.into()), "a leader is in sync");
+        if let ReplicaRole::Leader { proposed_isr, .. } = &mut self.partitions[at].role {
+            *proposed_isr = new.in_sync;
+        }
+        let command =
+            Command::AlterPartition { partition: self.partitions[at].partition, expected, new };
+        let number = self.request.next_number(cx);
+        let request = ClientRequest { number, operation: ClientOperation::Command(command) };
+        self.request.start(request, Instant::FAR, cx);
+    }
+
+    /// Handles a coordinator's message, which may carry the current leadership of a partition.
+    pub(super) fn on_controller_reply(
+        &mut self,
+        from: NodeId,
+        message: &Message,
+        logs: &mut BrokerLogs,
+        cx: &mut Cx,
+    ) {
+        let Some((request, Some(answer))) = self.request.on_message(from, message, cx) else {
+            return;
+        };
+        let ClientOperation::Command(Command::AlterPartition { partition, .. }) = request.operation
+        else {
+            unreachable!("a broker sends no other request")
+        };
+        self.request.cancel_timer(cx);
+        let (at, leadership) = (
+            logs.index_of(partition).expect("all brokers have the same logs"),
+            LeaderAndIsr::from_answer(answer),
+        );
+        let replica = &mut self.partitions[at];
+        if let ReplicaRole::Leader { proposed_isr, .. } = &mut replica.role {
+            *proposed_isr = 0;
+        }
+        let was_resigning = matches!(replica.role, ReplicaRole::Resigning);
+        if replica.leadership.is_none_or(|known| known.epoch <= leadership.epoch) {
+            self.apply_leadership(at, leadership, logs, cx);
+        }
+        if was_resigning && usize::from(leadership.leader) != self.me {
+            // The successor learns of its epoch from this report, which confirms no record.
+            let report =
+                Replication::FromFollower(self.me as u16, vec![(partition, leadership, 0)]);
+            self.send(leadership.leader.into(), report, cx);
+        }
+        self.advance_high_watermarks(logs, cx);
+        self.ask_controller(cx);
+    }
+
+    /// Continues after the logs were loaded, or more of them has become durable.
+    pub(super) fn on_durable(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
+        if self.tick.is_none() {
+            self.ask_controller(cx);
+            self.schedule_tick(HEARTBEAT, cx);
+        }
+        self.advance_high_watermarks(logs, cx);
+        self.others().for_each(|broker| self.report_to(broker, logs, cx));
+    }
+}

@@ -1,0 +1,333 @@
+//! The request log, which stands for Kafka's `__consumer_offsets`, its `__transaction_state` and
+//! the partitions that jobs write. Kafka spreads those over the brokers; here they have one leader.
+//!
+//! The leader appends each request as an entry. Every broker applies the entries below its high
+//! watermark to its [`BrokerState`], and the leader then replies. Reads are logged too, with their
+//! generation. So a deposed leader cannot answer them, and no later leader accepts an older
+//! generation.
+//!
+//! The leader reports the effects of its own entries. Before the first one, it reports the whole
+//! state, because its predecessor may have crashed in the middle of a report.
+
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_api::ids::{Generation, Partition};
+use stormglass_api::log::InputLog;
+use stormglass_api::planted::RareEvent;
+use stormglass_protocol::connector::sink::SinkProgress;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::acking::{Offsets, OffsetsRequest};
+use stormglass_protocol::message::service::{ClientId, Envelope};
+use stormglass_protocol::message::topics::ChangelogRequest;
+use stormglass_protocol::services::replies::Replies;
+use stormglass_sim::node::{CloseReason, ConnId, Lane, TimerId};
+use stormglass_sim::time::{Instant, Span};
+
+use super::logs::{BrokerLogs, to_millis};
+use super::replicas::SESSION_TIMEOUT;
+use crate::kafka::group::members::HostedMembers;
+use crate::kafka::group::{GroupReply, GroupRequest};
+use crate::kafka::sink::{SinkReply, SinkRequest};
+use crate::kafka::state::entry::{Entry, Reporter, StateChange};
+use crate::kafka::state::{BrokerState, EntryResult};
+
+/// Time for which a committed entry proves that its broker still leads. No follower that has the
+/// entry begins an election before then.
+const LEASE: Span = Span(SESSION_TIMEOUT.0 * 9 / 10);
+/// Timer token of the next transaction timeout.
+const EXPIRY_TOKEN: u64 = u64::MAX - 1;
+
+/// An entry that this broker has appended as the leader.
+#[derive(Clone, Debug)]
+struct OwnEntry {
+    offset: u64,
+    appended_at: Instant,
+    request: Option<(ConnId, Arc<Envelope>)>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct RequestLog {
+    /// Index among the broker's logs.
+    pub(super) log: usize,
+    pub(super) state: BrokerState,
+    empty_state: Arc<BrokerState>,
+    /// Members of the consumer groups, if spouts subscribe. The leader is their coordinator.
+    members: Option<HostedMembers>,
+    is_replicated: bool,
+    /// CPU time to accept one record.
+    record_cpu: Span,
+    /// Offset of the first entry that is not applied.
+    applied: u64,
+    /// Whether this broker leads, and has reported the state at `applied`.
+    pub(super) is_reported: bool,
+    own_entries: VecDeque<OwnEntry>,
+    /// Connections that have sent requests. They are closed when this broker stops leading.
+    clients: Vec<ConnId>,
+    expiry_timer: Option<TimerId>,
+}
+
+impl RequestLog {
+    pub(super) fn new(
+        log: usize,
+        state: BrokerState,
+        members: Option<HostedMembers>,
+        is_replicated: bool,
+        cpu: Span,
+    ) -> Self {
+        RequestLog {
+            log,
+            empty_state: Arc::new(state.clone()),
+            state,
+            members,
+            is_replicated,
+            record_cpu: cpu,
+            applied: 0,
+            is_reported: false,
+            own_entries: VecDeque::new(),
+            clients: Vec::new(),
+            expiry_timer: None,
+        }
+    }
+
+    pub(super) fn newest_generation(&self, logs: &BrokerLogs) -> Generation {
+        let foreign_end = self.own_entries.front().map_or(u64::MAX, |own| own.offset);
+        let foreign = logs.entries_from(self.applied).take_while(|(at, _)| *at < foreign_end);
+        foreign.map(|(_, entry)| entry.generation).fold(self.state.generation, Ord::max)
+    }
+
+    pub(super) fn on_closed(&mut self, conn: ConnId, reason: CloseReason, cx: &mut Cx) {
+        self.members.iter_mut().for_each(|members| members.on_closed(conn, reason, cx));
+        self.clients.retain(|client| *client != conn);
+    }
+
+    /// Logs an admitted request, as the leader.
+    pub(super) fn on_request(
+        &mut self,
+        conn: ConnId,
+        request: Arc<Envelope>,
+        logs: &mut BrokerLogs,
+        replies: &mut Replies,
+        cx: &mut Cx,
+    ) {
+        let client = request.client;
+        if self.is_replicated && !self.clients.contains(&conn) {
+            self.clients.push(conn);
+        }
+        let change = if let Some(request) = request.body::<SinkRequest>() {
+            let is_commit = matches!(request, SinkRequest::Commit(..));
+            if is_commit && (logs.is_rewriting() || cx.rare(RareEvent::CommitBusy)) {
+                let busy =
+                    SinkReply { progress: Some(SinkProgress::CommitRefused), lost: [].into() };
+                return replies.write(conn, Message::service(client, busy), cx);
+            }
+            StateChange::of_sink(request, &self.state.cluster)
+        } else if let Some(request) = request.body::<Offsets>() {
+            if let Some(members) = &mut self.members
+                && request.request == OffsetsRequest::Commit
+                && !members.accepts_commit(&request.positions, conn, client, cx)
+            {
+                return replies.write(
+                    conn,
+                    Message::service(client, GroupReply::CommitRefused),
+                    cx,
+                );
+            }
+            StateChange::Offsets(request.component, request.positions.clone())
+        } else if let Some((request, members)) =
+            request.body::<GroupRequest>().zip(self.members.as_mut())
+        {
+            let Some((reply, commit)) = members.on_request(request, conn, client.task, cx) else {
+                return;
+            };
+            if let Some((spout, positions)) = commit {
+                self.append(StateChange::Offsets(spout, positions), None, logs, cx);
+            }
+            return replies.write(conn, Message::service(client, reply), cx);
+        } else {
+            match request.body().expect("clients of Kafka send nothing else") {
+                ChangelogRequest::Commit(transaction) => StateChange::Task(Arc::clone(transaction)),
+                ChangelogRequest::Subscribe { .. } => StateChange::Nothing,
+                ChangelogRequest::ChunkReceived => {
+                    self.state.changelogs.on_chunk_acked(client.task, conn);
+                    return self.state.send_updates(replies, cx);
+                }
+            }
+        };
+        let cpu = self.record_cpu * change.records().0;
+        if !cpu.is_zero() {
+            cx.spend(Lane(0), cpu);
+        }
+        self.append(change, Some((conn, request)), logs, cx);
+    }
+
+    fn append(
+        &mut self,
+        change: StateChange,
+        request: Option<(ConnId, Arc<Envelope>)>,
+        logs: &mut BrokerLogs,
+        cx: &mut Cx,
+    ) {
+        let ClientId { task, generation, .. } =
+            request.as_ref().map_or(ClientId::SERVICE, |(_, request)| request.client);
+        let (now, reported) = (cx.elapsed(), if self.is_reported { self.applied } else { 0 });
+        let entry = Entry { at: to_millis(now), reported, task, generation, change };
+        let offset = logs.append_entry(&Arc::new(entry), now);
+        self.own_entries.push_back(OwnEntry { offset, appended_at: now, request });
+    }
+
+    /// Logs the end of the topic that another job reads, as the leader.
+    pub(super) fn seal(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
+        self.append(StateChange::Seal, None, logs, cx);
+    }
+
+    pub(super) fn has_timer(&self, timer: TimerId) -> bool {
+        self.expiry_timer == Some(timer)
+    }
+
+    pub(super) const fn on_expiry_timer(&mut self) {
+        self.expiry_timer = None;
+    }
+
+    /// Applies the entries below the high watermark. Returns whether it has appended one.
+    pub(super) fn advance(
+        &mut self,
+        is_leader: bool,
+        logs: &mut BrokerLogs,
+        replies: &mut Replies,
+        cx: &mut Cx,
+    ) -> bool {
+        if !is_leader {
+            self.own_entries.clear();
+            self.disconnect(replies, cx);
+        }
+        let readable = logs.readable(self.log);
+        if self.applied < readable.start || self.applied > logs.log(self.log).end() {
+            self.state = (*self.empty_state).clone();
+            logs.snapshot().into_iter().for_each(|snapshot| self.state.restore(snapshot));
+            self.applied = readable.start;
+        }
+        // After a late commit, a successor may have reported these entries. A new one decides that.
+        let newest = self.own_entries.iter().take_while(|own| own.offset < readable.end).last();
+        let is_late = self.is_replicated
+            && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE);
+        if self.applied < readable.end && !is_late {
+            let committed =
+                logs.entries_from(self.applied).take_while(|entry| entry.0 < readable.end);
+            committed
+                .for_each(|(offset, entry)| self.apply(offset, entry, logs.input(), replies, cx));
+            self.state.send_updates(replies, cx);
+        }
+        if !self.is_replicated {
+            self.report_state(cx);
+        }
+        // Another job may read any record again, so the entries of its topic stay.
+        if logs.is_snapshot_due() && self.state.read_topic().is_none() {
+            logs.set_snapshot(self.applied, self.state.snapshot(cx), cx);
+        }
+        let is_due = match self.own_entries.back() {
+            Some(last) => is_late && last.offset < readable.end,
+            None => is_leader && self.is_entry_due(cx),
+        };
+        if is_due {
+            self.append(StateChange::Nothing, None, logs, cx);
+        }
+        is_due
+    }
+
+    /// Whether the leader needs an entry to report its state, or to let a transaction time out.
+    /// Otherwise sets the timer for the next timeout.
+    fn is_entry_due(&mut self, cx: &mut Cx) -> bool {
+        let left = self.state.next_expiry().map(|at| at - to_millis(cx.elapsed()));
+        if let Some(left @ 1..) = left.filter(|_| self.expiry_timer.is_none()) {
+            let after = Span::millis(left.unsigned_abs());
+            self.expiry_timer = Some(cx.set_timer(Lane(0), after, EXPIRY_TOKEN));
+        }
+        !self.is_reported || left.is_some_and(|left| left <= 0)
+    }
+
+    fn report_state(&mut self, cx: &mut Cx) {
+        if !core::mem::replace(&mut self.is_reported, true) {
+            self.state.report_all(cx);
+        }
+    }
+
+    /// Closes the connections of all clients, which may have missed a reply.
+    fn disconnect(&mut self, replies: &mut Replies, cx: &mut Cx) {
+        self.is_reported = false;
+        self.members.iter_mut().for_each(HostedMembers::clear);
+        for conn in self.clients.drain(..) {
+            replies.forget(conn);
+            cx.close(conn);
+        }
+    }
+
+    fn apply(
+        &mut self,
+        offset: u64,
+        entry: &Entry,
+        input: &InputLog,
+        replies: &mut Replies,
+        cx: &mut Cx,
+    ) {
+        let own = self.own_entries.pop_front_if(|own| own.offset == offset);
+        let is_on = own.is_some();
+        if is_on {
+            self.report_state(cx);
+        }
+        let request = own.and_then(|own| own.request);
+        let from = request.as_ref().map(|(conn, _)| *conn);
+        let result = self.state.apply(offset, entry, from, &mut Reporter { cx, is_on });
+        self.applied = offset + 1;
+        let Some((conn, request)) = request else { return };
+        let client = request.client;
+        if let Some(request) = request.body::<SinkRequest>() {
+            if let Some(reply) = sink_reply(request, result) {
+                replies.write(conn, Message::service(client, reply), cx);
+            }
+        } else if let Some(request) = request.body::<Offsets>() {
+            replies.write(conn, Message::service(client, self.offsets(request, input)), cx);
+        } else if let Some(&ChangelogRequest::Subscribe { retained, standby, local }) =
+            request.body()
+        {
+            self.state.changelogs.subscribe(conn, client, retained, standby, local);
+        }
+    }
+
+    /// Returns the reply to a request for offsets. That to a commit lists only its partitions.
+    fn offsets(&self, request: &Offsets, input: &InputLog) -> Offsets {
+        let position = |partition: Partition| {
+            let offset = self.state.committed_offset(request.component, partition)?;
+            match request.request {
+                OffsetsRequest::Committed => Some((partition, offset)),
+                OffsetsRequest::Commit => request
+                    .positions
+                    .iter()
+                    .any(|position| position.0 == partition)
+                    .then_some((partition, offset)),
+                OffsetsRequest::Before(window) => {
+                    let input = &input.partitions[usize::from(partition.0)];
+                    Some((partition, input.window_start(offset, window)))
+                }
+            }
+        };
+        let partitions = (0..input.partitions.len() as u16).map(Partition);
+        Offsets { positions: partitions.filter_map(position).collect(), ..*request }
+    }
+}
+
+fn sink_reply(request: &SinkRequest, result: EntryResult) -> Option<SinkReply> {
+    let progress = match *request {
+        _ if result.is_refused => None,
+        SinkRequest::Produce(_, 0) | SinkRequest::Aggregate(..) => return None,
+        SinkRequest::Produce(_, records) => Some(SinkProgress::Accepted(records)),
+        SinkRequest::PreCommit(_, checkpoint, _) | SinkRequest::Flush(checkpoint) => {
+            Some(SinkProgress::Flushed(checkpoint))
+        }
+        SinkRequest::Commit(checkpoint, _) => Some(SinkProgress::Committed(checkpoint)),
+        SinkRequest::Recover(_) => Some(SinkProgress::Opened),
+    };
+    Some(SinkReply { progress, lost: result.lost })
+}

@@ -1,0 +1,87 @@
+//! Consumer groups: their members and committed offsets.
+
+use alloc::vec::Vec;
+
+use stormglass_sim::sorted::SortedMap;
+
+use crate::kafka::model::error::{TopicError, TopicResult};
+use crate::kafka::model::membership::GroupMembers;
+use crate::kafka::model::record::TopicPartition;
+
+#[derive(Clone, Copy, Debug)]
+struct CommittedOffset {
+    offset: u64,
+    committed_at: i64,
+    /// Order of arrival among the group's offset commits.
+    sequence: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct ConsumerGroup {
+    pub(super) members: GroupMembers,
+    offsets: SortedMap<TopicPartition, CommittedOffset>,
+    /// Offsets of open transactions, with the producer's id.
+    pending: Vec<(u64, TopicPartition, CommittedOffset)>,
+    commits_received: u64,
+}
+
+impl ConsumerGroup {
+    /// Stores an offset. With a `producer`, the offset is pending until its transaction commits.
+    pub(super) fn store_offset(
+        &mut self,
+        producer: Option<u64>,
+        partition: TopicPartition,
+        offset: u64,
+        at: i64,
+    ) {
+        self.commits_received += 1;
+        let new = CommittedOffset { offset, committed_at: at, sequence: self.commits_received };
+        match producer {
+            Some(producer) => self.pending.push((producer, partition, new)),
+            None => {
+                self.offsets.insert(partition, new);
+            }
+        }
+    }
+
+    /// Commits or discards the pending offsets of a producer's transaction. Offsets that the group
+    /// received later are not overwritten.
+    pub(super) fn complete_transaction(&mut self, producer: u64, is_committed: bool) {
+        let pending = core::mem::take(&mut self.pending).into_iter();
+        let (decided, open): (Vec<_>, Vec<_>) = pending.partition(|(id, ..)| *id == producer);
+        self.pending = open;
+        for (_, partition, new) in decided.into_iter().filter(|_| is_committed) {
+            let current = self.offsets.entry(partition).or_insert(new);
+            if new.sequence > current.sequence {
+                *current = new;
+            }
+        }
+    }
+
+    /// Returns the committed offset of a partition, if any. Fails while an open transaction has a
+    /// pending offset for it.
+    pub(crate) fn committed_offset(&self, partition: &TopicPartition) -> TopicResult<Option<u64>> {
+        if self.pending.iter().any(|(_, pending, _)| pending == partition) {
+            return Err(TopicError::UnstableOffsetCommit);
+        }
+        Ok(self.offsets.get(partition).map(|committed| committed.offset))
+    }
+
+    /// The committed offsets.
+    pub fn offsets(&self) -> impl Iterator<Item = (&TopicPartition, u64)> {
+        self.offsets.iter().map(|(partition, committed)| (partition, committed.offset))
+    }
+
+    pub(super) fn forget_topic(&mut self, topic: &str) {
+        self.offsets.retain(|partition, _| partition.topic != topic);
+    }
+
+    /// Removes offsets once the group has been empty, and the offsets unchanged, for `retention`
+    /// milliseconds.
+    pub(super) fn expire(&mut self, retention: i64, now: i64) {
+        if let Some(empty_since) = self.members.empty_since() {
+            let cutoff = now.saturating_sub(retention);
+            self.offsets.retain(|_, committed| committed.committed_at.max(empty_since) > cutoff);
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! The transaction coordinator: one state per transactional id.
+//!
+//! Rules of Kafka 4.4.0 (`transaction.version=2`): a transaction and its timeout begin when its
+//! first partition or group is added. The epoch is incremented when a producer initializes and at
+//! the end of each transaction. A retried request to end a transaction, with the previous epoch,
+//! succeeds if it asks for the same outcome.
+
+use alloc::vec::Vec;
+
+use smol_str::SmolStr;
+use stormglass_sim::sorted::SortedMap;
+
+use crate::kafka::model::error::{TopicError, TopicResult};
+use crate::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
+
+/// State of a transactional id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionState {
+    /// A producer has initialized but not written anything.
+    Empty,
+    /// A transaction is open.
+    Ongoing,
+    /// The last transaction has ended.
+    Complete(Marker),
+}
+
+/// Recipient of a marker at the end of a transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Participant {
+    Partition(TopicPartition),
+    Group(SmolStr),
+}
+
+/// A transaction whose outcome is decided but whose markers are not written yet.
+#[derive(Clone, Debug)]
+pub(super) struct DecidedTransaction {
+    pub(super) producer: ProducerIdentity,
+    pub(super) marker: Marker,
+    pub(super) participants: Vec<Participant>,
+}
+
+#[derive(Clone, Debug)]
+struct TransactionMetadata {
+    producer: ProducerIdentity,
+    state: TransactionState,
+    timeout: i64,
+    started_at: i64,
+    /// Time of the last initialization or write.
+    changed_at: i64,
+    participants: Vec<Participant>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Transactions {
+    ids: SortedMap<SmolStr, TransactionMetadata>,
+    /// Number of producer ids assigned so far.
+    producer_count: u64,
+    /// Transactions that await their markers, in the order in which they ended.
+    pub(super) decided: Vec<DecidedTransaction>,
+}
+
+impl Transactions {
+    /// Allocates a new producer id.
+    pub(super) const fn new_producer(&mut self) -> ProducerIdentity {
+        self.producer_count += 1;
+        ProducerIdentity { id: self.producer_count, epoch: 0 }
+    }
+
+    /// Registers a new producer, fences the previous one, and aborts any open transaction.
+    pub(super) fn init_producer(
+        &mut self,
+        id: &SmolStr,
+        timeout: i64,
+        now: i64,
+    ) -> ProducerIdentity {
+        if self.ids.get(id).is_some_and(|known| known.state == TransactionState::Ongoing) {
+            self.decide(id, Marker::Abort);
+        }
+        let producer = self.next_epoch(id);
+        let (state, participants) = (TransactionState::Empty, Vec::new());
+        let new = TransactionMetadata {
+            producer,
+            state,
+            timeout,
+            started_at: now,
+            changed_at: now,
+            participants,
+        };
+        self.ids.insert(id.clone(), new);
+        producer
+    }
+
+    /// Returns the current identity with the next epoch, or a new producer id if epochs are
+    /// exhausted.
+    fn next_epoch(&mut self, id: &SmolStr) -> ProducerIdentity {
+        let current = self.ids.get(id).map(|known| known.producer);
+        match current.filter(|known| known.epoch < i16::MAX - 1) {
+            Some(ProducerIdentity { id, epoch }) => ProducerIdentity { id, epoch: epoch + 1 },
+            None => self.new_producer(),
+        }
+    }
+
+    /// Ends a transaction. Returns the identity for the next one.
+    fn decide(&mut self, id: &SmolStr, marker: Marker) -> ProducerIdentity {
+        let next = self.next_epoch(id);
+        let Some(metadata) = self.ids.get_mut(id) else { return next };
+        let ProducerIdentity { id, epoch } = metadata.producer;
+        // The marker already has the next epoch, so that late records are rejected.
+        let producer = ProducerIdentity { id, epoch: epoch + 1 };
+        (metadata.state, metadata.producer) = (TransactionState::Complete(marker), next);
+        let participants = core::mem::take(&mut metadata.participants);
+        self.decided.push(DecidedTransaction { producer, marker, participants });
+        next
+    }
+
+    fn get(
+        &mut self,
+        id: &SmolStr,
+        producer: ProducerIdentity,
+    ) -> TopicResult<&mut TransactionMetadata> {
+        let metadata = self.ids.get_mut(id).filter(|known| known.producer.id == producer.id);
+        metadata.ok_or(TopicError::InvalidPidMapping)
+    }
+
+    /// Adds a participant, and begins the transaction with the first one.
+    pub(super) fn add(
+        &mut self,
+        id: &SmolStr,
+        producer: ProducerIdentity,
+        participant: Participant,
+        now: i64,
+    ) -> TopicResult {
+        let metadata = self.get(id, producer)?;
+        if metadata.producer != producer {
+            return Err(TopicError::ProducerFenced);
+        }
+        if metadata.state != TransactionState::Ongoing {
+            (metadata.state, metadata.started_at) = (TransactionState::Ongoing, now);
+        }
+        metadata.changed_at = now;
+        if !metadata.participants.contains(&participant) {
+            metadata.participants.push(participant);
+        }
+        Ok(())
+    }
+
+    /// Ends a transaction at the request of a producer.
+    pub(super) fn end(
+        &mut self,
+        id: &SmolStr,
+        producer: ProducerIdentity,
+        marker: Marker,
+    ) -> TopicResult<ProducerIdentity> {
+        let metadata = self.get(id, producer)?;
+        let (state, current) = (metadata.state, metadata.producer);
+        match state {
+            TransactionState::Complete(outcome)
+                if current.epoch == producer.epoch.saturating_add(1) =>
+            {
+                if outcome == marker {
+                    Ok(current)
+                } else {
+                    Err(TopicError::InvalidTxnState)
+                }
+            }
+            _ if current != producer => Err(TopicError::ProducerFenced),
+            // A transaction of which nothing has arrived can be aborted, but not committed.
+            TransactionState::Empty | TransactionState::Complete(_) if marker == Marker::Commit => {
+                Err(TopicError::InvalidTxnState)
+            }
+            _ => Ok(self.decide(id, marker)),
+        }
+    }
+
+    /// Aborts the transactions that are open for longer than their `transaction.timeout.ms`.
+    pub(super) fn expire(&mut self, now: i64) {
+        let expired = self.ids.iter().filter(|(_, metadata)| {
+            let end = metadata.started_at.saturating_add(metadata.timeout);
+            metadata.state == TransactionState::Ongoing && end < now
+        });
+        let late: Vec<SmolStr> = expired.map(|(id, _)| id.clone()).collect();
+        for id in late {
+            self.decide(&id, Marker::Abort);
+        }
+    }
+
+    /// Forgets the ids without an open transaction that have not been used after `cutoff`.
+    pub(super) fn forget_unused(&mut self, cutoff: i64) {
+        self.ids.retain(|_, transaction| {
+            transaction.state == TransactionState::Ongoing || transaction.changed_at > cutoff
+        });
+    }
+
+    /// State and epoch of a transactional id.
+    pub(super) fn describe(&self, id: &SmolStr) -> Option<(TransactionState, i16)> {
+        self.ids.get(id).map(|known| (known.state, known.producer.epoch))
+    }
+}

@@ -1,0 +1,232 @@
+//! The sink for topics, after Flink's `KafkaSink`.
+//!
+//! * A transactional sink writes one transaction per checkpoint and task, each with a transactional
+//!   id of its own. A refused record fails the job. A refused commit only loses its records.
+//! * A plain sink appends its records, so a restore causes duplicates.
+//! * An idempotent sink writes to a compacted topic, as with Flink's `upsert-kafka`.
+//! * An aggregating sink writes the sums of a [micro-batch](stormglass_protocol::micro_batches) at its end.
+//!
+//! A sink writes to the broker that leads the request log. Losing that broker fails the job.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, Generation, TaskId, Txid};
+use stormglass_api::topology::Delivery;
+use stormglass_api::value::Value;
+use stormglass_protocol::connector::client::ClientEvent;
+use stormglass_protocol::connector::sink::{
+    Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkWriter,
+};
+use stormglass_protocol::message::service::MessageBody;
+use stormglass_protocol::micro_batches::batch_sums::OpenSums;
+use stormglass_protocol::micro_batches::spouts::SpoutKind;
+use stormglass_protocol::model::checkpoint::Barrier;
+use stormglass_protocol::model::sink_output::SinkOutput;
+use stormglass_protocol::model::sums::BatchUpdate;
+use stormglass_protocol::observation::Observation;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Span;
+
+use super::bugs;
+
+/// Number of buffered records at which a transaction's records are sent before its pre-commit.
+const BUFFER_RECORDS: usize = 2_000;
+/// Number of records for which the sink asks for one acknowledgement.
+const ACK_EVERY: u32 = 1_000;
+
+/// Name of a sink's transaction, unique over all runs of a job.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
+pub struct TransactionalId {
+    pub task: TaskId,
+    pub generation: Generation,
+    /// First checkpoint that can cover the transaction.
+    pub checkpoint: CheckpointId,
+}
+
+impl TransactionalId {
+    /// Returns the transaction of a batch.
+    pub fn of(batch: &SinkBatch) -> Self {
+        let SinkBatch { generation, checkpoint, .. } = *batch;
+        TransactionalId { task: batch.data.to, generation, checkpoint }
+    }
+}
+
+/// A sink's request to the broker.
+#[derive(Clone, Debug, Encode)]
+pub enum SinkRequest {
+    /// Writes at least one batch. The broker acknowledges this number of records, unless it is 0.
+    Produce(Vec<SinkBatch>, u32),
+    /// Writes the last records of a transaction, which this checkpoint ends.
+    PreCommit(TransactionalId, CheckpointId, Vec<SinkBatch>),
+    /// Adds the sums of a micro-batch, which were computed from these records.
+    Aggregate(Arc<BatchUpdate>, Vec<SinkOutput>),
+    /// Asks for a reply when all earlier records are durable.
+    Flush(CheckpointId),
+    Commit(CheckpointId, Vec<TransactionalId>),
+    /// Commits these transactions, and aborts the others of the task's older generations.
+    Recover(Vec<TransactionalId>),
+}
+
+impl MessageBody for SinkRequest {
+    fn size(&self) -> u64 {
+        24 + match self {
+            SinkRequest::Produce(batches, _) | SinkRequest::PreCommit(.., batches) => {
+                batches.iter().map(SinkBatch::size).sum()
+            }
+            SinkRequest::Aggregate(update, _) => 24 * update.sums.len() as u64,
+            SinkRequest::Commit(_, ids) | SinkRequest::Recover(ids) => 14 * ids.len() as u64,
+            SinkRequest::Flush(_) => 0,
+        }
+    }
+}
+
+/// A pre-committed transaction that timed out before its commit.
+#[derive(Clone, Copy, Debug, Encode)]
+pub struct LostTransaction {
+    pub id: TransactionalId,
+    /// Checkpoint that ended the transaction.
+    pub checkpoint: CheckpointId,
+    pub records: u32,
+    /// Time since the transaction began.
+    pub age: Span,
+}
+
+/// The broker's reply to a [`SinkRequest`].
+#[derive(Debug, Encode)]
+pub struct SinkReply {
+    /// `None` if records were refused, because their transaction has timed out.
+    pub progress: Option<SinkProgress>,
+    pub lost: Vec<LostTransaction>,
+}
+
+impl MessageBody for SinkReply {}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct TopicWriter {
+    /// `None` until the sink is opened.
+    broker: Option<NodeId>,
+    /// Transaction of the records since the last flush, if there are any.
+    unflushed: Option<TransactionalId>,
+    buffer: Vec<SinkBatch>,
+    buffered_records: usize,
+    /// Number of records sent since the last request for an acknowledgement.
+    unacknowledged: u32,
+    /// Sums of an aggregating sink, and its records since the last barrier.
+    sums: Option<(OpenSums, Vec<SinkOutput>)>,
+}
+
+impl TopicWriter {
+    pub(super) fn new(delivery: Delivery) -> Self {
+        let sums = (delivery == Delivery::Aggregating).then(Default::default);
+        TopicWriter { sums, ..TopicWriter::default() }
+    }
+
+    /// Sends a request. A broker that does not lead closes the connection, and the task opens a new
+    /// writer, which tries another one.
+    fn send(&mut self, request: SinkRequest, cx: &mut SinkContext) {
+        let broker = *self.broker.get_or_insert_with(|| match cx.nodes() {
+            [sole] => *sole,
+            all => all[cx.host().below(all.len() as u64) as usize],
+        });
+        cx.send_to(broker, request);
+    }
+
+    /// Ends a micro-batch, possibly again. An empty one is written too, because an earlier attempt
+    /// may have written something.
+    fn end_batch(&mut self, barrier: Barrier, cx: &mut SinkContext) -> Option<SinkRequest> {
+        let (sums, records) = self.sums.as_mut()?;
+        let (txid, sums) = sums.end_batch(barrier.base);
+        let settings = cx.cluster().recovery.micro_batches().copied().unwrap_or_default();
+        let is_renumbered = settings.spout == SpoutKind::Plain
+            || cx.host().bug(stormglass_protocol::micro_batches::bugs::BATCH_RENUMBERED);
+        let batch = if is_renumbered { Txid(barrier.checkpoint.0) } else { txid };
+        let update = BatchUpdate { task: cx.id().task, batch, kind: settings.state, sums };
+        Some(SinkRequest::Aggregate(Arc::new(update), core::mem::take(records)))
+    }
+}
+
+impl SinkWriter for TopicWriter {
+    fn open(&mut self, cx: &mut SinkContext) {
+        self.recover(&[], cx);
+    }
+
+    /// Sends the first batch of a transaction at once, which begins it at the broker.
+    fn write(&mut self, batch: &SinkBatch, cx: &mut SinkContext) {
+        if let Some((sums, records)) = &mut self.sums {
+            records.extend(batch.data.batch.heads().map(SinkOutput::new));
+            for (key, (_, values)) in batch.keys.iter().zip(batch.data.batch.iter()) {
+                sums.add(*key, values.last().and_then(Value::as_int).unwrap_or(0));
+            }
+            return;
+        }
+        if batch.is_empty() {
+            return;
+        }
+        let has_begun = self.unflushed.replace(TransactionalId::of(batch)).is_some();
+        self.buffer.push(batch.clone());
+        self.buffered_records += batch.len();
+        if batch.delivery.is_transactional() && has_begun && self.buffered_records < BUFFER_RECORDS
+        {
+            return;
+        }
+        let records = core::mem::take(&mut self.buffered_records) as u32;
+        cx.await_acceptance(records);
+        self.unacknowledged += records;
+        let is_due = self.unacknowledged >= ACK_EVERY;
+        let ack = if is_due { core::mem::take(&mut self.unacknowledged) } else { 0 };
+        let batches = core::mem::take(&mut self.buffer);
+        self.send(SinkRequest::Produce(batches, ack), cx);
+    }
+
+    fn flush(&mut self, checkpoint: CheckpointId, cx: &mut SinkContext) -> bool {
+        match cx.barrier().and_then(|barrier| self.end_batch(barrier, cx)) {
+            Some(sums) => self.send(sums, cx),
+            None if self.unflushed.take().is_none() => return false,
+            None => {}
+        }
+        self.send(SinkRequest::Flush(checkpoint), cx);
+        true
+    }
+
+    fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SinkContext) {
+        let ClientEvent::Reply { message, .. } = event else { return cx.fail() };
+        let reply: &SinkReply = message.body().expect("the broker sends nothing else");
+        for &LostTransaction { id, checkpoint, records, age } in &reply.lost {
+            let TransactionalId { task, generation, .. } = id;
+            let lost = Observation::TransactionLost { task, generation, checkpoint, records, age };
+            cx.host().observe(lost);
+        }
+        match reply.progress {
+            Some(progress) => cx.report(progress),
+            None if cx.host().bug(bugs::FENCED_SINK_CONTINUES) => {
+                cx.report(SinkProgress::Accepted(u32::MAX))
+            }
+            None => cx.fail(),
+        }
+    }
+
+    fn committer(&mut self) -> Option<&mut dyn SinkCommitter> {
+        Some(self)
+    }
+}
+
+impl SinkCommitter for TopicWriter {
+    fn prepare_commit(&mut self, at: CheckpointId, cx: &mut SinkContext) -> Vec<Committable> {
+        let Some(id) = self.unflushed.take() else { return Vec::new() };
+        self.buffered_records = 0;
+        let batches = core::mem::take(&mut self.buffer);
+        self.send(SinkRequest::PreCommit(id, at, batches), cx);
+        Vec::from([Committable::new(at, &id)])
+    }
+
+    fn commit(&mut self, checkpoint: CheckpointId, due: &[Committable], cx: &mut SinkContext) {
+        let ids = due.iter().map(Committable::value).collect();
+        self.send(SinkRequest::Commit(checkpoint, ids), cx);
+    }
+
+    fn recover(&mut self, restored: &[Committable], cx: &mut SinkContext) {
+        self.send(SinkRequest::Recover(restored.iter().map(Committable::value).collect()), cx);
+    }
+}

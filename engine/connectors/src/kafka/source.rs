@@ -1,0 +1,104 @@
+//! The readers of an input topic, and of a topic that a [joined](super::joined) job publishes.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::TaskId;
+use stormglass_protocol::connector::client::ClientEvent;
+use stormglass_protocol::connector::source::{OffsetCommitter, SourceContext, SourceReader};
+use stormglass_protocol::message::acking::Offsets;
+use stormglass_protocol::message::fetch::Fetch;
+use stormglass_protocol::message::service::MessageBody;
+use stormglass_sim::node::NodeId;
+
+use super::bugs;
+
+/// Fetches by offset, and commits offsets. After a lost connection, it tries the next broker.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct TopicSource {
+    lost_connections: usize,
+}
+
+impl TopicSource {
+    fn broker(&self, cx: &mut SourceContext) -> NodeId {
+        let first = usize::from(cx.host().me().machine.0);
+        cx.nodes()[(first + self.lost_connections) % cx.nodes().len()]
+    }
+}
+
+impl SourceReader for TopicSource {
+    fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
+        let broker = self.broker(cx);
+        cx.send_to(broker, fetch);
+    }
+
+    fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
+        if let ClientEvent::Disconnected { .. } = event {
+            self.lost_connections += 1;
+            if cx.host().bug(bugs::FETCH_AWAITED_FOREVER) {
+                return;
+            }
+        }
+        cx.on_event(event);
+    }
+
+    fn committer(&mut self) -> Option<&mut dyn OffsetCommitter> {
+        Some(self)
+    }
+}
+
+impl OffsetCommitter for TopicSource {
+    fn request(&mut self, request: Offsets, cx: &mut SourceContext) {
+        let broker = self.broker(cx);
+        cx.send_to(broker, request);
+    }
+}
+
+/// A fetch from a task of another job.
+#[derive(Debug, Encode)]
+pub(super) struct JoinedFetch(pub(super) Fetch);
+
+impl MessageBody for JoinedFetch {
+    fn size(&self) -> u64 {
+        MessageBody::size(&self.0)
+    }
+}
+
+/// Fetches from the brokers of another job. After a lost connection, it tries the next one.
+#[derive(Clone, Debug)]
+pub(crate) struct JoinedSource {
+    brokers: Vec<NodeId>,
+    /// The reader of the spout's own service, which keeps the offsets.
+    own: Box<dyn SourceReader>,
+}
+
+impl JoinedSource {
+    pub(crate) fn new(brokers: &[NodeId], task: TaskId, own: Box<dyn SourceReader>) -> Self {
+        let mut brokers = brokers.to_vec();
+        let first = usize::from(task.0) % brokers.len();
+        brokers.rotate_left(first);
+        JoinedSource { brokers, own }
+    }
+}
+
+impl SourceReader for JoinedSource {
+    fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
+        cx.send_to(self.brokers[0], JoinedFetch(fetch));
+    }
+
+    fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
+        match event {
+            ClientEvent::Disconnected { from } if self.brokers.contains(&from) => {
+                self.brokers.rotate_left(1);
+                cx.retry();
+            }
+            ClientEvent::Reply { from, .. } if self.brokers.contains(&from) => cx.on_event(event),
+            _ => self.own.on_event(event, cx),
+        }
+    }
+
+    fn committer(&mut self) -> Option<&mut dyn OffsetCommitter> {
+        self.own.committer()
+    }
+}

@@ -1,0 +1,385 @@
+//! The state that follows from the request log: committed offsets, the topics of sinks, and the
+//! topics of jobs with changelogs. All of them are in one instance of the model.
+//!
+//! Each broker applies the committed entries, and so has the same state. That state depends only on
+//! the entries, which carry the clock. A snapshot keeps what later entries can depend on: records
+//! that were readable before it are deleted, unless their topic is compacted.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use smol_str::{SmolStr, format_smolstr};
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{ComponentId, Generation, Partition, Root, ServiceId};
+use stormglass_api::planted::BugSwitches;
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::cluster::joins::Isolation;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::topics::TaskTransaction;
+use stormglass_protocol::micro_batches::sum_tables::SumTables;
+use stormglass_protocol::model::sink_output::SinkOutput;
+use stormglass_protocol::model::sums::BatchUpdate;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_protocol::probes::Probe;
+use stormglass_protocol::services::replies::Replies;
+use stormglass_sim::node::ConnId;
+
+use super::bugs;
+use super::joined::TopicContents;
+use super::model::broker::Topics;
+use super::model::membership::GroupMember;
+use super::model::record::TopicPartition;
+use super::model::settings::BrokerSettings;
+use super::sink::LostTransaction;
+
+pub(super) mod changelog_topics;
+pub(super) mod entry;
+pub(super) mod read_topic;
+mod sink_topics;
+
+use changelog_topics::{ChangelogTopics, SavedTaskTopics};
+use entry::{Entry, Reporter, StateChange, UpsertedRow};
+use read_topic::ReadTopic;
+use sink_topics::{SinkTopics, SinkTransaction};
+
+/// Name of the topic that has the input.
+pub(super) const INPUT_TOPIC: SmolStr = SmolStr::new_static("input");
+/// Milliseconds between two runs of retention and compaction, and for which the model remembers an
+/// idle producer. Kafka's intervals are minutes and days.
+const CLEANUP_INTERVAL_MS: i64 = 1_000;
+
+#[derive(Clone, Debug)]
+pub(super) struct BrokerState {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) topics: Topics,
+    sinks: SinkTopics,
+    pub(super) changelogs: ChangelogTopics,
+    /// Rows of aggregating sinks.
+    sums: SumTables,
+    /// Newest generation that has made a request.
+    pub(super) generation: Generation,
+    /// Times in milliseconds.
+    now: i64,
+    next_cleanup_at: i64,
+    /// Commits by the offsets of their entries, until they are known to be reported.
+    unreported: VecDeque<(u64, CommittedTransaction)>,
+}
+
+#[derive(Clone, Debug, Encode, Decode)]
+enum CommittedTransaction {
+    OfSink(SinkTransaction),
+    OfTask(Arc<TaskTransaction>),
+}
+
+/// The state after some entries, as it is written to disk and sent to a replica that is far behind.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) struct StateSnapshot {
+    generation: Generation,
+    now: i64,
+    offsets: Vec<(ComponentId, Partition, u64)>,
+    transactions: Vec<SinkTransaction>,
+    rows: Vec<UpsertedRow>,
+    sums: Vec<BatchUpdate>,
+    tasks: Vec<SavedTaskTopics>,
+    unreported: Vec<(u64, CommittedTransaction)>,
+}
+
+/// The result of an entry for its client.
+#[derive(Debug, Default)]
+pub(super) struct EntryResult {
+    /// Whether records were refused, because their transaction has timed out.
+    pub(super) is_refused: bool,
+    pub(super) lost: Vec<LostTransaction>,
+}
+
+/// Returns the identity under which a spout commits. Its tasks are assigned their partitions, as in
+/// Storm and Flink, so they are not members of the group.
+fn spout_group(component: ComponentId) -> GroupMember {
+    GroupMember { group: format_smolstr!("{component}"), ..GroupMember::default() }
+}
+
+fn input_partition(partition: Partition) -> TopicPartition {
+    TopicPartition { topic: INPUT_TOPIC, partition: partition.0.into() }
+}
+
+impl BrokerState {
+    pub(super) fn new(cluster: &Arc<Cluster>, service: ServiceId, partitions: Option<u16>) -> Self {
+        let mut topics = Topics::new(BrokerSettings {
+            producer_expiration: CLEANUP_INTERVAL_MS,
+            transactional_id_expiration: CLEANUP_INTERVAL_MS,
+            ..BrokerSettings::default()
+        });
+        let mut sinks = SinkTopics::new(cluster, service, partitions, &mut topics);
+        let read =
+            cluster.joins.published.filter(|join| sinks.sinks().any(|sink| sink.id == join.sink));
+        sinks.read = read.map(|topic| Box::new(ReadTopic::new(topic, &mut topics)));
+        BrokerState {
+            sinks,
+            cluster: Arc::clone(cluster),
+            topics,
+            changelogs: ChangelogTopics::default(),
+            sums: SumTables::default(),
+            generation: Generation(0),
+            now: 0,
+            next_cleanup_at: 0,
+            unreported: VecDeque::new(),
+        }
+    }
+
+    /// Returns the topic that another job reads, if there is one.
+    pub(super) fn read_topic(&self) -> Option<&ReadTopic> {
+        self.sinks.read.as_deref()
+    }
+
+    pub(super) fn sealed_topic(&self) -> Option<TopicContents> {
+        let sink = self.cluster.joins.published?.sink;
+        self.read_topic()?.contents(|id| self.cluster.topology.component_of(id.task).id == sink)
+    }
+
+    pub(super) fn committed_offset(&self, spout: ComponentId, partition: Partition) -> Option<u64> {
+        self.topics
+            .group(&spout_group(spout).group)?
+            .committed_offset(&input_partition(partition))
+            .ok()?
+    }
+
+    fn offsets(&self) -> Vec<(ComponentId, Partition, u64)> {
+        let mut all = Vec::new();
+        for spout in self.cluster.topology.spouts() {
+            let group = self.topics.group(&spout_group(spout.id).group).into_iter();
+            let offsets = group.flat_map(|group| group.offsets());
+            all.extend(
+                offsets
+                    .map(|(partition, at)| (spout.id, Partition(partition.partition as u16), at)),
+            );
+        }
+        all
+    }
+
+    /// Commits an offset, and returns whether it is new. Offsets never decrease, because every
+    /// record below them is finished.
+    fn commit_offset(&mut self, spout: ComponentId, partition: Partition, offset: u64) -> bool {
+        let is_new = self.committed_offset(spout, partition) < Some(offset);
+        if is_new {
+            let (member, name) = (spout_group(spout), input_partition(partition));
+            let stored = self.topics.commit_offset(&member, &name, offset, self.now);
+            stored.expect("a group without members accepts any commit");
+        }
+        is_new
+    }
+
+    /// Returns the time in milliseconds at which an entry must advance the clock.
+    pub(super) fn next_expiry(&self) -> Option<i64> {
+        self.sinks.next_expiry()
+    }
+
+    /// Applies the entry at an offset. `from` is the connection of its client, if that is known.
+    pub(super) fn apply(
+        &mut self,
+        offset: u64,
+        entry: &Entry,
+        from: Option<ConnId>,
+        reporter: &mut Reporter,
+    ) -> EntryResult {
+        let Entry { task, generation, .. } = *entry;
+        self.generation = self.generation.max(generation);
+        while self.unreported.pop_front_if(|(at, _)| *at < entry.reported).is_some() {}
+        self.advance_clock(entry.at, reporter);
+        let (now, mut result) = (self.now, EntryResult::default());
+        let BrokerState { topics, sinks, .. } = self;
+        match &entry.change {
+            StateChange::Nothing | StateChange::Seal => {}
+            &StateChange::Offsets(component, ref positions) => {
+                for &(partition, offset) in positions {
+                    if self.commit_offset(component, partition, offset) {
+                        let next = Root::new(partition, offset);
+                        reporter
+                            .observe(Observation::Acking(AckingEvent::Kept { component, next }));
+                    }
+                }
+            }
+            &StateChange::Write(id, checkpoint, ref records) => {
+                let written = sinks.write(id, checkpoint, records, topics, now);
+                result.is_refused = written.is_none();
+                if let Some(ended) = written.filter(|_| checkpoint.is_some()) {
+                    if reporter.is_on {
+                        ended.report_staged(reporter.cx);
+                    }
+                    if reporter.cx.bug(bugs::VISIBLE_BEFORE_COMPLETE) {
+                        sinks.commit(&[id], topics, now);
+                    }
+                }
+            }
+            StateChange::Append(records) => {
+                sinks.append(task, records, topics, now);
+                sinks.append_texts(&records.texts, topics, now);
+                reporter.appended(task, generation, &records.outputs);
+            }
+            StateChange::Upsert(rows, _, texts) => {
+                sinks.append_texts(texts, topics, now);
+                sinks.upsert(rows, topics, now);
+                for &UpsertedRow { sequence, key, output, .. } in rows {
+                    let SinkOutput { root, child, fingerprint: print } = output;
+                    let row = Observation::Upserted {
+                        task,
+                        generation,
+                        sequence,
+                        key,
+                        root,
+                        child,
+                        print,
+                    };
+                    reporter.observe(row);
+                }
+            }
+            StateChange::Sums(update, records) => {
+                reporter.appended(task, generation, records);
+                let keys = self.sums.add(update);
+                if reporter.is_on {
+                    self.sums.report(task, keys, reporter.cx);
+                }
+            }
+            StateChange::Commit(ids) => result.lost = sinks.commit(ids, topics, now),
+            StateChange::Recover(ids) => {
+                if sinks.is_any_open(ids) {
+                    reporter.probe(Probe::CommitRecovered);
+                }
+                result.lost = sinks.commit(ids, topics, now);
+                sinks.abort_older(task, generation, ids, topics, now, reporter);
+            }
+            StateChange::Task(transaction) => {
+                if self.changelogs.is_next(transaction, reporter.cx) {
+                    let is_sink = !transaction.records.outputs.is_empty();
+                    let output = is_sink.then(|| sinks.partition_of(task, topics));
+                    self.changelogs.commit(transaction, from, output, topics, now);
+                    sinks.append_texts(&transaction.records.texts, topics, now);
+                    self.changelogs.report_committed(transaction, reporter);
+                    let commit = CommittedTransaction::OfTask(Arc::clone(transaction));
+                    self.unreported.push_back((offset, commit));
+                }
+            }
+        }
+        for published in self.sinks.take_readable(&mut self.topics, now) {
+            if reporter.is_on {
+                published.report_published(reporter.cx);
+            }
+            self.unreported.push_back((offset, CommittedTransaction::OfSink(published)));
+        }
+        if let Some(read) = &mut self.sinks.read {
+            read.advance(&self.topics, matches!(entry.change, StateChange::Seal), now);
+        }
+        result
+    }
+
+    /// Runs the model's periodic tasks.
+    fn advance_clock(&mut self, to: i64, reporter: &mut Reporter) {
+        self.now = self.now.max(to);
+        let BrokerState { topics, now, .. } = self;
+        if self.sinks.next_expiry().is_some_and(|at| at <= *now) {
+            self.sinks.expire(topics, *now, reporter);
+        }
+        if *now >= self.next_cleanup_at {
+            self.next_cleanup_at = *now + CLEANUP_INTERVAL_MS;
+            topics.forget_expired(*now);
+            topics.apply_retention(*now);
+            if !self.sinks.partitions(topics, true).is_empty()
+                || self.sinks.read.as_ref().is_some_and(|read| read.awaits_readers())
+            {
+                let bug = Some(bugs::NEWEST_RECORD_COMPACTED).filter(|bug| reporter.cx.bug(*bug));
+                topics.planted = BugSwitches::new(bug);
+                topics.compact(*now);
+            }
+        }
+    }
+
+    /// Sends updates to the subscribers of the tasks whose topics have changed.
+    pub(super) fn send_updates(&mut self, replies: &mut Replies, cx: &mut Cx) {
+        self.changelogs.send_updates(&self.topics, replies, cx);
+    }
+
+    /// Reports the state, and the last commits, whose reports a crash may have cut off.
+    pub(super) fn report_all(&self, cx: &mut Cx) {
+        for (component, partition, offset) in self.offsets() {
+            let next = Root::new(partition, offset);
+            cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));
+        }
+        for (_, commit) in &self.unreported {
+            match commit {
+                CommittedTransaction::OfSink(published) => {
+                    published.report_staged(cx);
+                    published.report_published(cx);
+                }
+                CommittedTransaction::OfTask(transaction) => {
+                    self.changelogs
+                        .report_committed(transaction, &mut Reporter { cx, is_on: true });
+                }
+            }
+        }
+        self.sinks.report_all(self.now, cx);
+        let rows = self.sinks.rows(&self.topics);
+        rows.iter().for_each(|row| cx.observe(row.kept()));
+        let rows = (rows.len() + self.sums.report_all(cx)) as u64;
+        if rows > 0 {
+            cx.observe(Observation::RowsKept { rows });
+        }
+    }
+
+    pub(super) fn keeps_all_rows(&self) -> bool {
+        self.sinks.keeps_all_rows()
+    }
+
+    /// See [`ServiceProcess::rows`](stormglass_protocol::connector::ServiceProcess::rows).
+    pub(super) fn final_rows(&self) -> Vec<Observation> {
+        let mut rows: Vec<_> =
+            self.sinks.rows(&self.topics).iter().map(UpsertedRow::kept).collect();
+        rows.push(Observation::RowsKept { rows: rows.len() as u64 });
+        rows
+    }
+
+    /// Takes a snapshot, and deletes the records that it leaves out.
+    pub(super) fn snapshot(&mut self, cx: &mut Cx) -> StateSnapshot {
+        for partition in self.sinks.partitions(&self.topics, false) {
+            let log = self.topics.log(&partition).expect("no topic is deleted");
+            let stable = log.range(Isolation::ReadCommitted).end;
+            self.topics.delete_records(&partition, Some(stable)).expect("the offset is readable");
+        }
+        let mut transactions = self.sinks.transactions();
+        let is_pre_committed = |transaction: &SinkTransaction| transaction.checkpoint.is_some();
+        if transactions.iter().any(is_pre_committed) && cx.bug(bugs::PRE_COMMITS_COMPACTED) {
+            transactions.retain(|transaction| !is_pre_committed(transaction));
+        }
+        StateSnapshot {
+            generation: self.generation,
+            now: self.now,
+            offsets: self.offsets(),
+            transactions,
+            rows: self.sinks.rows(&self.topics),
+            sums: self.sums.updates(),
+            tasks: self.changelogs.save(&self.topics),
+            unreported: self.unreported.iter().cloned().collect(),
+        }
+    }
+
+    /// Fills an empty state from a snapshot.
+    pub(super) fn restore(&mut self, snapshot: &StateSnapshot) {
+        (self.generation, self.now) = (snapshot.generation, snapshot.now);
+        for &(spout, partition, offset) in &snapshot.offsets {
+            self.commit_offset(spout, partition, offset);
+        }
+        self.sinks.restore(&snapshot.transactions, &mut self.topics);
+        self.sinks.upsert(&snapshot.rows, &mut self.topics, self.now);
+        snapshot.sums.iter().for_each(|update| drop(self.sums.add(update)));
+        self.changelogs.restore(&snapshot.tasks, &mut self.topics, self.now);
+        self.unreported = snapshot.unreported.iter().cloned().collect();
+    }
+}
+
+impl StateSnapshot {
+    /// Size in bytes of the values that the snapshot has as fingerprints.
+    pub(super) fn value_bytes(&self) -> u64 {
+        self.transactions.iter().map(SinkTransaction::value_bytes).sum()
+    }
+}

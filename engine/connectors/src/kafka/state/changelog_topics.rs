@@ -1,0 +1,410 @@
+//! Topics between tasks, for changelog-based recovery: each task's inbox, its inbox offset and the
+//! changelog of its state.
+//!
+//! A task's transaction updates all three atomically and appends its output to the inboxes of other
+//! tasks (Kafka Streams with `exactly_once_v2`). Transactions are numbered, so duplicates are
+//! detected. Consumed batches are deleted, as Kafka Streams purges its repartition topics.
+//!
+//! A record of an inbox is a batch of tuples, and one of a changelog topic is a transaction. Older
+//! transactions are merged into a [`Changelog`], which stands for the compacted part of the topic.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use smol_str::format_smolstr;
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{Generation, TaskId};
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::service::ClientId;
+use stormglass_protocol::message::topics::{
+    InboxOffset, RetainedTaskState, STATE_CHUNK_SIZE, TaskIncarnation, TaskTransaction, TopicRead,
+    TopicState,
+};
+use stormglass_protocol::message::{Data, Message};
+use stormglass_protocol::model::changelog::Changelog;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_protocol::services::replies::Replies;
+use stormglass_sim::node::ConnId;
+use stormglass_sim::sorted::SortedMap;
+
+use super::entry::{Reporter, shared};
+use crate::kafka::bugs;
+use crate::kafka::model::broker::Topics;
+use crate::kafka::model::error::TopicResult;
+use crate::kafka::model::membership::GroupMember;
+use crate::kafka::model::producer::TopicProducer;
+use crate::kafka::model::record::{RecordSet, StoredBatch, TopicPartition, TopicRecord};
+use crate::kafka::model::settings::{ProducerSettings, TopicSettings};
+
+/// Maximum number of uncommitted inbox batches sent to a task.
+const WINDOW: usize = 256;
+/// Number of transactions retained for replicas of a task that are behind.
+const RECENT_TRANSACTIONS: u64 = 1_024;
+/// Segment size. Kafka's `segment.bytes` is 1 GiB; simulations last seconds, not days.
+const SEGMENT_BYTES: u64 = 16 << 10;
+/// Milliseconds after which a task's producer registers again, before the model forgets it.
+const PRODUCER_IDLE_MS: i64 = super::CLEANUP_INTERVAL_MS;
+
+/// The topics of all tasks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ChangelogTopics {
+    tasks: SortedMap<TaskId, TaskTopics>,
+    /// Total number of batches in all inboxes.
+    backlog: usize,
+    /// Tasks whose subscribers may need an update.
+    changed_tasks: Vec<TaskId>,
+}
+
+/// Inbox, changelog and subscribers of one task.
+#[derive(Clone, Debug)]
+struct TaskTopics {
+    inbox: TopicPartition,
+    changelog_topic: TopicPartition,
+    /// The task's producer, and the time of its last transaction.
+    producer: Option<(TopicProducer, i64)>,
+    /// Number of transactions.
+    durable: u64,
+    /// Incarnation that made the last transaction.
+    incarnation: TaskIncarnation,
+    /// Inbox offset of the last transaction.
+    consumed: InboxOffset,
+    changelog: Changelog,
+    /// Whether a subscriber may hold an older state, as a replica or from its local disk. If so,
+    /// the changelog topic retains the latest transactions.
+    keeps_recent: bool,
+    /// Number of the first transaction in the changelog topic.
+    oldest: u64,
+    /// Subscribed replicas of the task.
+    subscribers: Vec<Subscriber>,
+}
+
+/// The topics of a task in a snapshot.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) struct SavedTaskTopics {
+    task: TaskId,
+    transactions: u64,
+    incarnation: TaskIncarnation,
+    state: TopicState,
+    /// Simulated bytes per key in a restore; `None` for the real size.
+    bytes_per_key: Option<u64>,
+    /// Batches that the task has not consumed yet.
+    inbox: Vec<Arc<Data>>,
+}
+
+/// A replica of a task that reads the task's topics.
+#[derive(Clone, Debug)]
+struct Subscriber {
+    conn: ConnId,
+    client: ClientId,
+    retained: Option<RetainedTaskState>,
+    standby: bool,
+    /// Progress of a state transfer: number of full chunks left to send, and number in flight.
+    chunks: Option<(u64, u64)>,
+}
+
+/// Maximum number of state chunks in flight.
+const MAX_CHUNKS_IN_FLIGHT: u64 = 2;
+
+impl RecordSet for Data {
+    fn record(&self, _: u64) -> TopicRecord {
+        TopicRecord::new(0, None, Some(&self.encode()))
+    }
+    fn size(&self, _: Range<u64>) -> u64 {
+        self.batch.size()
+    }
+}
+
+impl RecordSet for TaskTransaction {
+    fn record(&self, _: u64) -> TopicRecord {
+        TopicRecord::new(0, None, Some(self.changes.encode().bytes()))
+    }
+    fn size(&self, _: Range<u64>) -> u64 {
+        self.changes.changed_size()
+    }
+}
+
+/// Returns the committed batches of a partition that are not deleted, without markers.
+fn batches<'a>(
+    topics: &'a Topics,
+    partition: &TopicPartition,
+) -> impl Iterator<Item = &'a StoredBatch> + use<'a> {
+    let log = topics.log(partition).ok().into_iter();
+    log.flat_map(|log| log.committed_batches())
+}
+
+/// Deletes the first `count` batches of a partition. Returns the offset after them, if any.
+fn purge(topics: &mut Topics, partition: &TopicPartition, count: u64) -> Option<u64> {
+    let end = batches(topics, partition).nth(count.checked_sub(1)? as usize)?.last_offset + 1;
+    topics.delete_records(partition, Some(end)).ok()
+}
+
+/// Creates the topic of a partition, unless it exists.
+fn create(topics: &mut Topics, partition: &TopicPartition, now: i64) {
+    if topics.topic(&partition.topic).is_err() {
+        let (retention, segment_bytes, max_batch_bytes) = (-1, SEGMENT_BYTES, u64::MAX);
+        let settings =
+            TopicSettings { retention, segment_bytes, max_batch_bytes, ..TopicSettings::default() };
+        topics.create(&partition.topic, 1, settings, now).expect("it does not exist");
+    }
+}
+
+impl ChangelogTopics {
+    fn of(&mut self, task: TaskId) -> &mut TaskTopics {
+        self.tasks.entry(task).or_insert_with(|| TaskTopics::new(task))
+    }
+
+    /// Whether a transaction is neither a duplicate nor behind that of another replica.
+    pub(super) fn is_next(&mut self, transaction: &TaskTransaction, cx: &mut Cx) -> bool {
+        let TaskTransaction { task, number, incarnation, .. } = *transaction;
+        let own = self.of(task);
+        let follows = incarnation.can_continue(number, own.incarnation);
+        number == own.durable && (follows || cx.bug(bugs::COPY_COUNTS_TOO))
+    }
+
+    /// Writes a transaction to the model: its batches, its changes, its records to the `output`
+    /// partition, and the offset of the input that it has consumed.
+    fn produce(
+        &mut self,
+        transaction: &Arc<TaskTransaction>,
+        output: Option<TopicPartition>,
+        topics: &mut Topics,
+        now: i64,
+    ) -> TopicResult {
+        let own = self.of(transaction.task);
+        let id = own.inbox.topic.clone();
+        let mut producer = match own.producer.take() {
+            Some((producer, used_at)) if now - used_at < PRODUCER_IDLE_MS => producer,
+            _ => {
+                let transactional_id = id.clone();
+                let mut new =
+                    TopicProducer::new(ProducerSettings { transactional_id, ..Default::default() });
+                new.init(topics, now).map(|()| new)?
+            }
+        };
+        producer.begin()?;
+        create(topics, &own.changelog_topic, now);
+        producer.send_shared(topics, &own.changelog_topic, shared(transaction, 1, now), now)?;
+        let consumed = transaction.inbox_offset.batches - own.consumed.batches;
+        if let Some(offset) = purge(topics, &own.inbox, consumed) {
+            let group = GroupMember { group: id, ..GroupMember::default() };
+            producer.send_offset(topics, &group, &own.inbox, offset, now)?;
+        }
+        for data in &transaction.emitted {
+            let inbox = &self.of(data.to).inbox;
+            create(topics, inbox, now);
+            producer.send_shared(topics, inbox, shared(data, 1, now), now)?;
+        }
+        if let Some(partition) = output {
+            let records = Arc::new(transaction.records.clone());
+            let records = shared(&records, records.outputs.len(), now);
+            producer.send_shared(topics, &partition, records, now)?;
+        }
+        producer.commit(topics)?;
+        topics.write_markers(now);
+        self.of(transaction.task).producer = Some((producer, now));
+        Ok(())
+    }
+
+    /// Commits a task's next transaction. `from` is its connection, if that is known.
+    pub(super) fn commit(
+        &mut self,
+        transaction: &Arc<TaskTransaction>,
+        from: Option<ConnId>,
+        output: Option<TopicPartition>,
+        model: &mut Topics,
+        now: i64,
+    ) {
+        self.produce(transaction, output, model, now).expect("nothing fences a task's producer");
+        let topics = self.of(transaction.task);
+        let consumed = (transaction.inbox_offset.batches - topics.consumed.batches) as usize;
+        topics.changelog.add(&transaction.changes, transaction.key_weight);
+        topics.consumed = transaction.inbox_offset;
+        (topics.durable, topics.incarnation) = (transaction.number + 1, transaction.incarnation);
+        let retained = if topics.keeps_recent { RECENT_TRANSACTIONS } else { 0 };
+        let surplus = (topics.durable - topics.oldest).saturating_sub(retained);
+        purge(model, &topics.changelog_topic, surplus);
+        topics.oldest += surplus;
+        if !transaction.changes.positions.is_empty() {
+            // Other replicas of a source have read different records.
+            let others = topics.subscribers.iter_mut().filter(|reader| Some(reader.conn) != from);
+            others.for_each(|reader| reader.retained = None);
+        }
+        self.changed_tasks.push(transaction.task);
+        self.changed_tasks.extend(transaction.emitted.iter().map(|data| data.to));
+        self.backlog = self.backlog + transaction.emitted.len() - consumed;
+    }
+
+    /// Reports a durable transaction and the records that it publishes.
+    pub(super) fn report_committed(&self, transaction: &TaskTransaction, cx: &mut Reporter) {
+        let TaskTransaction { task, component, number, inbox_offset: come, .. } = *transaction;
+        let (tuples, waiting) = (come.tuples, self.backlog as u32);
+        cx.observe(Observation::Acking(AckingEvent::Committed { task, number, tuples, waiting }));
+        for &next in &transaction.changes.positions {
+            cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));
+        }
+        cx.appended(task, Generation(0), &transaction.records.outputs);
+    }
+
+    /// Subscribes a replica of a task. Its retained state is ignored if another incarnation has
+    /// committed since.
+    pub(crate) fn subscribe(
+        &mut self,
+        conn: ConnId,
+        client: ClientId,
+        retained: Option<RetainedTaskState>,
+        standby: bool,
+        local: bool,
+    ) {
+        let topics = self.of(client.task);
+        let is_newest = |held: &RetainedTaskState| {
+            held.incarnation.can_continue(topics.durable, topics.incarnation)
+        };
+        let retained = retained.filter(is_newest);
+        topics
+            .subscribers
+            .retain(|old| old.client.generation == client.generation && old.conn != conn);
+        topics.keeps_recent |= local || !topics.subscribers.is_empty();
+        topics.subscribers.push(Subscriber { conn, client, retained, standby, chunks: None });
+        self.changed_tasks.push(client.task);
+    }
+
+    /// Records that a subscriber has received a chunk of its state.
+    pub(crate) fn on_chunk_acked(&mut self, task: TaskId, conn: ConnId) {
+        let readers = self.tasks.get_mut(&task).map(|topics| topics.subscribers.iter_mut());
+        let reader = readers.into_iter().flatten().find(|reader| reader.conn == conn);
+        if let Some((_, in_flight)) = reader.and_then(|reader| reader.chunks.as_mut()) {
+            *in_flight -= 1;
+        }
+        self.changed_tasks.push(task);
+    }
+
+    /// Sends updates to the subscribers of all changed tasks.
+    pub(super) fn send_updates(&mut self, model: &Topics, replies: &mut Replies, cx: &mut Cx) {
+        let mut changed = core::mem::take(&mut self.changed_tasks);
+        changed.sort_unstable();
+        changed.dedup();
+        for task in changed {
+            let Some(topics) = self.tasks.get_mut(&task) else { continue };
+            for at in 0..topics.subscribers.len() {
+                while let Some(read) = topics.next_update(at, model) {
+                    let more = read.chunk_size > 0 && read.state.is_none();
+                    let Subscriber { conn, client, .. } = topics.subscribers[at];
+                    replies.write(conn, Message::service(client, read), cx);
+                    if !more {
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn save(&mut self, model: &Topics) -> Vec<SavedTaskTopics> {
+        let save = |(task, topics): (&TaskId, &mut TaskTopics)| SavedTaskTopics {
+            task: *task,
+            transactions: topics.durable,
+            incarnation: topics.incarnation,
+            state: TopicState {
+                inbox_offset: topics.consumed,
+                snapshot: topics.changelog.compacted().clone(),
+            },
+            bytes_per_key: topics.changelog.key_weight,
+            inbox: batches(model, &topics.inbox).filter_map(StoredBatch::clone_shared).collect(),
+        };
+        self.tasks.iter_mut().map(save).collect()
+    }
+
+    pub(super) fn restore(&mut self, saved: &[SavedTaskTopics], model: &mut Topics, now: i64) {
+        let mut producer = TopicProducer::new(ProducerSettings::default());
+        for SavedTaskTopics { task, transactions, incarnation, state, bytes_per_key, inbox } in
+            saved
+        {
+            self.backlog += inbox.len();
+            let topics = self.of(*task);
+            topics.changelog = Changelog::new(state.snapshot.clone(), *bytes_per_key);
+            (topics.durable, topics.oldest) = (*transactions, *transactions);
+            (topics.incarnation, topics.consumed) = (*incarnation, state.inbox_offset);
+            create(model, &topics.inbox, now);
+            for data in inbox {
+                let sent = producer.send_shared(model, &topics.inbox, shared(data, 1, now), now);
+                sent.expect("nothing fences it");
+            }
+        }
+    }
+}
+
+impl TaskTopics {
+    fn new(task: TaskId) -> Self {
+        // No component's name has a colon.
+        let topic =
+            |kind| TopicPartition { topic: format_smolstr!("{}:{kind}", task.0), partition: 0 };
+        TaskTopics {
+            inbox: topic("inbox"),
+            changelog_topic: topic("changelog"),
+            producer: None,
+            durable: 0,
+            incarnation: TaskIncarnation::default(),
+            consumed: InboxOffset::default(),
+            changelog: Changelog::default(),
+            keeps_recent: false,
+            oldest: 0,
+            subscribers: Vec::new(),
+        }
+    }
+
+    /// Returns a subscriber's next update: its state or missed transactions, and further inbox
+    /// batches. Returns `None` while state chunks must be acknowledged first.
+    fn next_update(&mut self, at: usize, model: &Topics) -> Option<TopicRead> {
+        let (oldest, reader) = (self.oldest, &mut self.subscribers[at]);
+        let mut read = TopicRead {
+            durable: self.durable,
+            chunk_size: 0,
+            state: None,
+            missed: Vec::new(),
+            first_batch: self.consumed.batches,
+            batches: Vec::new(),
+        };
+        let can_catch_up = |held: &RetainedTaskState| held.transactions >= oldest;
+        if let Some(held) = reader.retained.filter(can_catch_up) {
+            if held.transactions < self.durable {
+                let recent = batches(model, &self.changelog_topic);
+                let missed = recent.skip((held.transactions - oldest) as usize);
+                read.missed.extend(missed.filter_map(StoredBatch::clone_shared));
+            }
+            if read.missed.is_empty() {
+                read.first_batch = held.next_batch.max(read.first_batch);
+            }
+        } else {
+            let snapshot = self.changelog.compacted();
+            let size = snapshot.state_size();
+            let (left, in_flight) = reader.chunks.get_or_insert((size / STATE_CHUNK_SIZE, 0));
+            if *in_flight == MAX_CHUNKS_IN_FLIGHT || *left == 0 && *in_flight > 0 {
+                return None;
+            }
+            if *left > 0 {
+                (*left, *in_flight, read.chunk_size) =
+                    (*left - 1, *in_flight + 1, STATE_CHUNK_SIZE);
+                return Some(read);
+            }
+            (reader.chunks, read.chunk_size) = (None, size % STATE_CHUNK_SIZE);
+            let snapshot = snapshot.clone();
+            read.state = Some(Arc::new(TopicState { inbox_offset: self.consumed, snapshot }));
+        }
+        if !reader.standby {
+            let sent = (read.first_batch - self.consumed.batches) as usize;
+            let unsent = batches(model, &self.inbox).take(WINDOW).skip(sent);
+            read.batches.extend(unsent.filter_map(StoredBatch::clone_shared));
+        }
+        // An active task's state includes its transactions before they are durable, so it misses
+        // none.
+        let transactions = if reader.standby { self.durable } else { u64::MAX };
+        let next = read.first_batch + read.batches.len() as u64;
+        reader.retained = Some(RetainedTaskState {
+            incarnation: TaskIncarnation::default(),
+            transactions,
+            next_batch: next,
+        });
+        Some(read)
+    }
+}

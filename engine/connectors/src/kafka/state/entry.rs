@@ -1,0 +1,193 @@
+//! Entries of the request log, and the reports that applying them causes.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::connector::sink::SinkBatch;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::topics::TaskTransaction;
+use stormglass_protocol::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
+use stormglass_protocol::model::sums::BatchUpdate;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::probes::Probe;
+
+use crate::kafka::model::record::{RecordSet, SharedRecords, TopicRecord};
+use crate::kafka::sink::{SinkRequest, TransactionalId};
+
+/// A logged request.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) struct Entry {
+    /// The leader's clock in milliseconds.
+    pub(crate) at: i64,
+    /// Offset below which the effects of all entries were reported.
+    pub(crate) reported: u64,
+    /// The client. Entries of the broker itself have generation 0.
+    pub(crate) task: TaskId,
+    pub(crate) generation: Generation,
+    pub(crate) change: StateChange,
+}
+
+/// The effect of a request. Records are kept as fingerprints, and charged with their full size.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) enum StateChange {
+    /// Only advances the clock, and orders a reply after all earlier entries.
+    Nothing,
+    Offsets(ComponentId, Vec<(Partition, u64)>),
+    /// Records of a transaction, and the checkpoint if they are its last.
+    Write(TransactionalId, Option<CheckpointId>, Arc<TransactionRecords>),
+    Append(Arc<TransactionRecords>),
+    /// Rows, the size of their values in bytes, and their texts if another job reads them.
+    Upsert(Vec<UpsertedRow>, u64, Vec<TextRecord>),
+    Sums(Arc<BatchUpdate>, Vec<SinkOutput>),
+    Commit(Vec<TransactionalId>),
+    /// A commit that also aborts the other transactions of the task's older generations.
+    Recover(Vec<TransactionalId>),
+    Task(Arc<TaskTransaction>),
+    /// Ends the topic that another job reads.
+    Seal,
+}
+
+/// A record of an idempotent sink.
+#[derive(Clone, Copy, Debug, Encode, Decode)]
+pub(crate) struct UpsertedRow {
+    pub(super) task: TaskId,
+    pub(super) generation: Generation,
+    pub(super) sequence: u32,
+    /// Fingerprint of the key.
+    pub(super) key: u64,
+    pub(super) output: SinkOutput,
+    pub(super) is_tombstone: bool,
+}
+
+fn texts_of(batches: &[SinkBatch], cluster: &Cluster) -> Vec<TextRecord> {
+    let Some(topic) = &cluster.joins.published else { return Vec::new() };
+    batches.iter().flat_map(|batch| topic.records(&cluster.topology, &batch.data)).collect()
+}
+
+fn records_of(batches: &[SinkBatch], cluster: &Cluster) -> Arc<TransactionRecords> {
+    let mut records =
+        TransactionRecords { texts: texts_of(batches, cluster), ..Default::default() };
+    records.outputs.reserve(batches.iter().map(SinkBatch::len).sum());
+    for SinkBatch { data, .. } in batches {
+        records.outputs.extend(data.batch.heads().map(SinkOutput::new));
+        records.value_bytes += data.batch.values_size();
+    }
+    Arc::new(records)
+}
+
+fn rows_of(batch: &SinkBatch) -> impl Iterator<Item = UpsertedRow> {
+    batch.ids().zip(batch.data.batch.iter()).map(|(id, (_, values))| UpsertedRow {
+        task: id.task,
+        generation: id.generation,
+        sequence: id.sequence,
+        key: id.key,
+        output: SinkOutput { root: id.root, child: id.child, fingerprint: id.fingerprint },
+        is_tombstone: batch.is_deletion(values),
+    })
+}
+
+impl StateChange {
+    pub(crate) fn of_sink(request: &SinkRequest, cluster: &Cluster) -> Self {
+        match request {
+            SinkRequest::Produce(batches, _) => match batches[0].delivery {
+                delivery if delivery.is_transactional() => StateChange::Write(
+                    TransactionalId::of(&batches[0]),
+                    None,
+                    records_of(batches, cluster),
+                ),
+                delivery if delivery.is_keyed() => {
+                    let bytes = batches.iter().map(|batch| batch.data.batch.values_size()).sum();
+                    StateChange::Upsert(
+                        batches.iter().flat_map(rows_of).collect(),
+                        bytes,
+                        texts_of(batches, cluster),
+                    )
+                }
+                _ => StateChange::Append(records_of(batches, cluster)),
+            },
+            SinkRequest::PreCommit(id, checkpoint, batches) => {
+                StateChange::Write(*id, Some(*checkpoint), records_of(batches, cluster))
+            }
+            SinkRequest::Aggregate(update, records) => {
+                StateChange::Sums(Arc::clone(update), records.clone())
+            }
+            SinkRequest::Flush(_) => StateChange::Nothing,
+            SinkRequest::Commit(_, ids) => StateChange::Commit(ids.clone()),
+            SinkRequest::Recover(ids) => StateChange::Recover(ids.clone()),
+        }
+    }
+
+    /// Returns the number of a sink's records, and the size of their values in bytes.
+    pub(crate) fn records(&self) -> (u64, u64) {
+        let counts =
+            |records: &TransactionRecords| (records.outputs.len() as u64, records.value_bytes);
+        match self {
+            StateChange::Write(.., records) | StateChange::Append(records) => counts(records),
+            StateChange::Task(transaction) => counts(&transaction.records),
+            StateChange::Upsert(rows, bytes, _) => (rows.len() as u64, *bytes),
+            StateChange::Sums(_, records) => (records.len() as u64, 0),
+            _ => (0, 0),
+        }
+    }
+}
+
+impl RecordSet for Entry {
+    fn record(&self, _: u64) -> TopicRecord {
+        TopicRecord::new(self.at, None, Some(&self.encode()))
+    }
+
+    fn size(&self, _: Range<u64>) -> u64 {
+        let (records, value_bytes) = self.change.records();
+        40 + 20 * records
+            + match &self.change {
+                StateChange::Task(transaction) => transaction.size(),
+                _ => value_bytes,
+            }
+    }
+}
+
+impl RecordSet for TransactionRecords {
+    fn record(&self, number: u64) -> TopicRecord {
+        TopicRecord::new(0, None, Some(&self.outputs[number as usize].encode()))
+    }
+
+    fn size(&self, numbers: Range<u64>) -> u64 {
+        self.value_bytes * (numbers.end - numbers.start) / self.outputs.len() as u64
+    }
+}
+
+/// Returns the first `count` records of a set, with a timestamp in milliseconds.
+pub(crate) fn shared(set: &Arc<impl RecordSet>, count: usize, now: i64) -> SharedRecords {
+    SharedRecords { set: Arc::clone(set) as _, numbers: 0..count as u64, max_timestamp: now }
+}
+
+/// The host of a broker that applies an entry. Only one broker reports the entry's effects.
+pub(crate) struct Reporter<'a, 'b> {
+    pub(crate) cx: &'a mut Cx<'b>,
+    pub(crate) is_on: bool,
+}
+
+impl Reporter<'_, '_> {
+    pub(super) fn observe(&mut self, observation: Observation) {
+        if self.is_on {
+            self.cx.observe(observation);
+        }
+    }
+
+    pub(super) fn probe(&mut self, probe: Probe) {
+        if self.is_on {
+            self.cx.probe(probe);
+        }
+    }
+
+    /// Reports that records outside a sink's transaction are visible.
+    pub(super) fn appended(&mut self, task: TaskId, generation: Generation, all: &[SinkOutput]) {
+        for &SinkOutput { root, child, fingerprint: print } in all {
+            self.observe(Observation::Appended { task, generation, root, child, print });
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! The topic that another job reads.
+//!
+//! The producers of the sink write its records with their texts, in the same transactions as their
+//! fingerprints. After each entry, a consumer of the model fetches what has become readable, and
+//! the spouts of the other job get these records.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use smol_str::SmolStr;
+use stormglass_api::component::Record;
+use stormglass_api::ids::Partition;
+use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
+use stormglass_protocol::cluster::joins::Isolation;
+use stormglass_protocol::cluster::joins::PublishedTopic;
+use stormglass_protocol::message::fetch::{Fetch, Records};
+use stormglass_protocol::model::sink_output::TextRecord;
+use stormglass_sim::time::{Instant, Span};
+
+use crate::kafka::joined::{TopicContents, TopicCounts};
+use crate::kafka::model::broker::Topics;
+use crate::kafka::model::log::TopicLog;
+use crate::kafka::model::producer::{OutgoingRecord, TopicProducer};
+use crate::kafka::model::record::{TopicPartition, TopicRecord};
+use crate::kafka::model::settings::{CleanupPolicy, TopicSettings};
+use crate::kafka::sink::{LostTransaction, TransactionalId};
+
+/// No sink has this name.
+const TOPIC: SmolStr = SmolStr::new_static("$read");
+/// Segment size. Kafka's `segment.bytes` is 1 GiB; simulations last seconds, not days.
+const SEGMENT_BYTES: u64 = 4 << 10;
+/// Retention of tombstones. Kafka's `delete.retention.ms` is one day by default.
+const DELETE_RETENTION_MS: i64 = 2_000;
+
+#[derive(Clone, Debug)]
+pub(crate) struct ReadTopic {
+    settings: PublishedTopic,
+    /// Reads from time zero.
+    consumer: PartitionReaders,
+    /// Reads a compacted topic from its beginning, once the other job starts.
+    late_consumer: Option<PartitionReaders>,
+    is_sealed: bool,
+    /// By partition: the offsets and transactions of the records from the last stable offset on.
+    unstable: Vec<VecDeque<(u64, TransactionalId)>>,
+    /// Time of each commit in milliseconds.
+    commits: BTreeMap<TransactionalId, i64>,
+    /// Number of records of each transaction that timed out before its commit.
+    lost: BTreeMap<TransactionalId, u32>,
+    counts: TopicCounts,
+}
+
+/// A consumer of all partitions.
+#[derive(Clone, Debug)]
+struct PartitionReaders {
+    positions: Vec<u64>,
+    records: Vec<Vec<Record>>,
+    /// Number of records until the limit.
+    remaining: u64,
+}
+
+fn log_of(topics: &Topics, partition: usize) -> &TopicLog {
+    let name = TopicPartition { topic: TOPIC, partition: partition as u32 };
+    topics.log(&name).expect("no topic is deleted")
+}
+
+impl PartitionReaders {
+    fn new(partitions: u16, limit: Option<u64>) -> Self {
+        let (partitions, remaining) = (usize::from(partitions), limit.unwrap_or(u64::MAX));
+        let (positions, records) = (vec![0; partitions], vec![Vec::new(); partitions]);
+        PartitionReaders { positions, records, remaining }
+    }
+
+    /// Fetches the readable records, but none from the offsets `ends` on.
+    fn poll(&mut self, topics: &Topics, isolation: Isolation, ends: Option<&[u64]>, now: Instant) {
+        for (at, position) in self.positions.iter_mut().enumerate() {
+            let (log, end) = (log_of(topics, at), ends.map_or(u64::MAX, |ends| ends[at]));
+            *position = log.range(isolation).start.max(*position);
+            while let Ok((records, next)) = log.fetch(*position, isolation, u64::MAX)
+                && next.min(end) > *position
+            {
+                for stored in records.iter().filter(|stored| stored.offset < end) {
+                    if self.remaining == 0 {
+                        *position = stored.offset;
+                        return;
+                    }
+                    self.remaining -= 1;
+                    let TopicRecord { value, headers, .. } = &stored.record;
+                    let text = value.as_deref().unwrap_or_else(|| headers[0].1.as_slice());
+                    self.records[at].push(Record::new(now, String::from_utf8_lossy(text)));
+                }
+                *position = next.min(end);
+            }
+        }
+    }
+}
+
+impl ReadTopic {
+    pub(super) fn new(settings: PublishedTopic, topics: &mut Topics) -> Self {
+        let compact = settings.compacted_until.is_some();
+        let topic = TopicSettings {
+            cleanup: CleanupPolicy { compact, delete: !compact },
+            retention: -1,
+            delete_retention: DELETE_RETENTION_MS,
+            segment_bytes: if compact { SEGMENT_BYTES } else { 64 * SEGMENT_BYTES },
+            max_batch_bytes: u64::MAX,
+            ..TopicSettings::default()
+        };
+        topics.create(&TOPIC, settings.partitions.into(), topic, 0).expect("names are unique");
+        ReadTopic {
+            settings,
+            consumer: PartitionReaders::new(settings.partitions, settings.limit),
+            late_consumer: None,
+            is_sealed: false,
+            unstable: vec![VecDeque::new(); settings.partitions.into()],
+            commits: BTreeMap::new(),
+            lost: BTreeMap::new(),
+            counts: TopicCounts::default(),
+        }
+    }
+
+    pub(crate) const fn is_sealed(&self) -> bool {
+        self.is_sealed
+    }
+
+    /// Whether the topic is compacted, and the other job has not started to read it.
+    pub(super) const fn awaits_readers(&self) -> bool {
+        self.settings.compacted_until.is_some() && self.late_consumer.is_none()
+    }
+
+    /// Sends records with a producer, which has begun `transaction` if there is one.
+    pub(super) fn write(
+        &mut self,
+        producer: &mut TopicProducer,
+        transaction: Option<TransactionalId>,
+        records: &[TextRecord],
+        topics: &mut Topics,
+        now: i64,
+    ) {
+        if records.is_empty() {
+            return;
+        }
+        let outgoing = records.iter().map(|TextRecord { partition, key, text, is_tombstone }| {
+            let (key, text) = (key.as_ref().map(String::as_bytes), text.as_bytes());
+            let mut record = TopicRecord::new(now, key, Some(text).filter(|_| !is_tombstone));
+            record.headers.extend(is_tombstone.then(|| (String::from("text"), text.to_vec())));
+            OutgoingRecord { topic: TOPIC, partition: Some(*partition), record }
+        });
+        for sent in producer.send(topics, outgoing.collect(), now).expect("it is not fenced") {
+            let sent = sent.expect("texts are valid records");
+            let unstable = &mut self.unstable[sent.partition.partition as usize];
+            unstable.extend(transaction.map(|id| (sent.offset, id)));
+        }
+    }
+
+    /// Notes a request to commit transactions, of which the model has refused the `lost` ones.
+    pub(super) fn on_commit(
+        &mut self,
+        ids: &[TransactionalId],
+        lost: &[LostTransaction],
+        now: i64,
+    ) {
+        self.lost.extend(lost.iter().map(|transaction| (transaction.id, transaction.records)));
+        for id in ids.iter().filter(|id| !self.lost.contains_key(*id)) {
+            self.commits.entry(*id).or_insert(now);
+        }
+    }
+
+    /// Fetches what has become readable. With `seals`, the topic then ends, unless an open
+    /// transaction hides a committed one.
+    pub(super) fn advance(&mut self, topics: &Topics, seals: bool, now: i64) {
+        self.count_stable(topics, now);
+        if self.is_sealed {
+            return;
+        }
+        let PublishedTopic { partitions, isolation, compacted_until, .. } = self.settings;
+        let at = Instant::ZERO + Span::millis(now.unsigned_abs());
+        self.consumer.poll(topics, isolation, None, at);
+        let is_committed = |(_, id): &(u64, TransactionalId)| self.commits.contains_key(id);
+        let seals = seals && !self.unstable.iter().flatten().any(is_committed);
+        self.is_sealed = seals || self.consumer.remaining == 0;
+        if compacted_until.is_some_and(|until| at >= until || self.is_sealed) {
+            let late =
+                self.late_consumer.get_or_insert_with(|| PartitionReaders::new(partitions, None));
+            late.poll(topics, isolation, Some(&self.consumer.positions), at);
+        }
+    }
+
+    /// Counts the records that the last stable offset has passed.
+    fn count_stable(&mut self, topics: &Topics, now: i64) {
+        for (at, unstable) in self.unstable.iter_mut().enumerate() {
+            let Some(&(_, oldest)) = unstable.front() else { continue };
+            let stable = log_of(topics, at).range(Isolation::ReadCommitted).end;
+            while let Some((_, id)) = unstable.pop_front_if(|(offset, _)| *offset < stable) {
+                let Some(committed_at) = self.commits.get(&id) else {
+                    self.counts.aborted += 1;
+                    continue;
+                };
+                let wait = Span::millis((now - committed_at).unsigned_abs());
+                if !wait.is_zero() && self.settings.isolation == Isolation::ReadCommitted {
+                    self.counts.late += 1;
+                    if wait > self.counts.longest_wait {
+                        (self.counts.longest_wait, self.counts.waited_for) =
+                            (wait, Some(oldest.task));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the records that readers can fetch from a partition.
+    fn readable(&self, partition: usize) -> &[Record] {
+        match &self.late_consumer {
+            Some(late) => &late.records[partition],
+            None if self.awaits_readers() => &[],
+            None => &self.consumer.records[partition],
+        }
+    }
+
+    pub(crate) fn has_records(&self, fetch: &Fetch) -> bool {
+        fetch
+            .from
+            .iter()
+            .any(|(partition, from)| *from < self.readable(partition.0.into()).len() as u64)
+    }
+
+    /// Returns the reply to a fetch, with at most `limit` records of each partition.
+    pub(crate) fn reply(&self, fetch: &Fetch, limit: u64) -> Records {
+        let empty = PartitionLog::part(0, Vec::new(), PartitionEnd::Open);
+        let (mut parts, mut ranges) = (vec![empty; self.settings.partitions.into()], Vec::new());
+        for &(partition, from) in &fetch.from {
+            // A replica may be behind the one that the task has read from before.
+            let to = (from + limit).min(self.readable(partition.0.into()).len() as u64);
+            ranges.extend((from < to).then_some((partition, from, to)));
+        }
+        // A replay of failed records names a partition several times.
+        for (partition, part) in (0..).map(Partition).zip(&mut parts) {
+            let offsets = fetch
+                .from
+                .iter()
+                .filter(|position| position.0 == partition)
+                .map(|position| position.1);
+            let Some((first, last)) = offsets.clone().min().zip(offsets.max()) else { continue };
+            let Some(rest) = self.readable(partition.0.into()).get(first as usize..) else {
+                continue;
+            };
+            // The planted bug `next-read-again` reads one record more.
+            let records = &rest[..rest.len().min((last - first + limit) as usize + 1)];
+            let has_ended = self.is_sealed && records.len() == rest.len();
+            let end = if has_ended { PartitionEnd::Sealed } else { PartitionEnd::Open };
+            *part = PartitionLog::part(first, records.to_vec(), end);
+        }
+        let (partitions, is_unbounded) = (parts.into(), self.settings.is_endless);
+        Records::reply(fetch, &InputLog { partitions, is_unbounded, ..InputLog::default() }, ranges)
+    }
+
+    /// Returns the records if the topic is sealed. `is_own` selects the transactions of its sink.
+    pub(super) fn contents(
+        &self,
+        is_own: impl Fn(&TransactionalId) -> bool,
+    ) -> Option<TopicContents> {
+        let all = self.is_sealed.then(|| self.consumer.records.clone())?;
+        let (records, uncompacted) = match &self.late_consumer {
+            Some(late) => (late.records.clone(), Some(all)),
+            None => (all, None),
+        };
+        let lost = self
+            .lost
+            .iter()
+            .filter(|(id, _)| is_own(id))
+            .map(|(_, records)| u64::from(*records))
+            .sum();
+        let aborted = self.counts.aborted.saturating_sub(lost);
+        Some(TopicContents {
+            records,
+            uncompacted,
+            counts: TopicCounts { aborted, lost, ..self.counts },
+        })
+    }
+}

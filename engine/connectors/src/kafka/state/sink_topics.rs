@@ -1,0 +1,449 @@
+//! The topics of sinks, one for each.
+//!
+//! The requests of the sinks drive producers of the model, which decides about transactions and
+//! their timeouts. A transaction counts as visible when a consumer with `read_committed` can read
+//! it. The topic of an idempotent sink is compacted, and a deletion is a tombstone.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use smol_str::{SmolStr, format_smolstr};
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, ServiceId, TaskId};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_protocol::cluster::Cluster;
+use stormglass_protocol::cluster::joins::Isolation;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::probes::Probe;
+use stormglass_sim::time::Span;
+
+use super::entry::{Reporter, UpsertedRow, shared};
+use super::read_topic::ReadTopic;
+use crate::kafka::bugs;
+use crate::kafka::model::broker::{Topic, Topics};
+use crate::kafka::model::producer::{OutgoingRecord, TopicProducer};
+use crate::kafka::model::record::{Marker, TopicPartition, TopicRecord};
+use crate::kafka::model::settings::{CleanupPolicy, ProducerSettings, TopicSettings};
+use crate::kafka::model::transactions::TransactionState;
+use crate::kafka::sink::{LostTransaction, TransactionalId};
+
+/// Segment size. Kafka's `segment.bytes` is 1 GiB; simulations last seconds, not days.
+const SEGMENT_BYTES: u64 = 4 << 10;
+
+/// A sink's transaction that is not visible yet, or whose timeout a sink may ask about.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) struct SinkTransaction {
+    id: TransactionalId,
+    /// Time of the first record in milliseconds.
+    began_at: i64,
+    /// Checkpoint that has ended the transaction.
+    pub(super) checkpoint: Option<CheckpointId>,
+    /// Batches of records, with their offsets.
+    parts: Vec<(u64, Arc<TransactionRecords>)>,
+    records: u32,
+    outcome: TransactionOutcome,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+enum TransactionOutcome {
+    Open,
+    /// Committed, but an older open transaction hides the records.
+    Committed,
+    /// Aborted by the model after its timeout.
+    Expired,
+}
+
+#[derive(Clone, Debug)]
+struct HostedTransaction {
+    transaction: SinkTransaction,
+    producer: TopicProducer,
+    partition: TopicPartition,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct SinkTopics {
+    topology: Arc<Topology>,
+    service: ServiceId,
+    has_changelogs: bool,
+    /// Producer of all records outside transactions.
+    producer: TopicProducer,
+    /// In the order of their first records.
+    transactions: Vec<HostedTransaction>,
+    /// In milliseconds.
+    transaction_timeout: i64,
+    /// The topic that another job reads, if its sink writes to this service.
+    pub(super) read: Option<Box<ReadTopic>>,
+}
+
+fn name(TransactionalId { task, generation, checkpoint }: TransactionalId) -> SmolStr {
+    format_smolstr!("{}-{}-{}", task.0, generation.0, checkpoint.0)
+}
+
+/// Returns a producer for which no record is too large.
+fn new_producer(transactional_id: SmolStr, transaction_timeout: i64) -> TopicProducer {
+    TopicProducer::new(ProducerSettings {
+        transactional_id,
+        transaction_timeout,
+        max_request_bytes: u64::MAX,
+        ..ProducerSettings::default()
+    })
+}
+
+impl SinkTransaction {
+    fn age(&self, now: i64) -> Span {
+        Span::millis((now - self.began_at).unsigned_abs())
+    }
+
+    pub(super) fn value_bytes(&self) -> u64 {
+        self.parts.iter().map(|(_, part)| part.value_bytes).sum()
+    }
+
+    /// Reports the records of a pre-committed transaction.
+    pub(super) fn report_staged(&self, cx: &mut Cx) {
+        let (TransactionalId { task, generation, .. }, records) = (self.id, self.records);
+        let Some(checkpoint) = self.checkpoint else { return };
+        let staged = |&SinkOutput { root, child, fingerprint: print }: &SinkOutput| {
+            Observation::Staged { task, generation, checkpoint, root, child, print }
+        };
+        let mut all = Vec::with_capacity(records as usize);
+        self.parts.iter().for_each(|(_, part)| all.extend(part.outputs.iter().map(staged)));
+        cx.observe_all(&all);
+        cx.observe(Observation::PreCommitted { task, generation, checkpoint, records });
+    }
+
+    /// Reports that the transaction is visible, in one observation because that is atomic.
+    pub(super) fn report_published(&self, cx: &mut Cx) {
+        let (TransactionalId { task, generation, .. }, records) = (self.id, self.records);
+        let checkpoint = self.checkpoint.expect("only pre-committed transactions are committed");
+        let commit = CommitNumber::WHOLE;
+        cx.observe(Observation::Published { task, generation, checkpoint, records, commit });
+    }
+
+    fn expiry(&self, now: i64) -> Observation {
+        let SinkTransaction { id, checkpoint, records, .. } = *self;
+        let (task, generation, age) = (id.task, id.generation, self.age(now));
+        Observation::TransactionExpired { task, generation, checkpoint, records, age }
+    }
+}
+
+impl UpsertedRow {
+    pub(super) const fn kept(&self) -> Observation {
+        let UpsertedRow { task, generation, sequence, key, output, .. } = *self;
+        Observation::RowKept { task, generation, sequence, key, print: output.fingerprint }
+    }
+}
+
+impl SinkTopics {
+    /// Creates the topics of a service's sinks, by default with a partition for each task.
+    pub(super) fn new(
+        cluster: &Cluster,
+        service: ServiceId,
+        partitions: Option<u16>,
+        topics: &mut Topics,
+    ) -> Self {
+        let new = SinkTopics {
+            topology: Arc::clone(&cluster.topology),
+            has_changelogs: cluster.changelog_service().is_some(),
+            service,
+            producer: new_producer(SmolStr::default(), 0),
+            transactions: Vec::new(),
+            transaction_timeout: cluster.sink.transaction_timeout.as_millis(),
+            read: None,
+        };
+        for sink in new.sinks() {
+            let settings = TopicSettings {
+                cleanup: CleanupPolicy {
+                    compact: new.is_upsert(sink),
+                    delete: !new.is_upsert(sink),
+                },
+                segment_bytes: if new.is_upsert(sink) { SEGMENT_BYTES } else { 64 * SEGMENT_BYTES },
+                max_batch_bytes: u64::MAX,
+                ..TopicSettings::default()
+            };
+            let partitions = partitions.unwrap_or(sink.parallelism).into();
+            topics.create(&sink.name, partitions, settings, 0).expect("names are unique");
+        }
+        new
+    }
+
+    /// Whether a sink's topic is compacted. With changelogs, each sink appends.
+    fn is_upsert(&self, sink: &Component) -> bool {
+        matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent)) && !self.has_changelogs
+    }
+
+    pub(super) fn sinks(&self) -> impl Iterator<Item = &Component> {
+        self.topology.sinks().filter(|sink| sink.service == Some(self.service))
+    }
+
+    /// Whether all sinks are idempotent, so that the topics keep all that they have published.
+    pub(super) fn keeps_all_rows(&self) -> bool {
+        self.sinks().next().is_some() && self.sinks().all(|sink| self.is_upsert(sink))
+    }
+
+    /// Returns the partition for a task's records without a key.
+    pub(super) fn partition_of(&self, task: TaskId, topics: &Topics) -> TopicPartition {
+        let sink = self.topology.component_of(task);
+        let count = topics.topic(&sink.name).map(Topic::partitions).expect("a sink has a topic");
+        let partition = u32::from(task.0 - sink.first_task.0) % count;
+        TopicPartition { topic: sink.name.clone(), partition }
+    }
+
+    pub(super) fn append(
+        &mut self,
+        task: TaskId,
+        records: &Arc<TransactionRecords>,
+        topics: &mut Topics,
+        now: i64,
+    ) {
+        let partition = self.partition_of(task, topics);
+        let records = shared(records, records.outputs.len(), now);
+        self.producer.send_shared(topics, &partition, records, now).expect("nothing fences it");
+    }
+
+    /// Appends records outside a transaction to the topic that another job reads.
+    pub(super) fn append_texts(&mut self, texts: &[TextRecord], topics: &mut Topics, now: i64) {
+        if let Some(read) = &mut self.read {
+            read.write(&mut self.producer, None, texts, topics, now);
+        }
+    }
+
+    pub(super) fn upsert(&mut self, rows: &[UpsertedRow], topics: &mut Topics, now: i64) {
+        let outgoing = rows.iter().map(|row| {
+            let value = (!row.is_tombstone).then(|| row.encode());
+            OutgoingRecord {
+                topic: self.topology.component_of(row.task).name.clone(),
+                partition: None,
+                record: TopicRecord::new(now, Some(&row.key.to_le_bytes()), value.as_deref()),
+            }
+        });
+        let sent = self.producer.send(topics, outgoing.collect(), now);
+        assert!(sent.is_ok_and(|all| all.iter().all(Result::is_ok)), "rows are valid records");
+    }
+
+    /// Reads the compacted topics from their beginning. A record replaces that of its key.
+    pub(super) fn rows(&self, topics: &Topics) -> Vec<UpsertedRow> {
+        let mut rows = Vec::new();
+        for partition in self.partitions(topics, true) {
+            let (log, mut latest) = (topics.log(&partition).expect("it exists"), BTreeMap::new());
+            let mut position = log.range(Isolation::ReadCommitted).start;
+            while let Ok((records, next)) = log.fetch(position, Isolation::ReadCommitted, u64::MAX)
+                && next > position
+            {
+                position = next;
+                latest.extend(
+                    records.into_iter().map(|stored| (stored.record.key, stored.record.value)),
+                );
+            }
+            let values = latest.into_values().flatten();
+            rows.extend(values.map(|value| UpsertedRow::decode(&value).expect("a sink wrote it")));
+        }
+        rows
+    }
+
+    /// Returns the partitions of the compacted topics, or of the others.
+    pub(super) fn partitions(&self, topics: &Topics, is_compacted: bool) -> Vec<TopicPartition> {
+        let mut all = Vec::new();
+        for Component { name, .. } in
+            self.sinks().filter(|sink| self.is_upsert(sink) == is_compacted)
+        {
+            let numbers = 0..topics.topic(name).map_or(0, Topic::partitions);
+            all.extend(numbers.map(|partition| TopicPartition { topic: name.clone(), partition }));
+        }
+        all
+    }
+
+    fn begin(&mut self, id: TransactionalId, topics: &mut Topics, now: i64) -> usize {
+        let mut producer = new_producer(name(id), self.transaction_timeout);
+        producer.init(topics, now).and_then(|()| producer.begin()).expect("the producer is new");
+        let (parts, outcome) = (Vec::new(), TransactionOutcome::Open);
+        let transaction =
+            SinkTransaction { id, began_at: now, checkpoint: None, parts, records: 0, outcome };
+        let partition = self.partition_of(id.task, topics);
+        self.transactions.push(HostedTransaction { transaction, producer, partition });
+        self.transactions.len() - 1
+    }
+
+    /// Adds records to a transaction, and begins it if necessary. A checkpoint ends it. Returns
+    /// `None` if it has timed out.
+    pub(super) fn write(
+        &mut self,
+        id: TransactionalId,
+        checkpoint: Option<CheckpointId>,
+        records: &Arc<TransactionRecords>,
+        topics: &mut Topics,
+        now: i64,
+    ) -> Option<&SinkTransaction> {
+        let known = self.transactions.iter().rposition(|hosted| hosted.transaction.id == id);
+        let at = known.unwrap_or_else(|| self.begin(id, topics, now));
+        let HostedTransaction { transaction, producer, partition } = &mut self.transactions[at];
+        assert!(transaction.checkpoint.is_none(), "a pre-committed transaction takes no records");
+        if !records.outputs.is_empty() {
+            let batch = shared(records, records.outputs.len(), now);
+            let offset = producer.send_shared(topics, partition, batch, now).ok()?;
+            if let Some(read) = &mut self.read {
+                read.write(producer, Some(id), &records.texts, topics, now);
+            }
+            transaction.records += records.outputs.len() as u32;
+            transaction.parts.push((offset, Arc::clone(records)));
+        }
+        if transaction.outcome != TransactionOutcome::Open {
+            return None;
+        }
+        transaction.checkpoint = checkpoint;
+        Some(transaction)
+    }
+
+    /// Commits transactions, and returns those that the model refuses. They are remembered, because
+    /// the reply may be lost. An unknown transaction was committed before.
+    pub(super) fn commit(
+        &mut self,
+        ids: &[TransactionalId],
+        topics: &mut Topics,
+        now: i64,
+    ) -> Vec<LostTransaction> {
+        let mut lost = Vec::new();
+        for HostedTransaction { transaction, producer, .. } in &mut self.transactions {
+            let is_due = ids.contains(&transaction.id)
+                && transaction.outcome != TransactionOutcome::Committed;
+            let Some(checkpoint) = transaction.checkpoint.filter(|_| is_due) else { continue };
+            if transaction.outcome == TransactionOutcome::Open {
+                producer.commit(topics).expect("the model has not aborted it");
+                transaction.outcome = TransactionOutcome::Committed;
+            } else {
+                let (id, records, age) =
+                    (transaction.id, transaction.records, transaction.age(now));
+                lost.push(LostTransaction { id, checkpoint, records, age });
+            }
+        }
+        self.read.iter_mut().for_each(|read| read.on_commit(ids, &lost, now));
+        lost
+    }
+
+    /// Whether one of these transactions waits for its commit.
+    pub(super) fn is_any_open(&self, ids: &[TransactionalId]) -> bool {
+        let mut all = self.transactions.iter().map(|hosted| &hosted.transaction);
+        all.any(|transaction| {
+            transaction.outcome == TransactionOutcome::Open && ids.contains(&transaction.id)
+        })
+    }
+
+    /// Aborts the open transactions of a task's older generations, as Flink does: a new producer
+    /// takes over the transactional id. Forgets those that have timed out, unless they are `kept`.
+    pub(super) fn abort_older(
+        &mut self,
+        task: TaskId,
+        than: Generation,
+        kept: &[TransactionalId],
+        topics: &mut Topics,
+        now: i64,
+        reporter: &mut Reporter,
+    ) {
+        self.transactions.retain(|HostedTransaction { transaction, .. }| {
+            let SinkTransaction { id, checkpoint, records, outcome, .. } = *transaction;
+            let is_older = id.task == task && id.generation < than && !kept.contains(&id);
+            if is_older && outcome == TransactionOutcome::Open {
+                topics.init_producer(Some(&name(id)), self.transaction_timeout, now);
+                reporter.probe(Probe::TransactionsAborted);
+                let generation = id.generation;
+                let event =
+                    Observation::TransactionAborted { task, generation, checkpoint, records };
+                reporter.observe(event);
+            }
+            !is_older || outcome == TransactionOutcome::Committed
+        });
+    }
+
+    /// Returns the time in milliseconds at which the next open transaction has timed out.
+    pub(super) fn next_expiry(&self) -> Option<i64> {
+        let oldest = self.transactions.iter().find(|hosted| {
+            hosted.transaction.outcome == TransactionOutcome::Open && hosted.transaction.records > 0
+        });
+        Some(
+            oldest?.transaction.began_at.saturating_add(self.transaction_timeout).saturating_add(1),
+        )
+    }
+
+    /// Lets the model abort the transactions that have timed out, which fences their writers.
+    /// Otherwise a paused writer could resume with only the remaining records (KAFKA-6119).
+    pub(super) fn expire(&mut self, topics: &mut Topics, now: i64, reporter: &mut Reporter) {
+        topics.abort_expired_transactions(now);
+        self.transactions.retain_mut(|HostedTransaction { transaction, .. }| {
+            let is_aborted = || {
+                let state = topics.transaction(&name(transaction.id));
+                matches!(state, Ok((TransactionState::Complete(Marker::Abort), _)))
+            };
+            if transaction.outcome != TransactionOutcome::Open || !is_aborted() {
+                return true;
+            }
+            (transaction.outcome, transaction.parts) = (TransactionOutcome::Expired, Vec::new());
+            reporter.probe(Probe::TransactionExpired);
+            reporter.observe(transaction.expiry(now));
+            transaction.checkpoint.is_some() || !reporter.cx.bug(bugs::EXPIRED_UNFENCED)
+        });
+    }
+
+    /// Removes and returns the committed transactions that are below the last stable offset.
+    pub(super) fn take_readable(&mut self, topics: &mut Topics, now: i64) -> Vec<SinkTransaction> {
+        topics.write_markers(now);
+        let is_readable = |hosted: &mut HostedTransaction| {
+            let log = || topics.log(&hosted.partition).expect("no topic is deleted");
+            hosted.transaction.outcome == TransactionOutcome::Committed
+                && hosted
+                    .transaction
+                    .parts
+                    .last()
+                    .is_none_or(|last| last.0 < log().range(Isolation::ReadCommitted).end)
+        };
+        self.transactions.extract_if(.., is_readable).map(|hosted| hosted.transaction).collect()
+    }
+
+    /// Reports the transactions that wait for their commit, and those that have timed out.
+    pub(super) fn report_all(&self, now: i64, cx: &mut Cx) {
+        for HostedTransaction { transaction, .. } in &self.transactions {
+            match transaction.outcome {
+                TransactionOutcome::Open | TransactionOutcome::Committed => {
+                    transaction.report_staged(cx)
+                }
+                TransactionOutcome::Expired => cx.observe(transaction.expiry(now)),
+            }
+        }
+    }
+
+    pub(super) fn transactions(&self) -> Vec<SinkTransaction> {
+        self.transactions.iter().map(|hosted| hosted.transaction.clone()).collect()
+    }
+
+    /// Repeats the transactions of a snapshot in an empty model. Their batches keep their order,
+    /// which decides when a committed transaction is readable.
+    pub(super) fn restore(&mut self, saved: &[SinkTransaction], topics: &mut Topics) {
+        let mut batches = Vec::new();
+        for transaction in saved {
+            self.begin(transaction.id, topics, transaction.began_at);
+            batches.extend(
+                transaction.parts.iter().map(|(offset, part)| (*offset, part, transaction)),
+            );
+        }
+        batches.sort_by_key(|(offset, ..)| *offset);
+        for (_, part, transaction) in batches {
+            self.write(transaction.id, None, part, topics, transaction.began_at)
+                .expect("it has just begun");
+        }
+        for (HostedTransaction { transaction, producer, .. }, saved) in
+            self.transactions.iter_mut().zip(saved)
+        {
+            *transaction =
+                SinkTransaction { parts: core::mem::take(&mut transaction.parts), ..*saved };
+            match transaction.outcome {
+                TransactionOutcome::Open => {}
+                TransactionOutcome::Committed => producer.commit(topics).expect("it is open"),
+                TransactionOutcome::Expired => {
+                    _ = topics.init_producer(Some(&name(transaction.id)), 0, transaction.began_at)
+                }
+            }
+        }
+    }
+}

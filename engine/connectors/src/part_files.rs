@@ -1,0 +1,63 @@
+//! A file sink with rolling and commit, modeled on Flink's `FileSink`: the `writer` in each task,
+//! and the `file_system` that it writes to.
+//!
+//! A task appends to one hidden part file. It rolls the file, that is, closes it and begins the
+//! next, by size or by age. A closed file is renamed when the next checkpoint completes, which
+//! makes it visible. A checkpoint also saves the length of the open file. A restore truncates that
+//! file and renames it, as Flink does on file systems that cannot resume a stream.
+//!
+//! A plain sink writes visible files and syncs them, like Storm's `HdfsBolt`.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+
+use stormglass_api::topology::Delivery;
+use stormglass_protocol::connector::durable::DurableService;
+use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_protocol::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_sim::settings::Settings;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::Size;
+
+#[doc(hidden)]
+pub mod bugs;
+mod file_system;
+mod writer;
+
+/// Maximum of `roll-interval`. The last outputs wait this long, and a run must end in time.
+const MAX_ROLL_INTERVAL: Span = Span::secs(20);
+
+/// A file system in which each sink task writes part files.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct PartFileSettings {
+    /// A file is closed when it reaches this size.
+    #[setting(default = Size(128 << 20))]
+    pub roll_size: Size,
+    /// A file is closed at the first checkpoint at which it has this age, at most 20s. With 0s,
+    /// every checkpoint closes it, as for Flink's bulk formats.
+    #[setting(default = Span::ZERO)]
+    pub roll_interval: Span,
+}
+
+impl Connector for PartFileSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        DurableService::new(setup, file_system::FileSystem::default())
+    }
+
+    fn check(&self, nodes: u16) -> Result<(), String> {
+        match (nodes, self.roll_interval) {
+            (2.., _) => Err(format!("it is a single process, not {nodes}: remove `nodes`")),
+            (_, interval) if interval > MAX_ROLL_INTERVAL => Err(format!(
+                "with a `roll-interval` of {interval}, the run ends before the last file is \
+                 visible: write at most {MAX_ROLL_INTERVAL}"
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
+        let writer = writer::PartWriter::new(self.roll_size.0, self.roll_interval);
+        setup.writer(&[Delivery::Transactional, Delivery::Plain], writer)
+    }
+}

@@ -1,0 +1,142 @@
+//! Verifies that the published events, applied by key, give the rows that the application has
+//! committed, and that a crash of the database takes back no published transaction. A difference is
+//! explained by what the connector has done since the two last agreed.
+//!
+//! Does not verify: changes that are both lost and overwritten before the connector has caught up.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::any::Any;
+
+use stormglass_api::ids::Partition;
+use stormglass_api::value::Value;
+use stormglass_protocol::connector::ServiceChecker;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
+
+use super::event::{CaptureEvent, CaptureReport, DebeziumEvent, EventRow, EventValue};
+
+/// A table and a primary key.
+type RowKey = (Partition, Value);
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct CaptureChecker {
+    /// Number of transactions that were published.
+    transactions: usize,
+    tables: BTreeMap<RowKey, Vec<Value>>,
+    copy: BTreeMap<RowKey, Vec<Value>>,
+    /// Rows that changed in either since they were last compared.
+    touched: BTreeSet<RowKey>,
+    has_published: bool,
+    /// Old key of a key change whose create has not come.
+    open_key_change: Option<Value>,
+    /// Explanation of a loss, if a restart since the last comparison can cause one.
+    cause: Option<String>,
+    has_failed: bool,
+}
+
+fn values(row: &Option<EventRow>) -> Option<Vec<Value>> {
+    row.as_ref().map(|row| row.iter().map(|(_, value)| value.clone()).collect())
+}
+
+impl CaptureChecker {
+    fn on_event(&mut self, event: &CaptureEvent) -> Result<(), String> {
+        match event {
+            CaptureEvent::Committed(table, change) => {
+                if let Some(key) = &change.old_key {
+                    self.tables.remove(&(*table, key.clone()));
+                    self.touched.insert((*table, key.clone()));
+                }
+                if let Some(key) = change.row.first() {
+                    self.tables.insert((*table, key.clone()), change.row.clone());
+                    self.touched.insert((*table, key.clone()));
+                }
+            }
+            CaptureEvent::Started { offset, slot } => {
+                let cause = match self.open_key_change.take() {
+                    _ if offset.is_none() && self.has_published => {
+                        "repeated its snapshot, which has no event for a deleted row".into()
+                    }
+                    Some(key) => format!(
+                        "cut a key change in two: it saved its offsets after the delete of row \
+                         {key}, and restarted before the create"
+                    ),
+                    None if offset.is_some() && offset < slot => {
+                        "restarted from offsets that the slot had passed".into()
+                    }
+                    None => return Ok(()),
+                };
+                self.cause = Some(cause);
+            }
+            CaptureEvent::Published(table, event) => return self.on_published(*table, event),
+            CaptureEvent::CaughtUp => {
+                for key in core::mem::take(&mut self.touched) {
+                    self.compare(&key, self.tables.get(&key))?;
+                }
+                self.cause = None;
+            }
+        }
+        Ok(())
+    }
+
+    fn on_published(&mut self, table: Partition, event: &DebeziumEvent) -> Result<(), String> {
+        let EventValue::Change { op, before, after } = &event.value else { return Ok(()) };
+        let key = values(&event.key).and_then(|key| key.into_iter().next());
+        let key = (table, key.ok_or("published a change without a key")?);
+        self.has_published = true;
+        if *op != 'r' {
+            self.compare(&key, values(before).as_ref())?;
+        }
+        self.open_key_change = event.new_key().map(|_| key.1.clone());
+        match values(after) {
+            Some(row) => self.copy.insert(key.clone(), row),
+            None => self.copy.remove(&key),
+        };
+        self.touched.insert(key);
+        Ok(())
+    }
+
+    /// Compares the row that the events so far give with the row in the database.
+    fn compare(&self, key: &RowKey, actual: Option<&Vec<Value>>) -> Result<(), String> {
+        let copied = self.copy.get(key);
+        if copied == actual {
+            return Ok(());
+        }
+        let [copied, actual] = [copied, actual].map(|row| match row {
+            Some(row) => format!("{row:?}"),
+            None => "absent".into(),
+        });
+        let (table, key) = key;
+        let rows =
+            format!("row {key} of {table} is {copied} by its events, but {actual} in the table");
+        Err(match &self.cause {
+            Some(cause) => format!("lost a change: {rows}; the connector {cause}"),
+            None => format!("published other changes than were committed: {rows}"),
+        })
+    }
+}
+
+impl ServiceChecker for CaptureChecker {
+    fn on_report(&mut self, _: Instant, _: NodeId, report: &dyn Any) -> Result<(), String> {
+        let result = match report.downcast_ref::<CaptureReport>().filter(|_| !self.has_failed) {
+            // Recovery reports the earlier transactions again.
+            Some(CaptureReport::Transaction { number, events }) if *number > self.transactions => {
+                self.transactions = *number;
+                events.iter().try_for_each(|event| self.on_event(event))
+            }
+            Some(CaptureReport::Recovered { transactions })
+                if *transactions < self.transactions =>
+            {
+                Err(format!(
+                    "has {transactions} transactions after a crash, but had published {}",
+                    self.transactions
+                ))
+            }
+            _ => Ok(()),
+        };
+        self.has_failed |= result.is_err();
+        result
+    }
+}

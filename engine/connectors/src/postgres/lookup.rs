@@ -1,0 +1,58 @@
+//! Look-ups of a bolt in a database. Each sees the rows that are visible when it arrives.
+
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::ComponentId;
+use stormglass_api::value::fingerprint;
+use stormglass_protocol::connector::lookup::{AsyncLookup, LookupContext, PendingLookup};
+use stormglass_protocol::connector::output::SinkRecord;
+use stormglass_protocol::message::service::{Envelope, MessageBody};
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::table::{TableEvent, request_number};
+
+/// `SELECT` of a row by the fingerprint of its key.
+#[derive(Clone, Copy, Debug, Encode)]
+pub(super) struct RowSelect {
+    id: u32,
+    pub(super) table: ComponentId,
+    pub(super) key: u64,
+}
+
+impl MessageBody for RowSelect {}
+
+/// Reply to a [`RowSelect`].
+#[derive(Debug, Encode)]
+pub(super) struct SelectedRow(pub(super) RowSelect, pub(super) Option<SinkRecord>);
+
+impl MessageBody for SelectedRow {}
+
+#[derive(Clone, Debug)]
+pub(super) struct DatabaseLookup;
+
+impl AsyncLookup for DatabaseLookup {
+    fn send(&mut self, lookup: &PendingLookup, cx: &mut LookupContext) {
+        let (table, key) = (cx.table(&lookup.request), fingerprint(&lookup.request.key));
+        let (number, server) = (request_number(cx.id().task, lookup.id), cx.nodes()[0]);
+        if lookup.attempt == 0 {
+            cx.host().observe(Observation::Table(TableEvent::Asked { number, table, key }));
+        }
+        cx.send_datagram(server, RowSelect { id: lookup.id, table, key });
+    }
+
+    fn on_reply(&mut self, message: &Envelope, cx: &mut LookupContext) {
+        let Some(SelectedRow(RowSelect { id, table, key }, row)) = message.body() else { return };
+        if cx.pending(*id).is_none() {
+            return;
+        }
+        let writer = row.as_ref().map(SinkRecord::checked_id);
+        let found = TableEvent::Found {
+            number: request_number(cx.id().task, *id),
+            table: *table,
+            key: *key,
+            timestamp: writer
+                .map(|writer| i64::from(writer.generation.0) << 32 | i64::from(writer.sequence)),
+            print: writer.map_or(0, |writer| writer.fingerprint),
+        };
+        cx.host().observe(Observation::Table(found));
+        cx.complete(*id, row.as_ref().map(|row| row.values.clone()));
+    }
+}

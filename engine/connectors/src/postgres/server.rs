@@ -1,0 +1,97 @@
+//! The service of the kind "postgres": one database that sinks write to and bolts look up in.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_api::topology::Delivery;
+use stormglass_protocol::connector::durable::DurableService;
+use stormglass_protocol::connector::lookup::{AsyncLookup, LookupSetup};
+use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_protocol::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::Message;
+use stormglass_protocol::message::service::Envelope;
+use stormglass_protocol::observation::Observation;
+use stormglass_sim::node::{Event, Lane, NodeId};
+use stormglass_sim::settings::Settings;
+use stormglass_sim::time::Span;
+
+use super::lookup::{DatabaseLookup, RowSelect, SelectedRow};
+use super::sink::DatabaseWriter;
+use super::sink_tables::{SinkDatabase, SinkStatement};
+
+const MAIN: Lane = Lane(0);
+/// CPU time to look up a row.
+const LOOK_UP_CPU: Span = Span::micros(5);
+
+/// A relational database, in which each sink has a table. Transactional sinks commit in two phases,
+/// idempotent sinks write rows under their keys, and plain sinks insert them at once.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct PostgresSettings {
+    /// CPU time to write one row.
+    #[setting(default = Span::ZERO)]
+    pub write_time: Span,
+}
+
+impl Connector for PostgresSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        let database = SinkDatabase::new(Arc::clone(&setup.cluster.topology));
+        Box::new(PostgresServer { settings: *self, service: DurableService::new(setup, database) })
+    }
+
+    fn is_fenced(&self) -> bool {
+        true
+    }
+
+    fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
+        let supported = [Delivery::Transactional, Delivery::Idempotent, Delivery::Plain];
+        setup.writer(&supported, DatabaseWriter::default())
+    }
+
+    fn lookup(&self, setup: &LookupSetup<'_>) -> Result<Box<dyn AsyncLookup>, String> {
+        setup.require_read_only()?;
+        Ok(Box::new(DatabaseLookup))
+    }
+}
+
+#[derive(Clone, Debug)]
+struct PostgresServer {
+    settings: PostgresSettings,
+    service: Box<DurableService<SinkDatabase>>,
+}
+
+impl PostgresServer {
+    /// Replies with the visible row. A worker that gets no reply retries.
+    fn on_select(&self, from: NodeId, request: &Envelope, cx: &mut Cx) {
+        let Some((database, select)) = self.service.system().zip(request.body::<RowSelect>())
+        else {
+            return;
+        };
+        cx.spend(MAIN, LOOK_UP_CPU);
+        let reply = SelectedRow(*select, database.find(select.table, select.key));
+        cx.send(from, Message::service(request.client, reply));
+    }
+}
+
+impl ServiceProcess for PostgresServer {
+    fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        match &event {
+            Event::Datagram { from, message: Message::Service(request) } => {
+                self.on_select(*from, request, cx);
+            }
+            Event::Received { message: Message::Service(request), .. } => {
+                if let Some(SinkStatement::Write(batch)) = request.body() {
+                    cx.spend(MAIN, self.settings.write_time * batch.len() as u64);
+                }
+            }
+            _ => {}
+        }
+        self.service.on_event(event, cx);
+    }
+
+    fn rows(&self) -> Vec<Observation> {
+        self.service.rows()
+    }
+}

@@ -1,0 +1,270 @@
+//! A database in which each sink has a table, and the statements of its sinks.
+//!
+//! A transactional sink inserts the rows of each checkpoint in one transaction. The checkpoint
+//! prepares it (`PREPARE TRANSACTION`), after which it survives a crash but is still invisible. It
+//! is committed when the checkpoint completes (`COMMIT PREPARED`), and never times out. A restarted
+//! sink rolls back the transactions of older generations, like Flink's JDBC sink with XA. It only
+//! inserts, because replaced rows would stay locked until the commit.
+//!
+//! An idempotent sink upserts rows by key (`ON CONFLICT DO UPDATE`) or deletes them, and a plain
+//! sink inserts. Each batch is one transaction, which is visible once it is durable.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
+use stormglass_api::planted::BugSwitches;
+use stormglass_api::topology::{Delivery, Topology};
+use stormglass_api::value::Value;
+use stormglass_protocol::connector::durable::{ExternalSystem, SystemContext};
+use stormglass_protocol::connector::output::{OutputId, SinkRecord};
+use stormglass_protocol::connector::sink::{SinkBatch, SinkProgress};
+use stormglass_protocol::message::service::MessageBody;
+
+use crate::postgres::bugs;
+use crate::postgres::model::rows::DatabaseTransaction;
+use crate::postgres::model::table::{ColumnSchema, TableId, TableSchema};
+use crate::postgres::model::transactions::Database;
+
+/// Columns of each table: the key, the identity of the output, and the values of the tuple.
+const COLUMNS: [&str; 3] = ["key", "output", "tuple"];
+
+/// Global id of a transaction: its writer, and the first checkpoint that can cover it.
+pub(crate) type GlobalId = (TaskId, Generation, CheckpointId);
+
+/// A request of a sink.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) enum SinkStatement {
+    /// Writes rows: in the writer's open transaction if the sink is transactional.
+    Write(SinkBatch),
+    /// Asks for a reply after the earlier writes.
+    Flush(CheckpointId),
+    Prepare {
+        id: GlobalId,
+        checkpoint: CheckpointId,
+    },
+    Commit {
+        ids: Vec<GlobalId>,
+        checkpoint: CheckpointId,
+    },
+    /// Commits `ids`, and rolls back the other transactions of the task's older generations.
+    Recover {
+        ids: Vec<GlobalId>,
+        task: TaskId,
+        generation: Generation,
+    },
+}
+
+impl MessageBody for SinkStatement {
+    fn size(&self) -> u64 {
+        24 + if let SinkStatement::Write(batch) = self { batch.size() } else { 0 }
+    }
+}
+
+/// A database with one table for each sink.
+#[derive(Clone, Debug)]
+pub(crate) struct SinkDatabase {
+    topology: Arc<Topology>,
+    database: Database,
+    /// Open transactions, and whether each is prepared.
+    open: BTreeMap<GlobalId, (DatabaseTransaction, bool)>,
+    /// Planted bug only: rows that a lagging standby has not applied yet.
+    standby_lag: Vec<SinkRecord>,
+}
+
+const fn table_of(sink: ComponentId) -> TableId {
+    TableId(sink.0 as u32)
+}
+
+fn prepared_name((task, generation, checkpoint): GlobalId) -> String {
+    format!("{task}-{generation}-{checkpoint}")
+}
+
+fn to_columns(SinkRecord { id, values }: &SinkRecord) -> Vec<Value> {
+    let key = if id.delivery.is_keyed() { Value::Int(id.key as i64) } else { Value::Null };
+    let output = [
+        id.task.0.into(),
+        id.generation.0.into(),
+        id.checkpoint.0.into(),
+        id.sequence.into(),
+        id.delivery as i64,
+        id.root.0 as i64,
+        id.child.0.into(),
+    ];
+    let lists = [output.map(Value::Int).into(), values.clone()];
+    [key].into_iter().chain(lists.map(|list| Value::List(Arc::new(list)))).collect()
+}
+
+fn from_columns(columns: &[Value]) -> SinkRecord {
+    let [key, Value::List(output), Value::List(values)] = columns else {
+        unreachable!("only sinks write to these tables")
+    };
+    let number = |at: usize| output[at].as_int().expect("an identity consists of numbers");
+    let id = OutputId {
+        task: TaskId(number(0) as u16),
+        generation: Generation(number(1) as u32),
+        checkpoint: CheckpointId(number(2) as u32),
+        sequence: number(3) as u32,
+        delivery: Delivery::ALL[number(4) as usize],
+        root: Root(number(5) as u64),
+        child: Child(number(6) as u32),
+        key: key.as_int().unwrap_or(0) as u64,
+        fingerprint: 0,
+    };
+    let record = SinkRecord { id, values: values.to_vec() };
+    SinkRecord { id: record.checked_id(), ..record }
+}
+
+impl SinkDatabase {
+    pub(crate) fn new(topology: Arc<Topology>) -> Self {
+        let mut database = Database::default();
+        let created = database.change_schema(None, |schema| {
+            for sink in topology.sinks() {
+                let table = TableSchema {
+                    name: sink.name.clone(),
+                    columns: COLUMNS.into_iter().map(ColumnSchema::new).collect(),
+                    unique_keys: vec![vec![0]],
+                    primary_key: Some(0),
+                    ..TableSchema::default()
+                };
+                schema.tables.insert(table_of(sink.id), table);
+            }
+        });
+        assert_eq!(created, Ok(()));
+        SinkDatabase { topology, database, open: BTreeMap::new(), standby_lag: Vec::new() }
+    }
+
+    /// Returns the committed row of a sink with this key fingerprint.
+    pub(crate) fn find(&self, sink: ComponentId, key: u64) -> Option<SinkRecord> {
+        self.database.find(table_of(sink), 0, &[Value::Int(key as i64)]).map(from_columns)
+    }
+
+    fn sink_of(&self, row: &SinkRecord) -> ComponentId {
+        self.topology.component_of(row.id.task).id
+    }
+
+    fn write(&mut self, transaction: DatabaseTransaction, rows: &[SinkRecord], batch: &SinkBatch) {
+        for row in rows {
+            let (table, columns) = (table_of(self.sink_of(row)), to_columns(row));
+            let written =
+                self.database.execute(transaction, |statement| match row.id.delivery.is_keyed() {
+                    true if batch.is_deletion(&row.values) => statement
+                        .find(table, 0, &columns)?
+                        .map_or(Ok(()), |found| statement.delete(table, found)),
+                    true => statement.upsert(table, columns).map(drop),
+                    false => statement.insert(table, columns).map(drop),
+                });
+            assert!(written.is_ok(), "{written:?}: no other transaction writes these rows");
+        }
+    }
+
+    /// Writes rows and commits them immediately.
+    fn write_and_commit(
+        &mut self,
+        mut rows: Vec<SinkRecord>,
+        batch: &SinkBatch,
+        cx: &mut SystemContext,
+    ) {
+        cx.publish(&rows);
+        if cx.bug(bugs::STANDBY_ANSWERS) {
+            core::mem::swap(&mut rows, &mut self.standby_lag);
+        }
+        let conflicts = |row: &SinkRecord| {
+            row.id.delivery.is_keyed() && self.find(self.sink_of(row), row.id.key).is_some()
+        };
+        if rows.iter().any(conflicts) && cx.bug(bugs::CONFLICT_IGNORED) {
+            rows.retain(|row| !conflicts(row));
+        }
+        let transaction = self.database.begin();
+        self.write(transaction, &rows, batch);
+        assert_eq!(self.database.commit(transaction), Ok(()));
+    }
+
+    fn written_rows(&self, transaction: DatabaseTransaction) -> Vec<SinkRecord> {
+        self.database.written_rows(transaction).map(|(_, row)| from_columns(row)).collect()
+    }
+
+    /// Commits a prepared transaction, unless an earlier request has done that.
+    fn commit(&mut self, id: GlobalId, cx: &mut SystemContext) {
+        let Some((transaction, _)) = self.open.remove(&id) else { return };
+        cx.publish(&self.written_rows(transaction));
+        let bug = Some(bugs::COMMIT_PREPARED_DISCARDS).filter(|bug| cx.bug(*bug));
+        self.database.bugs = BugSwitches::new(bug);
+        assert_eq!(self.database.finish_prepared(&prepared_name(id), true), Ok(()));
+    }
+
+    fn roll_back(&mut self, id: GlobalId, cx: &mut SystemContext) {
+        let (transaction, is_prepared) = self.open.remove(&id).expect("the transaction is open");
+        if !is_prepared {
+            return self.database.roll_back(transaction);
+        }
+        cx.abort(&self.written_rows(transaction));
+        assert_eq!(self.database.finish_prepared(&prepared_name(id), false), Ok(()));
+    }
+}
+
+impl ExternalSystem for SinkDatabase {
+    type Request = SinkStatement;
+    type Reply = SinkProgress;
+
+    fn apply(&mut self, request: SinkStatement, cx: &mut SystemContext) -> Option<SinkProgress> {
+        // No subscriber reads these changes.
+        self.database.clear_log();
+        Some(match request {
+            SinkStatement::Write(batch) => {
+                let rows: Vec<SinkRecord> = batch.records().collect();
+                if batch.delivery.is_transactional() {
+                    let id = (batch.data.to, batch.generation, batch.checkpoint);
+                    let open =
+                        self.open.entry(id).or_insert_with(|| (self.database.begin(), false));
+                    let transaction = open.0;
+                    self.write(transaction, &rows, &batch);
+                } else {
+                    self.write_and_commit(rows, &batch, cx);
+                }
+                SinkProgress::Accepted(batch.len() as u32)
+            }
+            SinkStatement::Flush(checkpoint) => SinkProgress::Flushed(checkpoint),
+            SinkStatement::Prepare { id, checkpoint } => {
+                // A newer generation may have rolled the transaction back.
+                let (transaction, _) = *self.open.get(&id)?;
+                assert_eq!(self.database.prepare(transaction, &prepared_name(id)), Ok(()));
+                self.open.insert(id, (transaction, true));
+                cx.stage(&self.written_rows(transaction));
+                SinkProgress::Flushed(checkpoint)
+            }
+            SinkStatement::Commit { ids, checkpoint } => {
+                ids.into_iter().for_each(|id| self.commit(id, cx));
+                SinkProgress::Committed(checkpoint)
+            }
+            SinkStatement::Recover { ids, task, generation } => {
+                ids.into_iter().for_each(|id| self.commit(id, cx));
+                let older = self.open.keys().filter(|id| id.0 == task && id.1 < generation);
+                for id in older.copied().collect::<Vec<_>>() {
+                    self.roll_back(id, cx);
+                }
+                SinkProgress::Opened
+            }
+        })
+    }
+
+    fn on_restart(&mut self, cx: &mut SystemContext) {
+        for (id, (_, is_prepared)) in self.open.clone() {
+            if !is_prepared || cx.bug(bugs::PREPARED_FORGOTTEN) {
+                self.roll_back(id, cx);
+            } else if cx.bug(bugs::PREPARED_COMMITTED_AT_START) {
+                self.commit(id, cx);
+            }
+        }
+    }
+
+    fn rows(&self) -> Option<Vec<SinkRecord>> {
+        let tables =
+            self.topology.sinks().map(|sink| self.database.committed_rows(table_of(sink.id)));
+        Some(tables.flatten().map(|row| from_columns(&row)).collect())
+    }
+}

@@ -1,0 +1,66 @@
+//! RabbitMQ: the [`model`] of a queue, the `broker` process that hosts it with its `storage`, the
+//! readers of `source`, and the `sink`.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+
+use stormglass_api::topology::Delivery;
+use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_protocol::connector::source::{SourceReader, SourceSetup};
+use stormglass_protocol::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_sim::settings::Settings;
+
+mod broker;
+#[doc(hidden)]
+pub mod bugs;
+pub mod model;
+mod sink;
+mod source;
+mod storage;
+
+use model::settings::{QueueKind, QueueSettings};
+
+/// A queue broker with the rules of RabbitMQ.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct RabbitMqSettings {
+    /// The queues that spouts read.
+    #[setting(default)]
+    pub queue: QueueSettings,
+    /// Whether the broker drops a message that a sink publishes again. A message is identified by
+    /// the tuple that produced it.
+    #[setting(default = false)]
+    pub remove_duplicates: bool,
+}
+
+impl Connector for RabbitMqSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        Box::new(broker::QueueBroker::new(setup, *self))
+    }
+
+    fn check(&self, nodes: u16) -> Result<(), String> {
+        if nodes > 1 {
+            Err(format!("a queue broker is a single process, not {nodes}: remove `nodes`"))
+        } else if self.queue.delivery_limit.is_some() && self.queue.kind == QueueKind::Classic {
+            Err("a classic queue does not count deliveries: set queue.kind = \"quorum\"".into())
+        } else {
+            Ok(())
+        }
+    }
+
+    fn is_fenced(&self) -> bool {
+        true
+    }
+
+    fn source(&self, setup: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
+        let is_auto_ack = setup.recovery.is_at_most_once();
+        Ok(match setup.recovery.acking().is_some() && setup.component.timing.source.is_none() {
+            true => Box::new(source::SharedQueueReader { is_auto_ack }),
+            false => Box::new(source::OrderedQueueReader::new(is_auto_ack)),
+        })
+    }
+
+    fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
+        setup.writer(&[Delivery::Plain], sink::Publisher::default())
+    }
+}

@@ -1,0 +1,286 @@
+//! An input queue: its records from arrival until they are done, and the tasks that consume them.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::planted::BugSwitches;
+use stormglass_protocol::host::Cx;
+use stormglass_protocol::message::service::ClientId;
+use stormglass_protocol::observation::Observation;
+use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_sim::node::ConnId;
+use stormglass_sim::time::Instant;
+
+use crate::rabbitmq::bugs;
+use crate::rabbitmq::model::messages::{
+    ConsumerId, DeliveryTag, MessageProperties, Queue, QueueEvent,
+};
+use crate::rabbitmq::model::settings::{QueueOverflow, QueueSettings};
+use crate::rabbitmq::source::Settlement;
+use crate::rabbitmq::storage::StorageRequest;
+use crate::rabbitmq::storage::done_records::DoneRecords;
+
+/// The records, the consumers and the settings of a queue.
+#[derive(Debug)]
+pub(super) struct QueueDeclaration {
+    pub(super) component: ComponentId,
+    pub(super) partitions: Range<u16>,
+    /// The only task that consumes the queue, unless all tasks of the component do.
+    pub(super) owner: Option<TaskId>,
+    pub(super) settings: QueueSettings,
+    /// Maximum number of unacknowledged records per task.
+    pub(super) prefetch: Option<u32>,
+    /// Whether a record is removed when it is sent.
+    pub(super) is_auto_ack: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct InputQueue {
+    component: ComponentId,
+    owner: Option<TaskId>,
+    overflow: QueueOverflow,
+    prefetch: Option<u32>,
+    is_auto_ack: bool,
+    queue: Queue<Root>,
+    /// Next record to arrive in each partition.
+    next: Vec<Root>,
+    consumers: Vec<TaskConsumer>,
+    /// Number of consumers that have ever joined.
+    joined: u32,
+    /// Records that are done but not yet persisted.
+    newly_done: Vec<Root>,
+}
+
+/// A task that consumes the queue over its connection.
+#[derive(Clone, Debug)]
+pub(super) struct TaskConsumer {
+    pub(super) conn: ConnId,
+    pub(super) client: ClientId,
+    id: ConsumerId,
+    unacked: BTreeMap<Root, DeliveryTag>,
+    /// Records assigned to the task but not yet sent.
+    unsent: VecDeque<Root>,
+    /// With automatic acks: records that are sent as soon as their removal is durable.
+    removing: Vec<Root>,
+}
+
+impl InputQueue {
+    pub(super) fn new(declaration: QueueDeclaration, switches: &BugSwitches) -> Self {
+        let QueueDeclaration { component, partitions, owner, settings, prefetch, is_auto_ack } =
+            declaration;
+        InputQueue {
+            component,
+            owner,
+            overflow: settings.overflow,
+            prefetch,
+            is_auto_ack,
+            queue: Queue::new(settings).with_bugs(switches.clone()),
+            next: partitions.map(|partition| Root::new(Partition(partition), 0)).collect(),
+            consumers: Vec::new(),
+            joined: 0,
+            newly_done: Vec::new(),
+        }
+    }
+
+    /// Whether a task of a component consumes this queue.
+    pub(super) fn is_consumed_by(&self, component: ComponentId, task: TaskId) -> bool {
+        self.component == component && self.owner.is_none_or(|owner| owner == task)
+    }
+
+    fn consumer(&mut self, conn: ConnId) -> Option<&mut TaskConsumer> {
+        self.consumers.iter_mut().find(|consumer| consumer.conn == conn)
+    }
+
+    /// Registers a connection as a consumer, unless it is one.
+    pub(super) fn subscribe(&mut self, conn: ConnId, client: ClientId, cx: &mut Cx) {
+        if self.consumer(conn).is_some() {
+            return;
+        }
+        self.joined += 1;
+        let (id, (unacked, unsent, removing)) = (ConsumerId(self.joined), Default::default());
+        self.consumers.push(TaskConsumer { conn, client, id, unacked, unsent, removing });
+        self.queue.consume(id, self.prefetch, 0, cx.elapsed());
+        self.drain_events(cx);
+    }
+
+    /// Acknowledges or requeues records. Ignores those that the connection does not hold.
+    pub(super) fn settle(&mut self, conn: ConnId, settlement: &Settlement, cx: &mut Cx) {
+        let Some(TaskConsumer { id, unacked, .. }) = self.consumer(conn) else { return };
+        let (Settlement::Acknowledge(records) | Settlement::Requeue(records)) = settlement;
+        let mut held: Vec<_> =
+            records.iter().filter_map(|root| unacked.remove_entry(root)).collect();
+        let acknowledges = matches!(settlement, Settlement::Acknowledge(_));
+        if let Some(last) = held.iter().map(|(_, tag)| *tag).max().filter(|_| acknowledges)
+            && unacked.values().any(|tag| *tag < last)
+            && cx.bug(bugs::ACKNOWLEDGED_UP_TO)
+        {
+            held.extend(unacked.iter().filter(|(_, tag)| **tag < last).map(|(r, t)| (*r, *t)));
+            unacked.retain(|_, tag| *tag > last);
+        }
+        let (id, (roots, tags)): (_, (Vec<_>, Vec<_>)) = (*id, held.into_iter().unzip());
+        if acknowledges {
+            for root in roots {
+                let component = self.component;
+                cx.observe(Observation::Queue(QueueBrokerEvent::Settled { component, root }));
+                self.newly_done.push(root);
+            }
+            self.queue.acknowledge(id, &tags, cx.elapsed());
+        } else {
+            self.report_requeued(roots.into_iter(), cx);
+            self.queue.requeue(id, &tags, cx.elapsed());
+        }
+        self.drain_events(cx);
+    }
+
+    /// Removes the matching consumers and requeues their unacknowledged records.
+    pub(super) fn remove_consumers(
+        &mut self,
+        is_gone: impl Fn(&TaskConsumer) -> bool,
+        cx: &mut Cx,
+    ) {
+        let gone: Vec<_> = self.consumers.extract_if(.., |consumer| is_gone(consumer)).collect();
+        for TaskConsumer { id, unacked, .. } in
+            gone.iter().filter(|consumer| !consumer.unacked.is_empty())
+        {
+            if cx.bug(bugs::HELD_RECORDS_DROPPED) {
+                let tags: Vec<DeliveryTag> = unacked.values().copied().collect();
+                self.queue.acknowledge(*id, &tags, cx.elapsed());
+                self.newly_done.extend(unacked.keys().copied());
+            } else {
+                self.report_requeued(unacked.keys().copied(), cx);
+            }
+        }
+        let ids: Vec<ConsumerId> = gone.iter().map(|consumer| consumer.id).collect();
+        self.queue.leave_together(&ids, cx.elapsed());
+        self.drain_events(cx);
+    }
+
+    fn report_requeued(&self, roots: impl Iterator<Item = Root>, cx: &mut Cx) {
+        let component = self.component;
+        for root in roots {
+            cx.observe(Observation::Queue(QueueBrokerEvent::Returned { component, root }));
+        }
+    }
+
+    /// Enqueues the records that have arrived and are not done, in order of arrival. Records that
+    /// arrived by `redelivered_until` may have been delivered by an earlier incarnation of the
+    /// broker.
+    pub(super) fn enqueue_arrivals(
+        &mut self,
+        log: &InputLog,
+        done: &DoneRecords,
+        redelivered_until: Option<Instant>,
+        cx: &mut Cx,
+    ) {
+        let now = cx.elapsed();
+        while let Some((arrival, at)) = self.next_arrival(log).filter(|(next, _)| *next <= now) {
+            let root = self.next[at];
+            let is_done = done.contains(self.component, root)
+                && !(redelivered_until.is_some() && cx.bug(bugs::ACKNOWLEDGEMENT_FORGOTTEN));
+            let record = log.partitions[usize::from(root.partition().0)].record(root.offset());
+            let size = record.map_or(0, |record| record.text.len() as u64);
+            let requeues = u32::from(redelivered_until.is_some_and(|until| arrival <= until));
+            let properties = MessageProperties { size, requeues, ..MessageProperties::default() };
+            if !is_done
+                && !self.queue.publish(root, properties, arrival)
+                && self.overflow == QueueOverflow::RejectPublish
+            {
+                // The producer retries later.
+                break;
+            }
+            self.next[at] = Root::new(root.partition(), root.offset() + 1);
+        }
+        self.queue.expire(now);
+        self.drain_events(cx);
+    }
+
+    /// Returns the arrival time of the next record and the index of its partition.
+    fn next_arrival(&self, log: &InputLog) -> Option<(Instant, usize)> {
+        let arrival = |(at, next): (usize, &Root)| {
+            Some((log.partitions[usize::from(next.partition().0)].arrival(next.offset())?, at))
+        };
+        self.next.iter().enumerate().filter_map(arrival).min()
+    }
+
+    /// Processes and reports the queue's deliveries and dead letters.
+    fn drain_events(&mut self, cx: &mut Cx) {
+        let component = self.component;
+        for event in self.queue.take_events() {
+            let observation = match event {
+                QueueEvent::Delivered(id, tag, delivery) => {
+                    let reader = self.consumers.iter_mut().find(|reader| reader.id == id);
+                    let Some(reader) = reader else { continue };
+                    let (root, returns) = (delivery.message, delivery.requeues);
+                    reader.unacked.insert(root, tag);
+                    reader.unsent.push_back(root);
+                    let ClientId { task, generation, .. } = reader.client;
+                    QueueBrokerEvent::Delivered { task, generation, root, returns }
+                }
+                QueueEvent::DeadLettered(root, reason) => {
+                    self.newly_done.push(root);
+                    QueueBrokerEvent::Died { component, root, reason }
+                }
+                QueueEvent::BugReached(bug) => {
+                    cx.bug(bug);
+                    continue;
+                }
+            };
+            cx.observe(Observation::Queue(observation));
+        }
+    }
+
+    /// Adds up to `limit` records for a connection to `ranges`, as (partition, start, end).
+    pub(super) fn take_unsent(
+        &mut self,
+        conn: ConnId,
+        limit: u32,
+        done: &DoneRecords,
+        ranges: &mut Vec<(Partition, u64, u64)>,
+        cx: &mut Cx,
+    ) {
+        let (component, is_auto_ack) = (self.component, self.is_auto_ack);
+        let Some(TaskConsumer { unsent, removing, .. }) = self.consumer(conn) else { return };
+        let records = if removing.is_empty() {
+            let next: Vec<Root> = unsent.drain(..unsent.len().min(limit as usize)).collect();
+            if is_auto_ack && !next.is_empty() {
+                removing.clone_from(&next);
+                return self.settle(conn, &Settlement::Acknowledge(next), cx);
+            }
+            next
+        } else if removing.iter().all(|root| done.contains(component, *root)) {
+            core::mem::take(removing)
+        } else {
+            return;
+        };
+        for root in records {
+            match ranges.last_mut() {
+                Some((partition, _, end))
+                    if (*partition, *end) == (root.partition(), root.offset()) =>
+                {
+                    *end += 1
+                }
+                _ => ranges.push((root.partition(), root.offset(), root.offset() + 1)),
+            }
+        }
+    }
+
+    /// Returns the next time at which a record expires, or arrives for a waiting connection.
+    pub(super) fn next_event(
+        &self,
+        log: &InputLog,
+        is_waiting: impl Fn(ConnId) -> bool,
+    ) -> Option<Instant> {
+        let waits = self.consumers.iter().any(|consumer| is_waiting(consumer.conn));
+        let arrival = self.next_arrival(log).filter(|_| waits).map(|(arrival, _)| arrival);
+        [arrival, self.queue.next_expiry()].into_iter().flatten().min()
+    }
+
+    /// Returns the request that persists the records that are newly done, if there are any.
+    pub(super) fn take_removal(&mut self) -> Option<StorageRequest> {
+        let records = core::mem::take(&mut self.newly_done);
+        (!records.is_empty()).then_some(StorageRequest::Remove(self.component, records))
+    }
+}

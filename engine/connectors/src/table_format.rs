@@ -1,0 +1,56 @@
+//! A table sink in the manner of Apache Iceberg and Paimon: the `writer` in each task, the
+//! `catalog` with its tables, and their `checker`.
+//!
+//! A task writes the rows of each checkpoint to a data file. When the checkpoint completes, it
+//! commits a snapshot of the table with these files, if no other commit came first. A commit is not
+//! idempotent: the same file twice counts twice. So each snapshot names the identity of its writer
+//! and a checkpoint number, and a writer skips the files up to its last number in the table
+//! (Iceberg's `flink.max-committed-checkpoint-id`, Paimon's `filterAndCommit`).
+//!
+//! The rules were recorded from Paimon 2.1 and Iceberg 1.12, with one sink task. Differences: each
+//! task commits its own files, where Flink has one committer for all. Tables only append, and
+//! snapshots never expire. Checkpoint numbers never return in a run, and a run from a savepoint has
+//! empty tables, so the losses of real sinks after a restore of an older savepoint do not occur.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+
+use stormglass_api::ids::ServiceId;
+use stormglass_api::topology::{Delivery, Topology};
+use stormglass_protocol::connector::durable::DurableService;
+use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_protocol::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
+use stormglass_sim::settings::Settings;
+
+#[doc(hidden)]
+pub mod bugs;
+mod checker;
+mod snapshot_catalog;
+mod writer;
+
+/// A catalog with a table of data files and snapshots for each sink, as in Iceberg and Paimon.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct TableFormatSettings {
+    /// Maximum number of rows in a data file.
+    #[setting(default = 10_000)]
+    pub file_rows: u32,
+}
+
+impl Connector for TableFormatSettings {
+    fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
+        DurableService::new(setup, snapshot_catalog::TableCatalog::default())
+    }
+
+    fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
+        if self.file_rows == 0 {
+            return Err("its `file-rows` is 0, and must be at least 1".into());
+        }
+        let writer = writer::TableWriter::new(setup.component.id, self.file_rows as usize);
+        setup.writer(&[Delivery::Transactional], writer)
+    }
+
+    fn checker(&self, topology: &Arc<Topology>, _: ServiceId) -> Option<Box<dyn ServiceChecker>> {
+        Some(Box::new(checker::SnapshotChecker::new(Arc::clone(topology))))
+    }
+}

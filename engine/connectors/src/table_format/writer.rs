@@ -1,0 +1,140 @@
+//! The writer and committer of a table sink.
+
+use alloc::vec::Vec;
+
+use stormglass_api::ids::{CheckpointId, ComponentId};
+use stormglass_protocol::connector::client::ClientEvent;
+use stormglass_protocol::connector::output::SinkRecord;
+use stormglass_protocol::connector::sink::{
+    Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkWriter,
+};
+
+use super::bugs;
+use crate::table_format::snapshot_catalog::{
+    CatalogReply, CatalogRequest, DataFile, TableSnapshot,
+};
+
+/// A commit in progress, which has one request to the catalog in flight.
+#[derive(Clone, Debug)]
+struct CommitAttempt {
+    files: Vec<Committable>,
+    /// The completed checkpoint; `None` during a restore.
+    up_to: Option<CheckpointId>,
+    /// Whether a snapshot has been sent.
+    was_sent: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct TableWriter {
+    table: ComponentId,
+    file_rows: usize,
+    /// Rows of the current data file.
+    rows: Vec<SinkRecord>,
+    /// Data files written since the last checkpoint.
+    written: Vec<DataFile>,
+    /// Number of data files written.
+    files: u32,
+    attempt: Option<CommitAttempt>,
+}
+
+impl TableWriter {
+    pub(super) fn new(table: ComponentId, file_rows: usize) -> Self {
+        let (rows, written) = (Vec::new(), Vec::new());
+        TableWriter { table, file_rows, rows, written, files: 0, attempt: None }
+    }
+
+    fn write_file(&mut self, cx: &mut SinkContext) {
+        self.files += 1;
+        let name = (cx.id().task, cx.id().generation, self.files);
+        self.written.push(name);
+        cx.await_acceptance(self.rows.len() as u32);
+        cx.send(CatalogRequest::WriteFile { name, rows: core::mem::take(&mut self.rows) });
+    }
+
+    /// Begins a commit, or extends the one in progress.
+    fn begin(&mut self, files: &[Committable], up_to: Option<CheckpointId>, cx: &mut SinkContext) {
+        match &self.attempt {
+            Some(attempt) if attempt.up_to >= up_to => return,
+            Some(_) => {}
+            None => {
+                let writer = cx.id().task;
+                cx.send(CatalogRequest::Load { table: self.table, writer });
+            }
+        }
+        self.attempt = Some(CommitAttempt { files: files.to_vec(), up_to, was_sent: false });
+    }
+
+    /// Commits the files that the table does not have yet, or ends the attempt if there are none.
+    fn on_metadata(&mut self, base: u32, last: Option<CheckpointId>, cx: &mut SinkContext) {
+        let mut attempt = self.attempt.take().expect("only a commit reads metadata");
+        let (table, writer, generation) = (self.table, cx.id().task, cx.id().generation);
+        let is_committed = |file: &Committable| Some(file.checkpoint) <= last;
+        let is_blind = attempt.up_to.is_none()
+            && !attempt.was_sent
+            && attempt.files.iter().any(is_committed)
+            && cx.host().bug(bugs::LAST_COMMIT_UNCHECKED);
+        attempt.files.retain(|file| is_blind || !is_committed(file));
+        if attempt.was_sent && !attempt.files.is_empty() && cx.host().bug(bugs::LOST_RACE_IGNORED) {
+            attempt.files.clear();
+        }
+        match (attempt.files.last(), attempt.up_to) {
+            (Some(newest), _) => {
+                let files = attempt.files.iter().map(Committable::value).collect();
+                let snapshot = TableSnapshot { writer, checkpoint: newest.checkpoint, files };
+                cx.send(CatalogRequest::Commit { table, base, snapshot });
+                self.attempt = Some(CommitAttempt { was_sent: true, ..attempt });
+            }
+            (None, Some(checkpoint)) => cx.report(SinkProgress::Committed(checkpoint)),
+            (None, None) => cx.send(CatalogRequest::RemoveOrphans { table, writer, generation }),
+        }
+    }
+}
+
+impl SinkWriter for TableWriter {
+    fn write(&mut self, batch: &SinkBatch, cx: &mut SinkContext) {
+        for row in batch.records() {
+            self.rows.push(row);
+            if self.rows.len() == self.file_rows {
+                self.write_file(cx);
+            }
+        }
+    }
+
+    fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SinkContext) {
+        let ClientEvent::Reply { message, .. } = event else { return cx.fail() };
+        match *message.body().expect("only the catalog replies") {
+            CatalogReply::Progress(progress) => cx.report(progress),
+            CatalogReply::Metadata { snapshots, last_checkpoint } => {
+                self.on_metadata(snapshots, last_checkpoint, cx);
+            }
+        }
+    }
+
+    fn committer(&mut self) -> Option<&mut dyn SinkCommitter> {
+        Some(self)
+    }
+}
+
+impl SinkCommitter for TableWriter {
+    fn prepare_commit(
+        &mut self,
+        checkpoint: CheckpointId,
+        cx: &mut SinkContext,
+    ) -> Vec<Committable> {
+        if !self.rows.is_empty() {
+            self.write_file(cx);
+        }
+        if !self.written.is_empty() {
+            cx.send(CatalogRequest::Flush(checkpoint));
+        }
+        self.written.drain(..).map(|file| Committable::new(checkpoint, &file)).collect()
+    }
+
+    fn commit(&mut self, checkpoint: CheckpointId, due: &[Committable], cx: &mut SinkContext) {
+        self.begin(due, Some(checkpoint), cx);
+    }
+
+    fn recover(&mut self, restored: &[Committable], cx: &mut SinkContext) {
+        self.begin(restored, None, cx);
+    }
+}

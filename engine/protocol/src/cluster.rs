@@ -1,0 +1,555 @@
+//! Static configuration that every process of a cluster receives: addresses, topology and settings.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use smol_str::SmolStr;
+use stormglass_api::ids::{ServiceId, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::storage_engine::StorageEngine;
+use stormglass_api::topology::{Delivery, Topology};
+use stormglass_sim::node::{MachineId, NodeId};
+use stormglass_sim::settings::Settings;
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::{Rate, Size};
+
+use crate::cluster::control::Adaptive;
+use crate::cluster::control::Detector;
+use crate::cluster::control::RebalanceSettings;
+use crate::cluster::control::RestartStrategy;
+use crate::cluster::control::Scheduler;
+use crate::cluster::joins::TopicJoins;
+use crate::cluster::regions::FailoverRegions;
+use crate::cluster::wire::WireSettings;
+use crate::micro_batches::batch_table::TableKind;
+use crate::micro_batches::spouts::SpoutKind;
+use crate::model::checkpoint::{BarrierMode, InitialSavepoint};
+use crate::model::input_files::InputFiles;
+use crate::raft;
+
+pub mod control;
+pub mod joins;
+pub mod regions;
+pub mod wire;
+
+/// A cluster's members and settings. Immutable; shared by all processes.
+#[derive(Clone, Debug)]
+pub struct Cluster {
+    pub topology: Arc<Topology>,
+    /// Number of partitions of the input log.
+    pub partitions: u16,
+    /// All input records of the run.
+    pub input: InputLog,
+    /// The records of the topics that lie in finished files.
+    pub input_files: InputFiles,
+    /// Addresses of the coordinators, indexed by metadata replica number.
+    pub coordinators: Vec<NodeId>,
+    /// Addresses of the brokers; the first is also the name node of growing files.
+    pub brokers: Vec<NodeId>,
+    /// Addresses of the durable stores for checkpoints, indexed by store number.
+    pub stores: Vec<NodeId>,
+    /// Age at which Kafka deletes records of the input; `None` keeps them.
+    pub retention: Option<Span>,
+    /// Settings of the services to which sinks publish.
+    pub sink: ReceiverSettings,
+    /// Zone (data centre) of each machine; empty if there is only one.
+    pub zones: SortedMap<MachineId, u16>,
+    /// Addresses of the processes of each service of the topology.
+    pub services: Vec<Vec<NodeId>>,
+    /// Initial supervisors of the cluster; others may join later.
+    pub supervisors: Vec<NodeId>,
+    /// Number of worker processes per supervisor. They use the ports that follow the supervisor's.
+    pub slots: u16,
+    /// Replication of the metadata.
+    pub raft: RaftSettings,
+    /// Failure detection and restarts.
+    pub control: ControlSettings,
+    pub checkpoint: CheckpointSettings,
+    /// State backend and checkpointing of keyed state.
+    pub state: StateSettings,
+    /// Handling of checkpoint barriers in tasks.
+    pub barriers: BarrierMode,
+    /// Replication and transfer of files in the durable store.
+    pub store: StoreSettings,
+    /// Savepoint from which the job starts, if any.
+    pub origin: Option<Arc<InitialSavepoint>>,
+    /// Batching and flow control.
+    pub flow: FlowSettings,
+    /// Wire format of messages between workers.
+    pub wire: WireSettings,
+    /// Encryption key for messages between workers; a secret that all workers share.
+    pub wire_key: [u8; 32],
+    /// Recovery mechanism.
+    pub recovery: Recovery,
+    /// Restart strategy. With `None` the job always restarts immediately.
+    pub restart: Option<RestartStrategy>,
+    /// Sets of tasks that restart together.
+    pub regions: FailoverRegions,
+    /// Directory for the workers' files, ending in `/`. Topologies that share machines have
+    /// different directories; a single topology needs none.
+    pub directory: SmolStr,
+    /// The topics that join the job to others.
+    pub joins: TopicJoins,
+}
+
+/// Recovery mechanism. The mechanisms are interchangeable for the same topology.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Recovery {
+    /// Barriers, consistent snapshots and transactional sinks: exactly once.
+    Checkpoints,
+    /// Checkpoints, with sources that read only when a checkpoint begins: exactly once, unless the
+    /// settings let aggregating sinks count a batch twice.
+    MicroBatches(MicroBatchSettings),
+    /// Acking, and Storm's commit of stateful bolts through a checkpoint spout: at least once.
+    StatefulBolts(AckingSettings),
+    /// Acking alone: at least once, with state that is lost with its worker.
+    Acking(AckingSettings),
+    /// Offsets are committed before their records are emitted, and tuples are not tracked: at most
+    /// once.
+    AtMostOnce(AckingSettings),
+    /// Topics between tasks, changelogs of their states, and one transaction per task across both:
+    /// exactly once.
+    Changelog(ChangelogSettings),
+    /// Topics between tasks, with several active copies of each task: exactly once.
+    ActiveReplication(ReplicationSettings),
+    /// Acking, and sources that restart before their committed offsets, so that bolts rebuild the
+    /// state of that period: at least once.
+    Replay(AckingSettings, ReplaySettings),
+}
+
+/// Acking, for recovery = "acking", recovery = "stateful-bolts" and recovery = "replay".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct AckingSettings {
+    /// A record is replayed if its tuple tree is not complete after this time, or after twice
+    /// this time at the latest (Storm's `topology.message.timeout.secs`). With stateful bolts,
+    /// trees are acked when state is committed: this must be longer than the checkpoint
+    /// interval.
+    #[setting(default = Span::secs(30))]
+    pub message_timeout: Span,
+    /// Maximum number of records of one source task whose trees are not complete (Storm's
+    /// `topology.max.spout.pending`).
+    #[setting(default = 10_000)]
+    pub max_pending: u32,
+    /// Time between two offset commits of a source.
+    #[setting(default = Span::secs(1))]
+    pub commit_interval: Span,
+}
+
+/// Batches, for recovery = "micro-batches".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct MicroBatchSettings {
+    /// Contents of a batch that is replayed after a failure: the same records ("transactional") or
+    /// the records available by then ("opaque"). With "plain", its records are replayed in a new
+    /// batch.
+    #[setting(default = SpoutKind::Opaque)]
+    pub spout: SpoutKind,
+    /// Data that aggregating sinks store with the sum of each row: the batch that wrote it
+    /// ("transactional"), also the sum before that batch ("opaque"), or nothing ("plain").
+    #[setting(default = TableKind::Opaque)]
+    pub state: TableKind,
+}
+
+/// Changelogs, for recovery = "changelog".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ChangelogSettings {
+    /// Time between two commits of a task's results (Kafka Streams' `commit.interval.ms`, 100ms
+    /// with exactly-once).
+    #[setting(default = Span::millis(100))]
+    pub commit_interval: Span,
+    /// Number of other workers that follow the changelog of each task, so that they can take over
+    /// the task with its state (Kafka Streams' `num.standby.replicas`).
+    #[setting(default = 0)]
+    pub standby_replicas: u16,
+}
+
+/// Copies of tasks, for recovery = "active-replication".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ReplicationSettings {
+    /// Number of copies of each task, each on a different worker; at least 1 (VoltDB's k-factor
+    /// plus one).
+    #[setting(default = 2)]
+    pub copies: u16,
+}
+
+/// Rebuilding state from the input, for recovery = "replay".
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ReplaySettings {
+    /// Length of the input that sources replay after a failure, measured back from their committed
+    /// offset by the arrival times of records. State is rebuilt from this window only.
+    #[setting(default = Span::secs(10))]
+    pub window: Span,
+}
+
+impl Recovery {
+    /// Interval at which a task commits to topics, if tasks communicate through topics. With active
+    /// replication every batch is committed, so that all copies make the same transactions.
+    pub const fn commit_interval(&self) -> Option<Span> {
+        match self {
+            Recovery::Changelog(settings) => Some(settings.commit_interval),
+            Recovery::ActiveReplication(_) => Some(Span::ZERO),
+            _ => None,
+        }
+    }
+
+    /// Number of workers that have the state of each task.
+    pub const fn copies(&self) -> u16 {
+        match self {
+            Recovery::ActiveReplication(settings) => settings.copies,
+            Recovery::Changelog(settings) => 1 + settings.standby_replicas,
+            _ => 1,
+        }
+    }
+
+    /// Whether all copies of a task process input, instead of only one.
+    pub const fn is_active_replication(&self) -> bool {
+        matches!(self, Recovery::ActiveReplication(_))
+    }
+
+    /// The settings of micro-batches, if they are used.
+    pub const fn micro_batches(&self) -> Option<&MicroBatchSettings> {
+        match self {
+            Recovery::MicroBatches(settings) => Some(settings),
+            _ => None,
+        }
+    }
+
+    /// Whether a replayed batch has the same records.
+    pub fn repeats_batches(&self) -> bool {
+        self.micro_batches().is_some_and(|batches| batches.spout == SpoutKind::Transactional)
+    }
+
+    /// The settings of acking, if it is used.
+    pub const fn acking(&self) -> Option<&AckingSettings> {
+        match self {
+            Recovery::Checkpoints
+            | Recovery::MicroBatches(_)
+            | Recovery::Changelog(_)
+            | Recovery::ActiveReplication(_) => None,
+            Recovery::StatefulBolts(settings)
+            | Recovery::Acking(settings)
+            | Recovery::AtMostOnce(settings)
+            | Recovery::Replay(settings, _) => Some(settings),
+        }
+    }
+
+    /// Distance before their committed offsets at which sources restart.
+    pub const fn replay_window(&self) -> Span {
+        match self {
+            Recovery::Replay(_, replay) => replay.window,
+            _ => Span::ZERO,
+        }
+    }
+
+    /// Whether state is committed by the stateful-bolt protocol instead of by checkpoints.
+    pub const fn has_stateful_bolts(&self) -> bool {
+        matches!(self, Recovery::StatefulBolts(_))
+    }
+
+    /// Returns the delivery that a sink really uses. With acking, transactional sinks become plain,
+    /// because no checkpoint could commit their transactions.
+    pub const fn effective_delivery(&self, wanted: Delivery) -> Delivery {
+        if self.acking().is_some() && wanted.is_transactional() { Delivery::Plain } else { wanted }
+    }
+
+    /// Whether tasks on surviving workers keep their state in a new generation.
+    pub const fn keeps_tasks(&self) -> bool {
+        matches!(self, Recovery::Acking(_) | Recovery::AtMostOnce(_))
+            || self.commit_interval().is_some()
+    }
+
+    /// Whether a record counts as done before it is emitted.
+    pub const fn is_at_most_once(&self) -> bool {
+        matches!(self, Recovery::AtMostOnce(_))
+    }
+
+    /// Whether sources track the tuple trees of their records.
+    pub const fn tracks_tuples(&self) -> bool {
+        matches!(self, Recovery::StatefulBolts(_) | Recovery::Acking(_) | Recovery::Replay(..))
+    }
+}
+
+/// Failure detection and restarts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ControlSettings {
+    /// Interval between the heartbeats of workers and supervisors.
+    pub heartbeat_interval: Span,
+    /// Failure detector for workers.
+    pub detector: Detector,
+    /// Interval at which the coordinator checks for failures.
+    pub monitor_interval: Span,
+    /// Delay before a supervisor restarts a dead worker.
+    pub restart_delay: Span,
+    /// Maximum time that the coordinator waits for a worker to start or restart.
+    pub worker_start_timeout: Span,
+    /// Maximum time for a worker to deploy its tasks and restore their state.
+    pub deploy_timeout: Span,
+    /// Policy and cost of replacing a worker.
+    pub replacement: ReplacementSettings,
+    /// Policy for assigning tasks to workers.
+    pub scheduler: Scheduler,
+    /// Load measurement and rebalancing, used by [`Scheduler::Load`].
+    pub load: LoadSettings,
+}
+
+/// Policy and cost of replacing a lost worker.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct ReplacementSettings {
+    /// Number of spare workers, which have no tasks until others are lost.
+    pub spares: u16,
+    /// Number of failed heartbeat calls for which a disconnected worker keeps its slots. A new
+    /// generation may be assigned to those slots, and then fails.
+    pub heartbeat_failures: u16,
+    /// CPU time of a worker for each deployment.
+    pub deploy_cpu: Span,
+    /// Additional CPU time of a worker process for its first deployment.
+    pub first_deploy_cpu: Span,
+    /// Time for which restored tasks initialize, without blocking heartbeats.
+    pub init_time: Span,
+    /// Bytes of state that a task restores per second; `None` if restoring takes no CPU time.
+    pub restore_rate: Option<u64>,
+    /// Whether tasks stay where they are when lost workers return. Otherwise the job restarts to
+    /// spread them again.
+    pub tasks_stay: bool,
+}
+
+/// Settings of load-based rebalancing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LoadSettings {
+    /// Period over which load is measured.
+    pub window: Span,
+    /// Conditions under which tasks are moved.
+    pub rebalance: RebalanceSettings,
+}
+
+impl LoadSettings {
+    /// Measures over 5 s, and rebalances at most every 15 s if a worker has 1.3 times the mean load
+    /// and uses 5 % of a core.
+    pub const DEFAULT: LoadSettings = LoadSettings {
+        window: Span::secs(5),
+        rebalance: RebalanceSettings {
+            threshold_permille: 1_300,
+            busy_permille: 50,
+            cool_down: Span::secs(15),
+        },
+    };
+}
+
+/// Replication of the metadata among the coordinators.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RaftSettings {
+    pub protocol: raft::ReplicaSettings,
+    /// Number of applied log entries after which the log is compacted into a snapshot.
+    pub snapshot_after: u32,
+}
+
+/// Checkpoints.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct CheckpointSettings {
+    /// Time between the triggers of two checkpoints. With `adaptive`, the interval to start
+    /// with.
+    #[setting(default = Span::secs(2))]
+    pub interval: Span,
+    /// Adapts the interval to the failures and costs observed during the run. If absent, the
+    /// interval is fixed.
+    #[setting(default)]
+    pub adaptive: Option<Adaptive>,
+    /// A checkpoint that is not complete after this time is aborted.
+    #[setting(default = Span::secs(10))]
+    pub timeout: Span,
+    /// Minimum time between the end of a checkpoint and the next trigger.
+    #[setting(default = Span::ZERO)]
+    pub min_pause: Span,
+    /// Number of complete checkpoints that are kept, at least 1.
+    #[setting(default = 1)]
+    pub retained: u16,
+    /// Maximum number of checkpoints in progress at the same time, at least 1.
+    #[setting(default = 1)]
+    pub max_concurrent: u16,
+    /// Number of consecutive checkpoint failures that are tolerated before the job restarts. If
+    /// absent, there is no limit.
+    #[setting(default)]
+    pub tolerated_failures: Option<u32>,
+    /// Number of times that a task retries to write a file before it declines the checkpoint.
+    #[setting(default = 2)]
+    pub retries: u16,
+    /// Whether event time is part of checkpoints. In Flink it is not: watermarks are reset by a
+    /// restart, so a closed window can open again and emit a second result.
+    #[setting(default = true)]
+    pub event_time: bool,
+    /// Whether an unaligned barrier may interrupt a task that fires timers. Otherwise it waits
+    /// until all due timers have fired and their results are sent, as by default in Flink.
+    #[setting(default = false)]
+    pub interruptible_timers: bool,
+}
+
+/// State backend and checkpointing of keyed state.
+#[derive(Clone, Debug)]
+pub struct StateSettings {
+    pub backend: Backend,
+    /// Whether a checkpoint saves only the changes since the last completed one.
+    pub incremental: bool,
+    /// Maximum number of files in a chain of increments, all of which a restore must read.
+    pub max_files: u16,
+    /// Whether a task may restore from the disk of its machine.
+    pub local_recovery: bool,
+    /// Maximum number of keys that a task caches in memory when the rest is in the stores or on the
+    /// local disk. `None` means no limit.
+    pub cache: Option<u32>,
+    /// Maximum number of keys that a task requests from the stores concurrently.
+    pub in_flight: u32,
+}
+
+/// The durable store, which keeps checkpoints.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct StoreSettings {
+    /// Number of stores that keep a copy of each file, at least 1.
+    #[setting(default = 1)]
+    pub replication: u16,
+    /// Maximum size of one message when a file is transferred. A connection has at most 256KiB
+    /// in flight: with much larger packets the link is idle between them.
+    #[setting(default = Size(32 << 10))]
+    pub packet: Size,
+    /// Time after which an unreachable store counts as lost and its files are copied to other
+    /// stores. Also the interval at which the replicas on the other stores are verified.
+    #[setting(default = Span::secs(10))]
+    pub lost_after: Span,
+    /// Makes the store an object store like S3: a single service with whole objects, which are
+    /// uploaded in parts of the size `packet`. If absent, stores keep files as HDFS does.
+    #[setting(default)]
+    pub objects: Option<ObjectSettings>,
+}
+
+/// An object store.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ObjectSettings {
+    /// Time until a request takes effect, in addition to network and disk time.
+    #[setting(default = Span::millis(30))]
+    pub latency: Span,
+    /// Maximum request rate. Excess requests are refused (S3's `503 Slow Down`), and their senders
+    /// retry with a growing backoff.
+    #[setting(default = Rate::per_second(3_500))]
+    pub requests: Rate,
+    /// Time without a request after which an incomplete upload is removed.
+    #[setting(default = Span::secs(60))]
+    pub abandoned_after: Span,
+}
+
+/// The receiver, which accepts what sinks publish: a Kafka broker, unless it is a queue or a
+/// database.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct ReceiverSettings {
+    /// A transaction that is not committed this long after it began is discarded. 15min is the
+    /// most that a Kafka broker allows by default. Scenarios with long checkpoint intervals get
+    /// a longer default.
+    #[setting(default = Span::secs(900))]
+    pub transaction_timeout: Span,
+    /// CPU time to accept one record.
+    #[setting(default = Span::ZERO)]
+    pub service: Span,
+    /// A Kafka broker compacts its log when this much was written to it.
+    #[setting(default = Size(4 << 20))]
+    pub rewrite_after: Size,
+    /// Makes the receiver a queue broker like RabbitMQ. Sinks keep each message until the broker
+    /// has confirmed it, and publish it again if the connection was lost. If absent, a lost
+    /// connection makes the job restart.
+    #[setting(default)]
+    pub queue: Option<OutputQueueSettings>,
+    /// Whether the receiver is a relational database, in which each sink has a table.
+    /// Transactional sinks insert rows, which are committed in two phases and never time out.
+    /// Idempotent sinks write rows under their keys, and bolts can look them up.
+    #[setting(default = false)]
+    pub database: bool,
+}
+
+/// Batching and flow control between tasks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct FlowSettings {
+    /// A batch that is not full is sent after this time.
+    #[setting(default = Span::millis(100))]
+    pub flush: Span,
+    /// Number of tuples in a full batch.
+    #[setting(default = 100)]
+    pub batch: u32,
+    /// Maximum number of tuples in flight on a channel.
+    #[setting(default = 1_024)]
+    pub credits: u32,
+    /// A source that found no new records asks the broker again after this time.
+    #[setting(default = Span::millis(100))]
+    pub poll: Span,
+    /// Maximum number of records that a source fetches at once.
+    #[setting(default = 500)]
+    pub fetch: u32,
+}
+
+impl Cluster {
+    /// Number of stores that must be fenced before a generation may run. Every write pipeline of an
+    /// older generation then contains a store that rejects it, so none of its files becomes
+    /// durable.
+    pub fn fence_quorum(&self) -> usize {
+        self.stores.len() + 1 - usize::from(self.store.replication)
+    }
+
+    /// Returns the service that has the topics between tasks, if the recovery mechanism uses any.
+    /// It is that of the sinks, whose outputs are part of the tasks' transactions.
+    pub fn changelog_service(&self) -> Option<ServiceId> {
+        self.recovery.commit_interval()?;
+        let of_sinks = self.topology.sinks().find_map(|sink| sink.service);
+        of_sinks.or_else(|| self.topology.find_service("receiver"))
+    }
+
+    /// Returns the processes of each service that the coordinator fences.
+    pub fn fenced_services(&self) -> impl Iterator<Item = &[NodeId]> {
+        let all = self.topology.services().iter().zip(&self.services);
+        all.filter(|(service, _)| service.is_fenced).map(|(_, nodes)| &nodes[..])
+    }
+
+    /// Returns the zone of a process; 0 if there is only one.
+    pub fn zone_of(&self, node: NodeId) -> u16 {
+        self.zones.get(&node.machine).copied().unwrap_or(0)
+    }
+
+    /// Returns the index of `node` among the stores.
+    pub fn store_index(&self, node: NodeId) -> Option<u16> {
+        self.stores.iter().position(|store| *store == node).map(|at| at as u16)
+    }
+
+    /// All tasks, ascending.
+    pub fn tasks(&self) -> impl Iterator<Item = TaskId> + use<> {
+        (1..=self.topology.tasks()).map(TaskId)
+    }
+}
+
+/// A queue that sinks publish to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct OutputQueueSettings {
+    /// Whether the queue drops a message that is published again. A message is identified by the
+    /// tuple that produced it.
+    #[setting(default = false)]
+    pub remove_duplicates: bool,
+}
+
+/// State backend: the place where keyed state is stored in addition to the heap.
+#[derive(Clone, Debug)]
+pub enum Backend {
+    /// Heap only. A task's snapshot is sent with its checkpoint acknowledgement and kept in the
+    /// coordinators' memory. Limited to 5 MiB per task.
+    Memory,
+    /// Heap only. Snapshots are written to the durable store.
+    File,
+    /// A log on the local disk, to which every change is appended.
+    Log,
+    /// An embedded engine on the local disk. Changes are committed to it by the next checkpoint at
+    /// the latest, and the snapshot is built from the entries that the engine reads back.
+    Embedded(Arc<dyn StorageEngine>),
+    /// The durable store. A task caches some rows on the heap and fetches others when tuples arrive
+    /// for their keys.
+    Remote,
+}
+
+impl Backend {
+    /// Whether state is also stored on the local disk.
+    pub const fn is_local(&self) -> bool {
+        matches!(self, Backend::Log | Backend::Embedded(_))
+    }
+}

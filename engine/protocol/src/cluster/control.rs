@@ -1,0 +1,171 @@
+//! Settings of the coordinator's decisions: scheduling, failure detection, rebalancing, the
+//! checkpoint interval and restarts.
+
+use stormglass_sim::settings::Settings;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::{Names, Share};
+
+/// Strategy for placing executors on workers.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a scheduler", plural = "schedulers")]
+pub enum Scheduler {
+    /// Storm's `EvenScheduler`.
+    Even,
+    /// Storm's `DefaultScheduler`.
+    Default,
+    /// Places executors that exchange tuples on the same worker, or else on the same machine.
+    Local,
+    /// Places executors by measured load.
+    Load,
+    /// Flink's slot sharing: the tasks with the same index in all components share a worker.
+    SlotSharing,
+}
+
+/// Kind and parameters of a failure detector.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Detector {
+    /// Suspects a process after a fixed time without a heartbeat.
+    Fixed { timeout: Span },
+    /// Suspects a process when its silence is improbably long.
+    Phi {
+        /// Phi at which a process is suspected, in thousandths. Must exceed 301: half of all
+        /// intervals are longer than the mean, and `log10(2)` is 0.301.
+        threshold_milli: u32,
+        /// Number of intervals in the history; at least 2.
+        window: u16,
+        /// Lower bound of the standard deviation, which regular heartbeats would make zero.
+        min_deviation: Span,
+        /// Delay that is always tolerated, for garbage collection or congestion.
+        acceptable_pause: Span,
+        /// Initial estimate of the interval; should be the interval at which heartbeats are sent.
+        first_estimate: Span,
+    },
+}
+
+impl Detector {
+    /// Returns this detector, adjusted for processes that send heartbeats at the longer `interval`.
+    pub fn for_interval(&self, interval: Span) -> Detector {
+        match *self {
+            Detector::Fixed { timeout } => Detector::Fixed { timeout: timeout + interval },
+            Detector::Phi { threshold_milli, window, min_deviation, acceptable_pause, .. } => {
+                let first_estimate = interval;
+                Detector::Phi {
+                    threshold_milli,
+                    window,
+                    min_deviation,
+                    acceptable_pause,
+                    first_estimate,
+                }
+            }
+        }
+    }
+
+    /// Returns a message for the user if the parameters are invalid.
+    pub fn validation_error(&self) -> Option<&'static str> {
+        match *self {
+            Detector::Fixed { timeout } if timeout.is_zero() => {
+                Some("a timeout of zero suspects everybody at once")
+            }
+            Detector::Phi { threshold_milli: 0..=301, .. } => {
+                Some("a phi up to 0.301 suspects every process between two heartbeats")
+            }
+            Detector::Phi { window: 0 | 1, .. } => Some("a window needs at least 2 intervals"),
+            Detector::Phi { first_estimate: first, .. } if first.is_zero() => {
+                Some("the first interval must be longer than zero")
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Conditions under which uneven load triggers a new assignment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RebalanceSettings {
+    /// Load that the most loaded worker must exceed, in per mille of the mean. Below
+    /// the scheduler's `TRIGGER_PERMILLE` it moves
+    /// nothing.
+    pub threshold_permille: u32,
+    /// Minimum load of the most loaded worker, in per mille of a core. An idle cluster is not
+    /// rebalanced.
+    pub busy_permille: u32,
+    /// Minimum time since the last reassignment of any cause. Load while catching up is not
+    /// representative.
+    pub cool_down: Span,
+}
+
+/// Adaptation of the checkpoint interval to the failures and costs observed during the run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+pub struct Adaptive {
+    /// Shortest interval.
+    pub min: Span,
+    /// Longest interval.
+    pub max: Span,
+    /// Minimum relative change of the interval. Changes up to this share are ignored.
+    #[setting(default = Share::percent(10))]
+    pub hysteresis: Share,
+}
+
+/// A restart strategy of Flink: how often a failed job restarts, and after which delay. Set exactly
+/// one of these keys.
+#[derive(Clone, Copy, PartialEq, Debug, Settings)]
+pub enum RestartStrategy {
+    /// The job restarts a limited number of times, always after the same delay.
+    FixedDelay {
+        /// Maximum number of restarts. The next failure ends the job.
+        #[setting(default = 1)]
+        attempts: u32,
+        /// Time from a failure until the job restarts.
+        #[setting(default = Span::secs(1))]
+        delay: Span,
+    },
+    /// The delay grows with each failure, and is reset once the job has run without failures for a
+    /// while.
+    ExponentialDelay {
+        /// Delay after the first failure.
+        #[setting(default = Span::secs(1))]
+        initial_backoff: Span,
+        /// Longest delay.
+        #[setting(default = Span::secs(60))]
+        max_backoff: Span,
+        /// Factor by which the delay grows with each failure.
+        #[setting(default = 1.5)]
+        backoff_multiplier: f64,
+        /// Maximum random change of a delay, as a fraction of the delay: 0.1 is 10%.
+        #[setting(default = 0.1)]
+        jitter_factor: f64,
+        /// Time without a failure after a restart that resets the delay to its initial value.
+        #[setting(default = Span::secs(3_600))]
+        reset_backoff_threshold: Span,
+        /// Maximum number of restarts before the delay is reset. The next failure ends the job. If
+        /// absent, there is no limit.
+        #[setting(default)]
+        attempts_before_reset_backoff: Option<u32>,
+    },
+    /// The job restarts unless it fails too often.
+    FailureRate {
+        /// Number of failures in one interval that the job survives.
+        #[setting(default = 1)]
+        max_failures_per_interval: u32,
+        /// Length of the interval in which failures are counted.
+        #[setting(default = Span::secs(60))]
+        failure_rate_interval: Span,
+        /// Time from a failure until the job restarts.
+        #[setting(default = Span::secs(1))]
+        delay: Span,
+    },
+    /// The first failure ends the job.
+    #[setting(key = "none")]
+    NoRestart {},
+}
+
+impl RestartStrategy {
+    /// Returns the longest delay that this strategy can impose.
+    pub const fn longest_delay(&self) -> Span {
+        match *self {
+            RestartStrategy::FixedDelay { delay, .. }
+            | RestartStrategy::FailureRate { delay, .. } => delay,
+            RestartStrategy::ExponentialDelay { max_backoff, .. } => max_backoff,
+            RestartStrategy::NoRestart {} => Span::ZERO,
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! The client of a service inside a task.
+//!
+//! Each client owns its connections. A connection opens with the first message, again after a loss,
+//! and closes with the generation. The client decides whether a loss fails the job.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::node::{Lane, NodeId, TimerId};
+use stormglass_sim::time::Span;
+
+use crate::cluster::Cluster;
+use crate::host::Cx;
+use crate::message::Message;
+use crate::message::service::{ClientId, Envelope, MessageBody};
+use crate::services::link::Link;
+
+/// An input to a client.
+#[derive(Clone, Copy, Debug)]
+pub enum ClientEvent<'a> {
+    /// A message from a process of the service.
+    Reply { from: NodeId, message: &'a Envelope },
+    /// A connection was lost or refused. Its unanswered requests may or may not have arrived.
+    Disconnected { from: NodeId },
+    /// A timer with this token has fired.
+    Timer(u8),
+}
+
+/// Access of a task to one service.
+pub struct ServiceClient<'a, 'b> {
+    #[doc(hidden)]
+    pub id: ClientId,
+    #[doc(hidden)]
+    pub nodes: &'a [NodeId],
+    #[doc(hidden)]
+    pub cx: &'a mut Cx<'b>,
+    #[doc(hidden)]
+    pub cluster: &'a Arc<Cluster>,
+    #[doc(hidden)]
+    pub links: &'a mut ClientLinks,
+    #[doc(hidden)]
+    pub control: &'a mut Option<Link>,
+    /// Returns the worker's token for a timer of a client.
+    #[doc(hidden)]
+    pub timer_token: fn(ClientId, u8) -> u64,
+}
+
+/// The connections of a worker's clients in one generation.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct ClientLinks {
+    /// A lost connection is removed.
+    pub open: Vec<(ClientId, Link)>,
+    /// Clients that have failed the job.
+    pub failed: Vec<ClientId>,
+}
+
+impl<'a, 'b> ServiceClient<'a, 'b> {
+    pub fn id(&self) -> ClientId {
+        self.id
+    }
+
+    /// Addresses of the processes of the service.
+    pub fn nodes(&self) -> &'a [NodeId] {
+        self.nodes
+    }
+
+    pub fn cluster(&self) -> &'a Arc<Cluster> {
+        self.cluster
+    }
+
+    /// The worker's host: clocks, random numbers, planted bugs and observations.
+    pub fn host(&mut self) -> &mut Cx<'b> {
+        self.cx
+    }
+
+    /// Sends a request to the first process of the service, as [`ServiceClient::send_to`] does.
+    pub fn send(&mut self, body: impl MessageBody) {
+        self.send_to(self.nodes()[0], body);
+    }
+
+    /// Sends a request on the connection to `node`. Requests arrive in order, or are lost with the
+    /// connection.
+    pub fn send_to(&mut self, node: NodeId, body: impl MessageBody) {
+        if self.links.failed.contains(&self.id) {
+            return;
+        }
+        let (message, clients) = (self.request(body), &mut self.links.open);
+        let known = clients.iter().position(|(id, link)| *id == self.id && link.node == node);
+        let at = known.unwrap_or_else(|| {
+            clients.push((self.id, Link::connect(node, self.cx)));
+            clients.len() - 1
+        });
+        clients[at].1.send(message, self.cx);
+    }
+
+    /// Sends a request that may be lost, duplicated or reordered.
+    pub fn send_datagram(&mut self, node: NodeId, body: impl MessageBody) {
+        if !self.links.failed.contains(&self.id) {
+            let message = self.request(body);
+            self.cx.send(node, message);
+        }
+    }
+
+    fn request(&self, body: impl MessageBody) -> Message {
+        Message::Service(Arc::new(Envelope::new(self.id, Lane(0), body)))
+    }
+
+    /// Closes the connection to `node`. No further event of it arrives.
+    pub fn disconnect(&mut self, node: NodeId) {
+        self.close(|peer| peer == node);
+    }
+
+    pub fn close(&mut self, is_selected: impl Fn(NodeId) -> bool) {
+        self.links.open.retain_mut(|(id, link)| {
+            let closes = *id == self.id && is_selected(link.node);
+            if closes {
+                link.close(self.cx);
+            }
+            !closes
+        });
+    }
+
+    /// Sets a timer, which fires on the task's thread as [`ClientEvent::Timer`].
+    pub fn set_timer(&mut self, after: Span, token: u8) -> TimerId {
+        self.cx.set_timer(self.id.lane, after, (self.timer_token)(self.id, token))
+    }
+
+    /// Makes the coordinator start a new generation. From now on, the client sends nothing and
+    /// receives no event.
+    pub fn fail_job(&mut self) {
+        if self.links.failed.contains(&self.id) {
+            return;
+        }
+        self.links.failed.push(self.id);
+        self.close(|_| true);
+        let (generation, peer) = (self.id.generation, self.nodes()[0]);
+        if let Some(control) = self.control {
+            control.send(Message::FailureReport { generation, peer, task: None }, self.cx);
+        }
+    }
+}

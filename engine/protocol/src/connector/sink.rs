@@ -1,0 +1,288 @@
+//! Sinks: a writer, and for transactions a committer, as in Flink's Sink V2 (FLIP-191).
+//!
+//! No call waits. A sink sends requests, and reports their completion as [`SinkProgress`]. The
+//! task holds back its acknowledgement of a checkpoint or of tuples until then.
+//!
+//! | event | without transactions | with transactions |
+//! | --- | --- | --- |
+//! | the task starts | [`SinkWriter::open`] | [`SinkCommitter::recover`] |
+//! | tuples arrive | [`SinkWriter::write`] | [`SinkWriter::write`] |
+//! | a barrier arrives | [`SinkWriter::flush`] | [`SinkCommitter::prepare_commit`], `snapshot` |
+//! | a checkpoint completes | | [`SinkCommitter::commit`] |
+//!
+//! With acking there are no barriers: transactional sinks become plain, and each batch is flushed.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+use core::ops::{Deref, DerefMut};
+
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{CheckpointId, Generation};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{Component, Delivery, Topology};
+use stormglass_api::value::Value;
+
+use super::client::{ClientEvent, ServiceClient};
+use super::output::{OutputId, SinkRecord};
+use crate::message::service::MessageBody;
+use crate::message::{Data, Message};
+use crate::model::checkpoint::Barrier;
+
+/// The sink that a writer is created for.
+#[derive(Clone, Copy, Debug)]
+pub struct SinkSetup<'a> {
+    pub topology: &'a Topology,
+    pub component: &'a Component,
+    /// Delivery under the job's recovery mechanism.
+    pub delivery: Delivery,
+}
+
+impl SinkSetup<'_> {
+    /// Returns `writer` if the sink has one of the `supported` deliveries.
+    ///
+    /// # Errors
+    /// As [`SinkSetup::require`].
+    pub fn writer(
+        &self,
+        supported: &[Delivery],
+        writer: impl SinkWriter + 'static,
+    ) -> Result<Box<dyn SinkWriter>, String> {
+        self.require(supported)?;
+        Ok(Box::new(writer))
+    }
+
+    /// Checks that the sink has one of the `supported` deliveries.
+    ///
+    /// # Errors
+    /// A message that lists them.
+    pub fn require(&self, supported: &[Delivery]) -> Result<(), String> {
+        if supported.contains(&self.delivery) {
+            return Ok(());
+        }
+        let names: Vec<&str> = supported.iter().map(|delivery| delivery.name()).collect();
+        Err(format!("it takes {} sinks, and this one is {}", names.join(" or "), self.delivery))
+    }
+}
+
+/// Writes the records of one sink task in one generation.
+pub trait SinkWriter: SinkWriterClone + fmt::Debug + Send + Sync {
+    /// Prepares a sink without transactions, and then reports [`SinkProgress::Opened`].
+    fn open(&mut self, cx: &mut SinkContext) {
+        cx.report(SinkProgress::Opened);
+    }
+
+    /// Sends or buffers records.
+    fn write(&mut self, batch: &SinkBatch, cx: &mut SinkContext);
+
+    /// Makes all records so far durable, in a sink without transactions. Returns true if
+    /// [`SinkProgress::Flushed`] will follow, and false if nothing was written since the last call.
+    /// With acking, `checkpoint` only numbers the calls.
+    fn flush(&mut self, _checkpoint: CheckpointId, _cx: &mut SinkContext) -> bool {
+        false
+    }
+
+    /// Handles a reply, a lost connection or a timer. By default, a reply of the type
+    /// [`SinkProgress`] is reported, and a lost connection [fails](SinkContext::fail) the sink.
+    fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SinkContext) {
+        match event {
+            ClientEvent::Reply { message, .. } => {
+                message.body().into_iter().for_each(|progress| cx.report(*progress));
+            }
+            ClientEvent::Disconnected { .. } => cx.fail(),
+            ClientEvent::Timer(_) => {}
+        }
+    }
+
+    /// Returns the committer, which a transactional sink must have. Other sinks never use it.
+    fn committer(&mut self) -> Option<&mut dyn SinkCommitter> {
+        None
+    }
+}
+cloneable!(SinkWriter: SinkWriterClone);
+
+/// Commits the transactions of a sink task in two phases.
+pub trait SinkCommitter {
+    /// Ends the current transaction, and makes it durable but not visible. If there are
+    /// committables, [`SinkProgress::Flushed`] must follow.
+    fn prepare_commit(
+        &mut self,
+        checkpoint: CheckpointId,
+        cx: &mut SinkContext,
+    ) -> Vec<Committable>;
+
+    /// Returns the state to save in the checkpoint, for [`SinkCommitter::recover`]. `pending` has
+    /// all committables that are not known to be committed. If the state has an entry of the
+    /// current checkpoint, [`SinkProgress::Flushed`] must follow.
+    fn snapshot(&self, pending: &[Committable]) -> Vec<Committable> {
+        pending.to_vec()
+    }
+
+    /// Makes the committables up to a completed checkpoint visible, and then reports
+    /// [`SinkProgress::Committed`]. Must be idempotent: a committable is passed again until that
+    /// report, and after a restore.
+    fn commit(&mut self, checkpoint: CheckpointId, due: &[Committable], cx: &mut SinkContext);
+
+    /// Commits the state of the restored checkpoint, aborts all other transactions that older
+    /// generations of the task have left, and then reports [`SinkProgress::Opened`].
+    fn recover(&mut self, restored: &[Committable], cx: &mut SinkContext);
+}
+
+/// A prepared transaction, or other state that a sink saves in checkpoints.
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct Committable {
+    /// Checkpoint at which it was prepared.
+    pub checkpoint: CheckpointId,
+    bytes: Vec<u8>,
+}
+
+impl Committable {
+    pub fn new(checkpoint: CheckpointId, value: &impl Decode) -> Self {
+        Committable { checkpoint, bytes: value.encode() }
+    }
+
+    /// Returns the value that was passed to [`Committable::new`].
+    ///
+    /// # Panics
+    /// If it does not have the type `T`.
+    pub fn value<T: Decode>(&self) -> T {
+        T::decode(&self.bytes).expect("a committable is read with the type that it was made of")
+    }
+}
+
+/// The completion of a step. A service may send it as its reply.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+pub enum SinkProgress {
+    /// The sink is ready for records.
+    Opened,
+    /// The service has accepted this number of the [awaited](SinkContext::await_acceptance)
+    /// records.
+    Accepted(u32),
+    /// All records and committables up to this checkpoint are durable.
+    Flushed(CheckpointId),
+    /// All committables up to this checkpoint are visible.
+    Committed(CheckpointId),
+    /// A commit has failed for now. The task repeats it after 100 ms.
+    CommitRefused,
+}
+
+impl MessageBody for SinkProgress {}
+
+/// Consecutive records of a sink task. Cloning shares the tuples.
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct SinkBatch {
+    /// The tuples, as the task received them.
+    pub data: Arc<Data>,
+    /// Fingerprint of each record's key; empty if the sink has no keys.
+    pub keys: Vec<u64>,
+    pub generation: Generation,
+    /// First checkpoint that can cover the records.
+    pub checkpoint: CheckpointId,
+    /// Index of the first record among the task's outputs in this generation.
+    pub first_sequence: u32,
+    pub delivery: Delivery,
+    /// Whether the sink is idempotent, and the first field of the tuples is `change`.
+    pub has_changes: bool,
+}
+
+impl MessageBody for SinkBatch {
+    fn size(&self) -> u64 {
+        24 + SinkBatch::size(self)
+    }
+}
+
+impl SinkBatch {
+    /// Number of records.
+    pub fn len(&self) -> usize {
+        self.data.batch.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.data.batch.is_empty()
+    }
+
+    /// Size on the wire in bytes.
+    pub fn size(&self) -> u64 {
+        self.data.batch.size() + 8 * self.keys.len() as u64
+    }
+
+    pub fn ids(&self) -> impl Iterator<Item = OutputId> {
+        self.data.batch.heads().enumerate().map(|(at, (head, fingerprint))| OutputId {
+            task: self.data.to,
+            generation: self.generation,
+            checkpoint: self.checkpoint,
+            sequence: self.first_sequence + at as u32,
+            delivery: self.delivery,
+            key: self.keys.get(at).copied().unwrap_or(0),
+            root: head.root,
+            child: head.child,
+            fingerprint: *fingerprint,
+        })
+    }
+
+    /// Whether the record with these values deletes the row of its key: its `change` is `-D` or
+    /// `-U`. A service reports it as visible like any other, and need not keep it.
+    pub fn is_deletion(&self, values: &[Value]) -> bool {
+        let kind = || RowKind::named(values.first()?.as_str()?);
+        self.has_changes && kind().is_some_and(|kind| !kind.adds())
+    }
+
+    /// Copies the records.
+    pub fn records(&self) -> impl Iterator<Item = SinkRecord> {
+        let tuples = self.ids().zip(self.data.batch.iter());
+        tuples.map(|(id, (_, values))| SinkRecord { id, values: values.to_vec() })
+    }
+}
+
+/// Access of a sink to its service and its task. Timer token 255 belongs to the task.
+pub struct SinkContext<'a, 'b> {
+    #[doc(hidden)]
+    pub client: ServiceClient<'a, 'b>,
+    #[doc(hidden)]
+    pub barrier: Option<Barrier>,
+    /// Number of records awaited during this call.
+    #[doc(hidden)]
+    pub awaited: u32,
+    #[doc(hidden)]
+    pub has_failed: bool,
+}
+
+impl SinkContext<'_, '_> {
+    /// Reports the completion of a step to the task.
+    pub fn report(&mut self, progress: SinkProgress) {
+        let client = self.client.id();
+        self.client.host().post(client.lane, Message::service(client, progress));
+    }
+
+    /// Counts records as unacknowledged until [`SinkProgress::Accepted`]. With 4,000 of them, the
+    /// task takes no more input.
+    pub fn await_acceptance(&mut self, records: u32) {
+        self.awaited += records;
+    }
+
+    /// The barrier, during a flush or a preparation for a checkpoint.
+    pub fn barrier(&self) -> Option<Barrier> {
+        self.barrier
+    }
+
+    /// Fails the job. A sink that is not open yet starts again after 200 ms instead.
+    pub fn fail(&mut self) {
+        self.has_failed = true;
+    }
+}
+
+impl<'a, 'b> Deref for SinkContext<'a, 'b> {
+    type Target = ServiceClient<'a, 'b>;
+    fn deref(&self) -> &Self::Target {
+        &self.client
+    }
+}
+
+impl DerefMut for SinkContext<'_, '_> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.client
+    }
+}

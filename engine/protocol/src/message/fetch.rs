@@ -1,0 +1,58 @@
+//! Messages between sources and the log broker.
+
+use alloc::vec::Vec;
+
+use stormglass_api::codec::Encode;
+use stormglass_api::ids::{Generation, Partition, Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_sim::node::Lane;
+use stormglass_sim::time::Span;
+
+/// Maximum time that the broker holds a fetch for which it has no records. Four times the default
+/// of Kafka's `fetch.max.wait.ms`, so that idle sources cost little.
+pub const FETCH_WAIT: Span = Span::secs(2);
+
+/// A source's request for records.
+#[derive(Clone, Debug, Encode)]
+pub struct Fetch {
+    /// The source task.
+    pub task: TaskId,
+    pub generation: Generation,
+    /// Start offset for each partition; empty for a shared queue.
+    pub from: Vec<(Partition, u64)>,
+    /// Maximum number of records per partition.
+    pub limit: u32,
+    /// The thread of the source task.
+    pub lane: Lane,
+}
+
+/// The broker's reply to a [`Fetch`]: ranges of the log.
+#[derive(Clone, Debug)]
+pub struct Records {
+    /// The source task.
+    pub task: TaskId,
+    pub generation: Generation,
+    /// Log that the ranges refer to.
+    pub log: InputLog,
+    /// Partition, start offset and exclusive end offset of each range.
+    pub ranges: Vec<(Partition, u64, u64)>,
+    /// Requested records that are deleted: partition, requested offset, next existing offset.
+    pub trimmed: Vec<(Partition, u64, u64)>,
+    /// The thread of the source task.
+    pub lane: Lane,
+}
+
+impl Records {
+    /// Creates the reply to a fetch.
+    pub fn reply(fetch: &Fetch, log: &InputLog, ranges: Vec<(Partition, u64, u64)>) -> Self {
+        let Fetch { task, generation, lane, .. } = *fetch;
+        Records { task, generation, log: log.clone(), ranges, trimmed: Vec::new(), lane }
+    }
+
+    /// The records of all ranges.
+    pub fn roots(&self) -> impl Iterator<Item = Root> {
+        self.ranges
+            .iter()
+            .flat_map(|&(partition, from, to)| (from..to).map(move |at| Root::new(partition, at)))
+    }
+}

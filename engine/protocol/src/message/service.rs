@@ -1,0 +1,95 @@
+//! The one message of all connectors: an envelope around a request or a reply of any type.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::any::Any;
+use core::fmt;
+
+use stormglass_api::codec::{Encode, Sink};
+use stormglass_api::ids::{Generation, TaskId};
+use stormglass_sim::hash::Mixer;
+use stormglass_sim::node::Lane;
+
+/// A request or a reply of a connector. Its fields are part of the run's digest.
+pub trait MessageBody: Encode + Any + fmt::Debug + Send + Sync {
+    /// Size on the wire in bytes, without headers.
+    fn size(&self) -> u64 {
+        24
+    }
+}
+
+/// The client that sends a request. The reply names it again, and so reaches the task's thread.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]
+pub struct ClientId {
+    pub task: TaskId,
+    /// Generation of the task. A worker drops replies for any other generation.
+    pub generation: Generation,
+    /// Thread that handles replies.
+    pub lane: Lane,
+    /// Whether this is the task's client of its changelog, which has connections of its own.
+    pub is_changelog: bool,
+}
+
+impl ClientId {
+    /// The client in messages between services.
+    pub const SERVICE: ClientId =
+        ClientId { task: TaskId(0), generation: Generation(0), lane: Lane(0), is_changelog: false };
+}
+
+/// A [`MessageBody`] with the client that it comes from or goes to.
+pub struct Envelope {
+    pub client: ClientId,
+    /// Thread of the receiving process.
+    pub(super) lane: Lane,
+    body: Box<dyn AnyBody>,
+}
+
+/// The part of [`MessageBody`] that works behind a trait object.
+trait AnyBody: Any + fmt::Debug + Send + Sync {
+    fn wire_size(&self) -> u64;
+    fn fingerprint(&self) -> u64;
+    fn write(&self, out: &mut Vec<u8>);
+}
+
+impl<T: MessageBody> AnyBody for T {
+    fn wire_size(&self) -> u64 {
+        self.size()
+    }
+    fn fingerprint(&self) -> u64 {
+        let mut mixer = Mixer::new();
+        self.digest(&mut mixer);
+        mixer.finish64()
+    }
+    fn write(&self, out: &mut Vec<u8>) {
+        self.put(out);
+    }
+}
+
+impl Envelope {
+    pub fn new(client: ClientId, lane: Lane, body: impl MessageBody) -> Self {
+        Envelope { client, lane, body: Box::new(body) }
+    }
+
+    /// Returns the body if it has the type `T`.
+    pub fn body<T: MessageBody>(&self) -> Option<&T> {
+        (&*self.body as &dyn Any).downcast_ref()
+    }
+
+    pub(super) fn size(&self) -> u64 {
+        self.body.wire_size()
+    }
+}
+
+/// Shows the body, after which explanations name the message.
+impl fmt::Debug for Envelope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}, {:?}", self.body, self.client)
+    }
+}
+
+impl Encode for Envelope {
+    fn put(&self, to: &mut impl Sink) {
+        self.client.put(to);
+        to.bulk(|| self.body.fingerprint(), |out| self.body.write(out));
+    }
+}

@@ -1,0 +1,138 @@
+//! Messages between tasks and the topics that connect them, for `recovery = "changelog"`.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::ids::{ComponentId, TaskId};
+use stormglass_sim::node::NodeId;
+
+use super::Data;
+use super::service::MessageBody;
+use crate::model::sink_output::TransactionRecords;
+use crate::model::snapshot::Snapshot;
+
+/// A task's results for some inputs. All of them become durable and visible atomically.
+#[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct TaskTransaction {
+    pub task: TaskId,
+    pub component: ComponentId,
+    /// Number of earlier transactions of the task, over all incarnations.
+    pub number: u64,
+    /// Incarnation of the task that made the transaction.
+    pub incarnation: TaskIncarnation,
+    /// Input consumed so far.
+    pub inbox_offset: InboxOffset,
+    /// Batches emitted to other tasks, in order.
+    pub emitted: Vec<Arc<Data>>,
+    /// Output to publish, if the task is a sink.
+    pub records: TransactionRecords,
+    /// Incremental snapshot of the changed state. Counts with its actual size: if one key stands
+    /// for many, only one of them has changed.
+    pub changes: Snapshot,
+    /// Logical size in bytes of each key during a restore, if it differs from the actual size.
+    pub key_weight: Option<u64>,
+}
+
+/// An incarnation of a task, which begins when the task receives its state.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
+pub struct TaskIncarnation {
+    /// Worker that runs the task; `None` for a copy that repeats the work of other copies.
+    pub node: Option<NodeId>,
+    /// Number of transactions that the task had committed when the incarnation began.
+    pub first_transaction: u64,
+}
+
+impl TaskIncarnation {
+    /// Whether this incarnation may continue a log of `transactions` transactions, of which `last`
+    /// wrote the last one.
+    pub fn can_continue(self, transactions: u64, last: TaskIncarnation) -> bool {
+        self.node.is_none() || self == last || self.first_transaction == transactions
+    }
+}
+
+/// Batches and tuples that a task has consumed from its inbox, over all incarnations.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
+pub struct InboxOffset {
+    pub batches: u64,
+    pub tuples: u64,
+}
+
+/// Position of the state that a task retains when it continues in a new generation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
+pub struct RetainedTaskState {
+    pub incarnation: TaskIncarnation,
+    /// Number of transactions that the state reflects.
+    pub transactions: u64,
+    /// Number of the next inbox batch that the task needs.
+    pub next_batch: u64,
+}
+
+/// A task's request to the broker that has its topics.
+#[derive(Clone, Debug, Encode)]
+pub enum ChangelogRequest {
+    /// Commits the task's next transaction.
+    Commit(Arc<TaskTransaction>),
+    Subscribe {
+        /// State that the task retains from an earlier generation, if any.
+        retained: Option<RetainedTaskState>,
+        /// Whether this is a standby replica, which only follows the active task's changelog.
+        standby: bool,
+        /// Whether the task's state is also on its machine's disk.
+        local: bool,
+    },
+    /// Acknowledges a chunk of the task's state, so that the next one is sent.
+    ChunkReceived,
+}
+
+impl MessageBody for ChangelogRequest {
+    fn size(&self) -> u64 {
+        24 + if let ChangelogRequest::Commit(transaction) = self { transaction.size() } else { 0 }
+    }
+}
+
+impl MessageBody for TopicRead {
+    fn size(&self) -> u64 {
+        let missed = self.missed.iter().map(|update| update.changes.changed_size());
+        let batches = self.batches.iter().map(|data| data.batch.size());
+        24 + self.chunk_size + missed.chain(batches).sum::<u64>()
+    }
+}
+
+/// Data that a task reads from its topics: inbox batches, and the state that precedes them.
+#[derive(Debug, Encode)]
+pub struct TopicRead {
+    /// Number of the task's durable transactions.
+    pub durable: u64,
+    /// Bytes of state that this message transfers. A large state is sent in chunks, and only the
+    /// last one carries `state`.
+    pub chunk_size: u64,
+    /// State to start from; `None` if the task already has the right state, or more chunks follow.
+    pub state: Option<Arc<TopicState>>,
+    /// Transactions of other incarnations that the task's state does not reflect yet, in order.
+    pub missed: Vec<Arc<TaskTransaction>>,
+    /// Number of the first batch in `batches`.
+    pub first_batch: u64,
+    /// Inbox batches, in order.
+    pub batches: Vec<Arc<Data>>,
+}
+
+/// Maximum bytes of state per message, so that a large state does not delay other messages.
+pub const STATE_CHUNK_SIZE: u64 = 256 << 10;
+
+/// A task's state after its last transaction.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Encode, Decode)]
+pub struct TopicState {
+    /// Input consumed so far.
+    pub inbox_offset: InboxOffset,
+    /// Full state; empty before the first transaction.
+    pub snapshot: Snapshot,
+}
+
+impl TaskTransaction {
+    /// Size on the wire in bytes.
+    pub fn size(&self) -> u64 {
+        let emitted: u64 = self.emitted.iter().map(|data| data.batch.size()).sum();
+        emitted + self.records.value_bytes + self.changes.changed_size()
+    }
+}

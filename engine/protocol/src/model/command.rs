@@ -1,0 +1,219 @@
+//! Commands that change the coordinators' metadata.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_api::codec::{Decode, Encode, Reader, Sink};
+use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
+use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::time::{Instant, Span};
+
+use crate::model::checkpoint::CompletedCheckpoint;
+use crate::model::files::{FileId, Replicas, SnapshotHandle};
+use crate::model::state_transaction::TxState;
+use crate::observation::RegisterOp;
+
+/// Requested numbers of workers and executors. Operators change the goal, and schedulers follow it.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct PlacementGoal {
+    /// Incremented on every change of the goal or of the cluster's members.
+    pub version: u32,
+    /// Number of workers to use; `None` for all but the spares.
+    pub workers: Option<u16>,
+    /// Number of executors by component. Other components have one executor per task.
+    pub executors: SortedMap<ComponentId, u16>,
+}
+
+/// A change of the metadata.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Command {
+    /// Starts a generation. Refused unless it directly follows the current one.
+    Grant {
+        /// The new generation.
+        generation: Generation,
+        /// Version of the goal that the assignment was made for.
+        goal_version: u32,
+        /// Outcome of the previous generation.
+        ended: GenerationEnd,
+        /// The workers, with their incarnations.
+        workers: Vec<(NodeId, u32)>,
+        /// The worker of each task.
+        tasks: Vec<NodeId>,
+        /// The executor of each task.
+        executors: Vec<TaskId>,
+    },
+    /// Reserves the next checkpoint id. Refused unless the generation is current.
+    Reserve {
+        /// The generation that will take the checkpoint.
+        generation: Generation,
+    },
+    /// Completes a checkpoint. Refused unless its generation is current and it is newer than every
+    /// completed one.
+    Complete(CompletedCheckpoint),
+    /// Ends the job with a savepoint. Refused unless the savepoint is the latest and the generation
+    /// is current.
+    Stop { generation: Generation, checkpoint: CheckpointId },
+    /// Moves the checkpoint spout to a new state. Refused unless the generation is current and the
+    /// transition is valid.
+    Step {
+        /// The generation whose tasks did the step.
+        generation: Generation,
+        /// New state of the checkpoint spout.
+        to: TxState,
+        /// Snapshots of all tasks, if they have just prepared their state.
+        parts: Vec<Arc<SnapshotHandle>>,
+    },
+    /// Adds a supervisor, so that its workers may be used.
+    Join { supervisor: NodeId },
+    /// Removes a supervisor, so that its workers are no longer used.
+    Leave { supervisor: NodeId },
+    /// Redistributes the topology (Storm's `rebalance`).
+    Rebalance {
+        /// Number of workers to use; `None` keeps the current setting.
+        workers: Option<u16>,
+        /// New number of executors for some components.
+        executors: Vec<(ComponentId, u16)>,
+    },
+    /// Records the stores that now hold a file. Refused if no retained checkpoint or savepoint
+    /// needs the file.
+    SetReplicas { id: FileId, stores: Replicas },
+    /// Marks a checkpoint unreadable, so that the previous one is restored from now on. Refused
+    /// unless the checkpoint is the latest and the reporting generation is current. The only
+    /// remaining checkpoint is not dropped: see `Metadata::is_state_lost`.
+    MarkUnreadable {
+        checkpoint: CheckpointId,
+        /// Generation that could not restore the checkpoint.
+        generation: Generation,
+    },
+    /// A client's operation on a register.
+    Update { key: u16, call: RegisterOp },
+    /// Records the failure of the current generation. Refused if the generation is not current or
+    /// has already failed, or if the job has ended.
+    Fail {
+        /// Outcome of the failed generation.
+        ended: GenerationEnd,
+        /// Failure history, including this failure.
+        failures: JobFailures,
+    },
+    /// Resumes the sources, or pauses them at their current offsets (Storm's `activate` and
+    /// `deactivate`).
+    Activate {
+        /// Whether the sources read.
+        active: bool,
+    },
+    /// Ends the topology for good, without a savepoint.
+    Kill,
+    /// Changes the leadership of a partition of the brokers, if it is still `expected`. The answer
+    /// is the leadership afterwards (Kafka's `AlterPartition`).
+    AlterPartition {
+        partition: Partition,
+        /// `None` for a partition that has never had a leader.
+        expected: Option<LeaderAndIsr>,
+        new: LeaderAndIsr,
+    },
+}
+
+/// Leadership of a partition of the brokers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct LeaderAndIsr {
+    /// Leader epoch, which increases with each election.
+    pub epoch: u32,
+    /// Index of the leading broker.
+    pub leader: u16,
+    /// In-sync replicas, one bit per broker.
+    pub in_sync: u16,
+}
+
+impl LeaderAndIsr {
+    /// Returns the encoding, which fits into an [`Answer`].
+    pub fn to_answer(self) -> u64 {
+        u64::decode(&self.encode()).expect("the fields have eight bytes")
+    }
+
+    pub fn from_answer(answer: u64) -> Self {
+        LeaderAndIsr::decode(&answer.encode()).expect("the fields have eight bytes")
+    }
+
+    pub const fn is_in_sync(self, broker: usize) -> bool {
+        self.in_sync >> broker & 1 == 1
+    }
+}
+
+/// Outcome of a generation, for the failure statistics.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
+pub struct GenerationEnd {
+    /// Whether the generation ran and then ended because of a failure.
+    pub failed: bool,
+    /// Running time of the generation that was not yet recorded in the metadata.
+    pub running_time: Span,
+}
+
+/// A command with the client and sequence number that make it idempotent.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Request {
+    pub client: NodeId,
+    /// Increases with each request of the client, also across restarts.
+    pub sequence: u64,
+    pub command: Command,
+}
+
+/// Replicated state of the checkpoint spout.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct TransactionProgress {
+    pub state: TxState,
+    /// Checkpoint id under which the latest transaction is or was prepared.
+    pub version: CheckpointId,
+}
+
+impl Default for TransactionProgress {
+    fn default() -> Self {
+        TransactionProgress { state: TxState::INITIAL, version: CheckpointId(0) }
+    }
+}
+
+/// Result that a client receives: the new value, id, generation or version; `None` if the request
+/// was refused.
+pub type Answer = Option<u64>;
+
+/// Identifies one request of one client.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ClientRequestId {
+    pub client: NodeId,
+    /// Sequence number of the request. The high half holds the client's incarnation.
+    pub sequence: u64,
+}
+
+/// Failure history of the job, as stored in the metadata.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub struct JobFailures {
+    /// The generation that failed last; 0 if none has.
+    pub generation: Generation,
+    /// Delay between that failure and the restart; `None` if the job has failed for good.
+    pub delay: Option<Span>,
+    /// Number of failures in total or, with exponential delay, since the last backoff reset.
+    pub count: u32,
+    /// Times of the failures that the strategy still needs. Always includes the last failure.
+    pub times: Vec<Instant>,
+}
+
+/// An empty history takes no bytes, so this must be the last field of the metadata.
+impl Encode for JobFailures {
+    fn put(&self, to: &mut impl Sink) {
+        if self.generation > Generation(0) {
+            (self.generation, self.delay, self.count).put(to);
+            self.times.put(to);
+        }
+    }
+}
+
+impl Decode for JobFailures {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        if reader.0.is_empty() {
+            return Some(JobFailures::default());
+        }
+        let (generation, delay) = Decode::take(reader)?;
+        let (counted, times) = Decode::take(reader)?;
+        Some(JobFailures { generation, delay, count: counted, times })
+    }
+}

@@ -1,0 +1,43 @@
+//! Reports for checkers that do not fit into an [`Observation`](super::Observation).
+
+use stormglass_api::component::ComponentError;
+use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
+use stormglass_api::time::LateTuple;
+
+use crate::message::service::ClientId;
+
+/// A report with a text or a row. Details are not part of a run's digest.
+#[derive(Clone, Debug)]
+pub enum Detail {
+    /// The error of a spout or bolt. `TaskFailed` follows.
+    Error {
+        task: TaskId,
+        /// Whether the error occurred in a timer instead of on a record or tuple.
+        in_callback: bool,
+        error: ComponentError,
+    },
+    /// User code of a task has panicked, which ends the run.
+    Panicked { task: TaskId },
+    /// A bolt received a tuple that is behind its watermark.
+    Late {
+        /// The task of the bolt.
+        task: TaskId,
+        /// The input that was executed, and the number of earlier reports about that input.
+        execution: (Root, Child, u32),
+        tuple: LateTuple,
+    },
+    /// A node of the distributed table adds a number to a counter.
+    Increment {
+        /// The client, its request, and the number of earlier attempts. All three are unchanged in
+        /// a duplicate made by the network.
+        request: (ClientId, u32, u32),
+        /// Incarnation of the node.
+        incarnation: u32,
+        /// Sink that writes the counter.
+        table: ComponentId,
+        /// Fingerprint of the counter's key.
+        key: u64,
+        /// Amount to add.
+        number: i64,
+    },
+}

@@ -1,0 +1,132 @@
+//! A value that a service stores in one small file, which is [replaced](super::atomic_replace) as a
+//! whole.
+
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_sim::node::{DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane};
+use stormglass_sim::payload::Payload;
+
+use super::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
+use crate::host::Cx;
+use crate::model::frame::{FrameEncoder, read_frame};
+
+const MAIN: Lane = Lane(0);
+
+/// A value stored in a file.
+#[derive(Clone, Debug)]
+pub struct DurableValue<T> {
+    file: FileName,
+    /// Name of the temporary file during a write.
+    temp_file: FileName,
+    value: T,
+    /// Pending read of the file at startup.
+    reading: Option<DiskTicket>,
+    /// Value read at startup, while the directory is being synced.
+    loaded: Option<(DiskTicket, T)>,
+    writing: Option<(FileReplacement, T)>,
+}
+
+/// Error after which the durable value is unknown until the file is read again.
+#[derive(Debug)]
+pub struct UnknownDiskState;
+
+impl<T: Encode + Decode + Default> DurableValue<T> {
+    /// Creates a value stored in `file`. Call [`DurableValue::start`] before anything else.
+    pub fn new(file: &str, new: &str) -> Self {
+        DurableValue {
+            file: FileName::from(file),
+            temp_file: FileName::from(new),
+            value: T::default(),
+            reading: None,
+            loaded: None,
+            writing: None,
+        }
+    }
+
+    /// Starts loading the file.
+    pub fn start(&mut self, cx: &mut Cx) {
+        assert!(self.is_ready() && !self.is_writing(), "a value is loaded once, before any write");
+        self.reading = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
+    }
+
+    /// Whether the file is loaded and durable.
+    pub const fn is_ready(&self) -> bool {
+        self.reading.is_none() && self.loaded.is_none()
+    }
+
+    pub const fn is_writing(&self) -> bool {
+        self.writing.is_some()
+    }
+
+    pub const fn get(&self) -> &T {
+        &self.value
+    }
+
+    /// Returns the value that is being written, or else the durable one.
+    pub fn newest(&self) -> &T {
+        self.writing.as_ref().map_or(&self.value, |(_, value)| value)
+    }
+
+    /// Starts writing a new value. Only one write may be in progress.
+    pub fn write(&mut self, value: T, cx: &mut Cx) {
+        assert!(self.is_ready(), "a value is loaded before it is replaced");
+        assert!(!self.is_writing(), "one write is in progress at a time");
+        let disk = |op| cx.disk(MAIN, op);
+        let (new, file) = (self.temp_file.clone(), self.file.clone());
+        let file =
+            FileReplacement::begin(new, file, encode(&value), ReplacementCheck::Synced, disk);
+        self.writing = Some((file, value));
+    }
+
+    /// Handles a completed disk operation. Returns the previous value if a new one has become
+    /// durable.
+    ///
+    /// # Errors
+    /// If the operation failed or the file is corrupt; the process must restart.
+    pub fn on_disk(
+        &mut self,
+        ticket: DiskTicket,
+        result: Result<&DiskReply, &DiskError>,
+        cx: &mut Cx,
+    ) -> Result<Option<T>, UnknownDiskState> {
+        if self.reading.take_if(|awaited| *awaited == ticket).is_some() {
+            match result {
+                Ok(DiskReply::Data(data)) => {
+                    let found = decode(data.bytes()).ok_or(UnknownDiskState)?;
+                    // An earlier incarnation may have crashed before the file's name was durable.
+                    self.loaded = Some((cx.disk(MAIN, DiskOp::SyncDir), found));
+                }
+                Err(DiskError::NotFound) => {}
+                _ => return Err(UnknownDiskState),
+            }
+            return Ok(None);
+        }
+        if result.is_err() {
+            return Err(UnknownDiskState);
+        }
+        if let Some((_, found)) = self.loaded.take_if(|(awaited, _)| *awaited == ticket) {
+            return Ok(Some(core::mem::replace(&mut self.value, found)));
+        }
+        let Some((mut file, value)) = self.writing.take() else { return Ok(None) };
+        match file.on_disk(ticket, result, |op| cx.disk(MAIN, op)) {
+            ReplacementProgress::Pending => self.writing = Some((file, value)),
+            ReplacementProgress::Failed => return Err(UnknownDiskState),
+            ReplacementProgress::Done => {
+                return Ok(Some(core::mem::replace(&mut self.value, value)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Encodes a value as one frame.
+fn encode(value: &impl Encode) -> Payload {
+    Payload::new(FrameEncoder::default().next_frame(0, |out| value.put(out)))
+}
+
+fn decode<T: Decode>(bytes: &[u8]) -> Option<T> {
+    let (_, body, end) = read_frame(0, bytes, 0)?;
+    T::decode(body).filter(|_| end == bytes.len())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,178 @@
+//! An append-only file of entries, which a process reads again after a crash.
+//!
+//! A frame holds the entries of one sync, and has its number in place of an offset. A torn frame
+//! stays in the file, and the next one gets the same number. A missing number therefore means that
+//! a durable frame is damaged, and the process stays down.
+//! A process compacts the file by [replacing](super::atomic_replace) it.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use stormglass_api::codec::{Decode, Encode};
+use stormglass_sim::node::{DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane};
+use stormglass_sim::payload::Payload;
+
+use super::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
+use super::durable_value::UnknownDiskState;
+use super::read_retry::{RereadResult, SuspectRead};
+use crate::host::Cx;
+use crate::model::frame::{FrameEncoder, read_frame};
+use crate::probes::Probe;
+
+const MAIN: Lane = Lane(0);
+
+#[derive(Clone, Debug)]
+pub struct Journal {
+    file: FileName,
+    /// Number of frames in the file; `None` until it is loaded.
+    frames: Option<u64>,
+    /// Contents of the file that look damaged, while they are read again.
+    suspect: Option<SuspectRead>,
+    syncing: Option<DiskTicket>,
+    replacement: Option<FileReplacement>,
+    /// Size in bytes of the last replacement.
+    rewritten_size: u64,
+}
+
+/// Result of a disk operation on a journal with entries of the type `E`.
+pub enum JournalEvent<E> {
+    Nothing,
+    /// The entries of each frame.
+    Loaded(Vec<Vec<E>>),
+    /// The last write is durable.
+    Synced,
+}
+
+impl Journal {
+    pub fn new(file: &str) -> Self {
+        Journal {
+            file: file.into(),
+            frames: None,
+            suspect: None,
+            syncing: None,
+            replacement: None,
+            rewritten_size: 0,
+        }
+    }
+
+    /// Starts loading the file, and creates it if there is none.
+    pub fn start(&self, cx: &mut Cx) {
+        // An earlier process may have crashed before its sync.
+        cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data: Payload::empty() });
+        cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() });
+        cx.disk(MAIN, DiskOp::SyncDir);
+        cx.disk(MAIN, DiskOp::Read { file: self.file.clone() });
+    }
+
+    /// Whether the file is loaded.
+    pub const fn is_ready(&self) -> bool {
+        self.frames.is_some()
+    }
+
+    pub const fn is_syncing(&self) -> bool {
+        self.syncing.is_some() || self.is_rewriting()
+    }
+
+    pub const fn is_rewriting(&self) -> bool {
+        self.replacement.is_some()
+    }
+
+    pub const fn rewritten_size(&self) -> u64 {
+        self.rewritten_size
+    }
+
+    /// Like [`Journal::write`], but the entries replace all earlier ones. The new file is read back
+    /// first, because the old one is the only copy.
+    pub fn rewrite<E: Encode>(&mut self, entries: &[E], extra_bytes: u64, cx: &mut Cx) {
+        assert!(!self.is_syncing(), "one frame is synced at a time");
+        let frame = |offset, entries: &[E]| {
+            FrameEncoder { file: 0, offset }.next_frame(0, |out| entries.put(out))
+        };
+        // An empty frame follows, because corruption of the last frame looks like a torn write.
+        let bytes = [frame(0, entries), frame(1, &[])].concat();
+        (self.frames, self.rewritten_size) = (Some(2), bytes.len() as u64 + extra_bytes);
+        let data = Payload::with_size(bytes, self.rewritten_size);
+        let (new, file) = (format!("{}.new", self.file).as_str().into(), self.file.clone());
+        let check = ReplacementCheck::ReadBack;
+        self.replacement =
+            Some(FileReplacement::begin(new, file, data, check, |op| cx.disk(MAIN, op)));
+    }
+
+    /// Appends entries as one frame, and syncs it. The disk is charged for `extra_bytes` that the
+    /// entries stand for.
+    pub fn write<E: Encode>(&mut self, entries: &[E], extra_bytes: u64, cx: &mut Cx) {
+        assert!(!self.is_syncing(), "one frame is synced at a time");
+        let frames = self.frames.as_mut().expect("the file is loaded before it grows");
+        let bytes = FrameEncoder { file: 0, offset: *frames }.next_frame(0, |out| entries.put(out));
+        *frames += 1;
+        let size = bytes.len() as u64 + extra_bytes;
+        let data = Payload::with_size(bytes, size);
+        cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data });
+        self.syncing = Some(cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() }));
+    }
+
+    /// Handles a completed disk operation. The process must have no other file.
+    ///
+    /// # Errors
+    /// If the operation failed or the file is corrupt; the process must restart.
+    pub fn on_disk<E: Decode>(
+        &mut self,
+        ticket: DiskTicket,
+        result: Result<&DiskReply, &DiskError>,
+        cx: &mut Cx,
+    ) -> Result<JournalEvent<E>, UnknownDiskState> {
+        if let Some(replacement) = &mut self.replacement {
+            return match replacement.on_disk(ticket, result, |op| cx.disk(MAIN, op)) {
+                ReplacementProgress::Pending => Ok(JournalEvent::Nothing),
+                ReplacementProgress::Failed => Err(UnknownDiskState),
+                ReplacementProgress::Done => {
+                    self.replacement = None;
+                    cx.probe(Probe::LogRewritten);
+                    Ok(JournalEvent::Synced)
+                }
+            };
+        }
+        let DiskReply::Data(file) = result.map_err(|_| UnknownDiskState)? else {
+            let synced = self.syncing.take_if(|sync| *sync == ticket);
+            return Ok(synced.map_or(JournalEvent::Nothing, |_| JournalEvent::Synced));
+        };
+        let (frames, is_clean) = split_frames(file.bytes());
+        if !is_clean {
+            match SuspectRead::check(self.suspect.take(), file) {
+                RereadResult::Retry(suspect) => {
+                    self.suspect = Some(suspect);
+                    cx.disk(MAIN, DiskOp::Read { file: self.file.clone() });
+                    return Ok(JournalEvent::Nothing);
+                }
+                RereadResult::Differs => return Err(UnknownDiskState),
+                RereadResult::Confirmed => {}
+            }
+        }
+        let decode = |(expected, (number, body)): (u64, &(u64, &[u8]))| {
+            Vec::<E>::decode(body).filter(|_| *number == expected)
+        };
+        let Some(frames) = (0..).zip(&frames).map(decode).collect::<Option<Vec<_>>>() else {
+            cx.probe(Probe::LogRotten);
+            return Err(UnknownDiskState);
+        };
+        (self.frames, self.suspect) = (Some(frames.len() as u64), None);
+        Ok(JournalEvent::Loaded(frames))
+    }
+}
+
+/// Returns the intact frames with their numbers, and whether the file consists of exactly the
+/// frames from 0 on.
+fn split_frames(bytes: &[u8]) -> (Vec<(u64, &[u8])>, bool) {
+    let (mut frames, mut at, mut is_clean) = (Vec::new(), 0, true);
+    while at < bytes.len() {
+        match read_frame(0, bytes, at) {
+            Some((number, body, end)) => {
+                is_clean &= number == frames.len() as u64;
+                frames.push((number, body));
+                at = end;
+            }
+            None => (at, is_clean) = (at + 1, false),
+        }
+    }
+    (frames, is_clean)
+}

@@ -1,0 +1,262 @@
+//! The client of the durable store: connections to all stores, and uploads through a [`pipeline`].
+//!
+//! Requests that an object store throttles are resent with exponential backoff and jitter.
+
+use alloc::vec::Vec;
+
+use stormglass_api::ids::Generation;
+use stormglass_sim::node::{ConnId, Lane};
+use stormglass_sim::payload::Payload;
+use stormglass_sim::time::Span;
+
+use crate::cluster::{Cluster, StoreSettings};
+use crate::host::Cx;
+use crate::message::Message;
+use crate::message::lookup::Lookup;
+use crate::message::store::Get;
+use crate::model::files::{FileId, FileRef, Replicas};
+use crate::services::link::Link;
+use crate::store_client::pipeline::{Upload, preferred_stores};
+
+#[doc(hidden)]
+pub mod bugs;
+pub mod pipeline;
+
+/// Minimum delay in milliseconds before a throttled request is resent. Doubles with each round.
+const BACKOFF_MS: u64 = 100;
+const MAX_BACKOFF_DOUBLINGS: u32 = 5;
+
+/// State of an upload after a store's reply.
+pub enum UploadStatus {
+    Durable,
+    /// The upload continues, is being retried, or is no longer needed.
+    Pending,
+    /// All retries are exhausted.
+    Failed,
+}
+
+/// Connections to the stores, by index, and the uploads in progress.
+#[derive(Clone, Debug)]
+pub struct Stores {
+    pub links: Vec<Link>,
+    settings: StoreSettings,
+    /// Number of retries of a write that failed on every store.
+    retries: u16,
+    uploads: Vec<Upload>,
+    /// Requests that an object store throttled.
+    throttled: Vec<Message>,
+    /// Number of consecutive rounds of throttling.
+    backoff_rounds: u32,
+}
+
+impl Stores {
+    pub fn connect(cluster: &Cluster, cx: &mut Cx) -> Self {
+        let links = cluster.stores.iter().map(|node| Link::connect(*node, cx)).collect();
+        let retries = cluster.checkpoint.retries;
+        let (uploads, refused) = (Vec::new(), Vec::new());
+        Stores {
+            links,
+            settings: cluster.store,
+            retries,
+            uploads,
+            throttled: refused,
+            backoff_rounds: 0,
+        }
+    }
+
+    /// Returns the index of the store at the other end of a connection.
+    pub fn index_of(&self, conn: ConnId) -> Option<u16> {
+        self.links.iter().position(|link| link.conn == Some(conn)).map(|at| at as u16)
+    }
+
+    /// Whether any store is connected. That suffices to begin a restore, because the others may be
+    /// down for a long time.
+    pub fn is_any_open(&self) -> bool {
+        self.links.iter().any(|link| link.is_open)
+    }
+
+    /// Starts uploading a file, and returns a provisional reference to it. [`Stores::on_put_done`]
+    /// reports when it is durable.
+    pub fn put(
+        &mut self,
+        id: FileId,
+        generation: Generation,
+        data: Payload,
+        cx: &mut Cx,
+    ) -> FileRef {
+        let mut upload = Upload::new(id, generation, data, self.settings.packet.0);
+        let file = upload.file();
+        self.start(&mut upload, cx);
+        self.uploads.push(upload);
+        file
+    }
+
+    /// Chooses a pipeline among the reachable stores that have not failed this file. With too few
+    /// such stores the upload waits: fewer replicas would not fence writers of older generations
+    /// (see [`Cluster::fenced_stores`]).
+    fn start(&mut self, upload: &mut Upload, cx: &mut Cx) {
+        assert!(upload.head().is_none(), "an upload has one pipeline at a time");
+        let usable =
+            |at: &u16| self.links[usize::from(*at)].is_open && !upload.failed().contains(*at);
+        let all = 0..self.links.len() as u16;
+        let mut route = preferred_stores(upload.file().id, all.filter(usable));
+        let replication = usize::from(self.settings.replication);
+        if route.len() >= replication {
+            route.truncate(replication);
+            upload.begin(route);
+            send_packets(&mut self.links, upload, cx);
+        }
+    }
+
+    /// Starts the uploads that have no pipeline.
+    fn start_waiting(&mut self, cx: &mut Cx) {
+        let mut uploads = core::mem::take(&mut self.uploads);
+        for upload in uploads.iter_mut().filter(|upload| upload.head().is_none()) {
+            self.start(upload, cx);
+        }
+        self.uploads = uploads;
+    }
+
+    /// Handles the acknowledgement of packets by the end of a pipeline. With an object store,
+    /// completes the upload after the last packet.
+    pub fn on_packets_acked(
+        &mut self,
+        id: FileId,
+        pipeline: u32,
+        packets: u32,
+        cx: &mut Cx,
+    ) -> UploadStatus {
+        self.backoff_rounds = 0;
+        let at = self.uploads.iter().position(|upload| upload.file().id == id);
+        let Some(at) = at else { return UploadStatus::Pending };
+        let upload = &mut self.uploads[at];
+        upload.on_acked(pipeline, packets);
+        send_packets(&mut self.links, upload, cx);
+        if self.settings.objects.is_some() && upload.is_acked(pipeline) {
+            // The input belongs to no generation, and no fence stops it.
+            let generation = id.writer().map_or(Generation(0), |(_, generation)| generation);
+            if cx.bug(bugs::UPLOAD_NOT_COMPLETED) {
+                self.uploads.remove(at);
+                return UploadStatus::Durable;
+            }
+            self.links[0].send(Message::CompleteUpload { id, pipeline, generation }, cx);
+        }
+        UploadStatus::Pending
+    }
+
+    /// Schedules the resend of a request that an object store throttled. When the timer fires,
+    /// the caller calls [`Stores::resend_throttled`].
+    pub fn on_throttled(&mut self, request: &Message, timer_token: u64, cx: &mut Cx) {
+        if cx.bug(bugs::REFUSED_REQUEST_FORGOTTEN) {
+            return;
+        }
+        if self.throttled.is_empty() {
+            let after = BACKOFF_MS << self.backoff_rounds.min(MAX_BACKOFF_DOUBLINGS);
+            let after = after + cx.random() % after;
+            self.backoff_rounds += 1;
+            cx.set_timer(Lane(0), Span::millis(after), timer_token);
+        }
+        self.throttled.push(request.clone());
+    }
+
+    /// Resends the throttled requests that are still needed.
+    pub fn resend_throttled(&mut self, cx: &mut Cx) {
+        let Stores { links, uploads, throttled: refused, .. } = self;
+        let is_current = |id: FileId, pipeline: u32| {
+            uploads.iter().any(|upload| upload.file().id == id && upload.pipeline() == pipeline)
+        };
+        refused.retain(|request| match request {
+            Message::Put(put) => is_current(put.id, put.pipeline),
+            Message::CompleteUpload { id, pipeline, .. } => is_current(*id, *pipeline),
+            _ => true,
+        });
+        refused.drain(..).for_each(|request| links[0].send(request, cx));
+    }
+
+    /// Handles the result of a pipeline. On failure, tries stores that have not failed this file.
+    /// If too few remain, tries all stores again, up to the configured number of retries.
+    pub fn on_put_done(
+        &mut self,
+        id: FileId,
+        pipeline: u32,
+        durable: bool,
+        stores: Replicas,
+        cx: &mut Cx,
+    ) -> UploadStatus {
+        self.backoff_rounds = 0;
+        let current = |upload: &Upload| upload.file().id == id && upload.pipeline() == pipeline;
+        let Some(at) = self.uploads.iter().position(current) else { return UploadStatus::Pending };
+        let mut upload = self.uploads.remove(at);
+        if durable {
+            return UploadStatus::Durable;
+        }
+        upload.on_pipeline_failed(stores);
+        self.start(&mut upload, cx);
+        let open = self.links.iter().filter(|link| link.is_open).count();
+        if upload.head().is_none() && open >= usize::from(self.settings.replication) {
+            if upload.on_all_failed() > self.retries {
+                return UploadStatus::Failed;
+            }
+            self.start(&mut upload, cx);
+        }
+        self.uploads.push(upload);
+        UploadStatus::Pending
+    }
+
+    /// Restarts the uploads that were sent to a store whose connection is lost.
+    pub fn on_store_lost(&mut self, store: u16, cx: &mut Cx) {
+        let link = &mut self.links[usize::from(store)];
+        (link.conn, link.is_open) = (None, false);
+        self.throttled.clear();
+        for upload in self.uploads.iter_mut().filter(|upload| upload.head() == Some(store)) {
+            upload.on_pipeline_failed(Replicas::default());
+        }
+        self.start_waiting(cx);
+    }
+
+    /// Marks a store as reachable, and starts the waiting uploads.
+    pub fn on_store_opened(&mut self, store: u16, cx: &mut Cx) {
+        self.links[usize::from(store)].is_open = true;
+        self.uploads.iter_mut().for_each(|upload| upload.allow_retry(store));
+        self.start_waiting(cx);
+    }
+
+    /// Abandons the uploads of the selected files.
+    pub fn abort_uploads(&mut self, is_aborted: impl Fn(FileId) -> bool) {
+        self.uploads.retain(|upload| !is_aborted(upload.file().id));
+    }
+
+    /// Requests a file from a store.
+    pub fn get(&mut self, store: u16, get: Get, cx: &mut Cx) {
+        self.links[usize::from(store)].send(Message::Get(get.into()), cx);
+    }
+
+    /// Requests a row from a store.
+    pub fn look_up(&mut self, store: u16, lookup: Lookup, cx: &mut Cx) {
+        self.links[usize::from(store)].send(Message::Lookup(lookup.into()), cx);
+    }
+
+    /// Returns the stores to read a file from, best first: its replicas, then all others.
+    pub fn read_order(&self, file: &FileRef) -> Vec<u16> {
+        let all = 0..self.links.len() as u16;
+        let mut order = preferred_stores(file.id, file.replicas.iter());
+        order.retain(|store| all.contains(store));
+        order.extend(all.filter(|store| !file.replicas.contains(*store)));
+        order
+    }
+
+    /// Whether requests can be sent to a store. A sole store accepts them while its connection is
+    /// still opening.
+    pub fn is_reachable(&self, store: u16) -> bool {
+        let link = &self.links[usize::from(store)];
+        link.is_open || self.links.len() == 1 && link.conn.is_some()
+    }
+}
+
+/// Sends the packets of an upload that fit into its window.
+fn send_packets(links: &mut [Link], upload: &mut Upload, cx: &mut Cx) {
+    let Some(head) = upload.head() else { return };
+    while let Some(put) = upload.next_packet() {
+        links[usize::from(head)].send(Message::Put(put), cx);
+    }
+}

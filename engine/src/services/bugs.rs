@@ -1,8 +1,0 @@
-//! Planted bugs of the building blocks of services.
-
-stormglass_api::planted_bugs! {
-    ZOMBIE_ACCEPTED = "zombie-accepted" from "missing fencing":
-        "broker, store and receiver accept requests of workers from an older generation",
-    ANSWER_DROPPED = "answer-dropped" from "like pulsar#24926":
-        "a service drops an answer that does not fit into the connection's buffer",
-}
