@@ -12,11 +12,11 @@ use stormglass_harness::export::{Export, Format, parse_export, shiviz};
 use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
 use stormglass_studies::failure::explain::lives;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::cli::values;
 use crate::command::progress::VirtualTimeDisplay;

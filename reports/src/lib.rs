@@ -57,6 +57,7 @@ pub use stormglass_scenarios as scenarios;
 pub use stormglass_sim as sim;
 pub use stormglass_studies as studies;
 pub use stormglass_topologies as topologies;
+pub use stormglass_verdict as verdict;
 
 pub use stormglass_harness::shell;
 use stormglass_harness::stderr;

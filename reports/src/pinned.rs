@@ -14,10 +14,10 @@ use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_generators::DrawScenario;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::failure::regression::{self, RegressionResult};
 use stormglass_topologies::Registry;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::files::{self, Files};
 use crate::text;

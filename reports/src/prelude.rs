@@ -80,7 +80,6 @@ pub use stormglass_api::topology::{ReadRecord, WholeInput};
 pub use stormglass_api::tuple::Tuple;
 pub use stormglass_api::value::Value;
 pub use stormglass_inputs::rows::PublishedRow;
-pub use stormglass_scenarios::outcome::CheckKind;
 pub use stormglass_sim::time::Span;
 pub use stormglass_sim::units::{Rate, Share, Size};
 pub use stormglass_sql::formats::csv::CsvFormat;
@@ -91,5 +90,6 @@ pub use stormglass_sql::formats::{FormatColumn, RowFormat, SqlType};
 pub use stormglass_topologies::Registry;
 pub use stormglass_topologies::topic::TopicSpout;
 pub use stormglass_topologies::words::Words;
+pub use stormglass_verdict::checks::CheckKind;
 
 pub use crate::testing::{Rows, Simulation};

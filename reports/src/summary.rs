@@ -4,13 +4,14 @@
 use stormglass_api::time::END;
 use stormglass_format::plan::PlannedOperation;
 use stormglass_format::scenario::Guarantee;
-use stormglass_scenarios::checkers::finding::Finding;
+use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_scenarios::outcome::{
-    BOTTLENECK_PPM, Cause, CheckKind, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts,
-    FaultOutcome, LateRecord, Quantiles, ReopenedWindow, RunOutcome, Skipped, Unjudged, Verdict,
-    Warning, abort_name,
+    BOTTLENECK_PPM, Cause, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts, FaultOutcome,
+    LateRecord, Quantiles, RunOutcome, Unjudged, Verdict, abort_name,
 };
 use stormglass_sim::time::Span;
+use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
+use stormglass_verdict::finding::Finding;
 
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
 use crate::text::words::{self, count, plural};

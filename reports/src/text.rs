@@ -3,10 +3,10 @@
 //! them.
 
 use stormglass_format::plan::PlannedFault;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_studies::failure::regression::RegressionResult;
 use stormglass_studies::planted_bugs::BugEvidence;
 use stormglass_studies::planted_bugs::fork::ForkDivergence;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::text::words::Names;
 

@@ -21,8 +21,11 @@ use stormglass_format::budget::LossProof;
 use stormglass_format::plan::PlannedAction;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::detail::Detail;
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
+use stormglass_verdict::expectations::Expectations;
 
 use crate::checkers::checkpoints::{data_loss, files, store_memory, tolerated_failures};
 use crate::checkers::connectors::{
@@ -33,31 +36,28 @@ use crate::checkers::control_plane::{
     membership, missed_failure, raft, restart_delay, restart_reason, task_ownership,
 };
 use crate::checkers::data_plane::{late_tuples, nonces, queryable_state, skipped_records, stall};
-use crate::oracle::dataflow::Dataflow;
-use crate::oracle::whole_input::{RunEnd, WholeInputCheck};
-use crate::outcome::{CheckFacts, CheckKind, ErrorFacts, LateRecord, Skipped, Unjudged, Why};
-use crate::trace::difference::Expectations;
+use crate::checkers::whole_input::{RunEnd, WholeInputCheck};
+use crate::outcome::{ErrorFacts, LateRecord, Unjudged, Why};
 
 pub mod checker;
 pub(crate) mod checkpoints;
 pub(crate) mod connectors;
 pub(crate) mod control_plane;
 pub(crate) mod data_plane;
-pub mod finding;
-pub mod pending;
 pub mod recovery;
 #[cfg(test)]
 mod tests;
+pub(crate) mod whole_input;
 
-use checker::{
-    CheckedEvent, Checker, ClusterSnapshot, FaultEffects, Findings, Frequent, RunDescription,
-};
+use checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription};
 use checkpoints::files::{DurableFilesChecker, FileDefect};
-use data_plane::late_tuples::{LateEntry, LateReports};
-use finding::{Finding, Subject, Violation, Witness};
-use pending::{Pending, UnfinishedRun};
+use data_plane::late_tuples::LateReports;
 use recovery::Recovery;
 use recovery::barriers::snapshot::CheckerSnapshot;
+use stormglass_reference::event_time::LateEntry;
+use stormglass_verdict::finding::{Finding, Subject, Violation, Witness};
+use stormglass_verdict::pending::{Pending, UnfinishedRun};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
 #[inline(always)]
 const fn reads<C: Checker>(kind: Frequent) -> bool {
@@ -361,7 +361,11 @@ impl Checkers {
     }
 
     /// Adds a finding of the runner.
-    pub(crate) fn report(&mut self, subject: finding::Subject, finding: finding::Finding) {
+    pub(crate) fn report(
+        &mut self,
+        subject: Subject,
+        finding: stormglass_verdict::finding::Finding,
+    ) {
         self.findings.report(subject, finding, []);
     }
 

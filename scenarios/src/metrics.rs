@@ -18,9 +18,9 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Between;
 use stormglass_sim::watch::Stamp;
+use stormglass_verdict::pending::{Obstacle, StalledActivity};
 
 use crate::checkers::checker::RunDescription;
-use crate::checkers::pending::{Obstacle, StalledActivity};
 use crate::outcome::{
     CheckpointFacts, ComponentFacts, DetectionFacts, FlowFacts, IntervalFact, LeaderFacts,
     UsefulWork, Why,

@@ -24,6 +24,7 @@ use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
 use stormglass_sim::watch::{IoStep, Stamp, Watch, Watcher, watch_each};
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::checkers::Checkers;
 use crate::checkers::checker::RunDescription;
@@ -31,7 +32,6 @@ use crate::metrics::Metrics;
 use crate::outcome::recording::{FaultInterval, RunHistory};
 use crate::outcome::rows::RowRecorder;
 use crate::protocol_state::ProtocolTracker;
-use crate::run::placement::ClusterLayout;
 use crate::trace::recorder::TraceRecorder;
 
 mod dedup;

@@ -10,31 +10,33 @@ use serde::{Serialize, Serializer};
 use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
-use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
+use stormglass_format::scenario::{ProtocolPhases, ProtocolRole, Threshold};
 use stormglass_multilang::ChildJournal;
 use stormglass_protocol::observation::{AbortReason, Observation, Suspicion};
+use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::causality::CausalLog;
+use stormglass_verdict::finding::{
+    Finding, Invariant, Subject, UserText, Violation, Witness, named,
+};
+use stormglass_verdict::pending::UnfinishedRun;
 
-use crate::checkers::finding::{Finding, Invariant, UserText, Violation, Witness, named};
-use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::recording::RunHistory;
 use crate::outcome::rows::SinkRows;
 use crate::trace::Trace;
 
-mod checks;
 pub mod recording;
 mod recovery;
 pub mod rows;
 mod thresholds;
 mod upgrade;
 
-pub use checks::{CheckFacts, CheckKind, Skipped, Warning};
 pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
+use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 pub use upgrade::{UpgradeEffect, UpgradeFacts, UpgradedState};
 
 /// Share of the time, in millionths, from which a busy task counts as a bottleneck.
@@ -526,19 +528,6 @@ pub struct ErrorFacts {
     pub times: u64,
 }
 
-/// A closed window that reopened after a restart, or another timer that fired although its time had
-/// passed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct ReopenedWindow {
-    /// Name of the component.
-    pub component: String,
-    /// The key, its values separated by commas.
-    pub key: String,
-    /// Last millisecond of the window, since 1970.
-    #[serde(rename = "time_ms")]
-    pub time: i64,
-}
-
 /// A record that reached a bolt behind its watermark.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LateRecord {
@@ -856,4 +845,52 @@ fn optional_instant<S: Serializer>(at: &Option<Instant>, to: S) -> Result<S::Ok,
 }
 pub(crate) fn span<S: Serializer>(span: &Span, to: S) -> Result<S::Ok, S::Error> {
     to.serialize_u64(span.as_nanos())
+}
+
+impl RunOutcome {
+    /// Adds a check for each threshold. Call it once the verdict is known.
+    pub(crate) fn add_threshold_checks(&mut self, thresholds: &[Threshold]) {
+        let missed = self.violations().first().map(|violation| violation.invariant())
+            == Some(Invariant::Threshold);
+        for threshold in thresholds {
+            let subject = Subject::Metric(threshold.metric);
+            let result = match self.metric(threshold.metric) {
+                _ if self.violations().iter().any(|violation| violation.subject == subject) => {
+                    Ok(())
+                }
+                _ if !missed && self.verdict != Verdict::Holds => Err(Skipped::AlreadyDecided),
+                None => Err(Skipped::NoSample),
+                Some(_) => Ok(()),
+            };
+            self.checks.push(
+                CheckFacts::new(CheckKind::Thresholds, result)
+                    .with_subject(threshold.metric.name()),
+            );
+        }
+    }
+    /// Whether a check ran, at least for one of its subjects.
+    pub fn checked(&self, check: CheckKind) -> bool {
+        self.checks.iter().any(|result| result.check == check && result.skipped.is_none())
+    }
+    /// Returns why a table was not compared although it has a reference (the whole input or
+    /// expected rows). Failing that, returns why nothing at all was compared although the recovery
+    /// mechanism has an oracle.
+    pub fn uncompared(&self) -> Option<&Skipped> {
+        let table_checks = [CheckKind::WholeInput, CheckKind::ExpectedRows];
+        let all = self.checks.iter().filter(|result| table_checks.contains(&result.check));
+        let mut skipped = all.filter_map(|result| result.skipped.as_ref());
+        skipped.find(|why| **why != Skipped::NoReference).or_else(|| {
+            let is_compared = table_checks.iter().any(|check| self.checked(*check));
+            let is_due =
+                |why: &&Skipped| !matches!(why, Skipped::NoOracle | Skipped::NotClaimed { .. });
+            self.skipped(CheckKind::Outputs).filter(is_due).filter(|_| !is_compared)
+        })
+    }
+    /// Returns why a check was skipped, for the first subject that skipped it.
+    pub fn skipped(&self, check: CheckKind) -> Option<&Skipped> {
+        self.checks
+            .iter()
+            .filter(|result| result.check == check)
+            .find_map(|result| result.skipped.as_ref())
+    }
 }

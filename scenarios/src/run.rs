@@ -6,7 +6,7 @@
 //! This file has the loop. The parts, in the order in which a run needs them:
 //!
 //! * Before: `prepare` makes the `setup`; `upstream` adds the job that publishes the input, and
-//!   `joined` learns its records; [`placement`] puts the processes of the `cluster` on machines.
+//!   `joined` learns its records; [`boot`] puts the processes of the `cluster` on machines.
 //!   The job before an `upgrade` runs first, and `state_match` decides which state is kept.
 //! * During: a `topology_run` injects `faults`, does `service_restarts`, samples `progress` and
 //!   `load`, and lets `inspect` and `checkpoint_files` find what no process reports. `submitted`
@@ -33,9 +33,10 @@ use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::{Ended, World};
+use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
+use stormglass_verdict::layout::ClusterLayout;
 use topology_run::TopologyRun;
 
-use crate::checkers::finding::{Finding, Invariant, Subject, UserText, Violation};
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::observer::RunObserver;
 use crate::observer::queue_reader::QueueReader;
@@ -43,10 +44,10 @@ use crate::outcome::RunOutcome;
 use crate::outcome::rows::SinkRows;
 use crate::run::other_jobs::submitted::SubmittedRuns;
 use crate::run::other_jobs::topic_sealer::{RehearsalMismatch, TopicSealer};
-use crate::run::placement::ClusterLayout;
 use crate::run::savepoint::Savepoint;
 
 mod baseline;
+pub mod boot;
 mod cluster;
 mod conclusion;
 mod fault_steps;
@@ -54,7 +55,6 @@ mod faults;
 mod inspect;
 mod limits;
 mod other_jobs;
-pub mod placement;
 mod prepare;
 mod programs;
 mod progress;

@@ -26,8 +26,9 @@ pub mod lineage;
 pub(crate) mod recorder;
 mod state_links;
 
-use difference::{StepDivergence, TableDifference};
+use difference::StepDivergence;
 use gauges::GaugeSample;
+use stormglass_verdict::expectations::TableDifference;
 
 /// The trace of a finished run.
 #[derive(Clone, Debug)]

@@ -14,8 +14,8 @@ use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_topologies::Registry;
+use stormglass_verdict::layout::ClusterLayout;
 
 /// Environment variable that selects the seeds, such as `5000` or `17..18`.
 pub const SEEDS: &str = "GENERATED_JOBS";

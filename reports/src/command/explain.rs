@@ -9,7 +9,6 @@ use serde_json::json;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_harness::text::forks;
-use stormglass_scenarios::checkers::finding::{Invariant, Violation};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_studies::failure::explain::chain::{self, CausalChain, ChainEvent};
@@ -18,6 +17,7 @@ use stormglass_studies::failure::explain::likelihood::{self, ForkResults};
 use stormglass_studies::failure::explain::{RerunResult, lives, state};
 use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::{Invariant, Violation};
 
 use super::progress::StatusLine;
 use crate::cli::script::ScriptArgs;

@@ -9,11 +9,11 @@ use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_generators::DrawScenario;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Invariant;
 
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;

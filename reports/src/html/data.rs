@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use stormglass_api::ids::TaskId;
-use stormglass_scenarios::checkers::finding::Witness;
 use stormglass_scenarios::outcome::recording::{self, CheckpointEnd, RunHistory, TimeSeries};
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::Witness;
 
 use super::causes::Events;
 use super::job::JobData;

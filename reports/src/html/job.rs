@@ -12,15 +12,15 @@ use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, HIDDEN_FIELD, Input, Topology};
 use stormglass_api::value::Value;
-use stormglass_scenarios::checkers::finding::Violation;
 use stormglass_scenarios::outcome::rows::SinkRows;
-use stormglass_scenarios::trace::difference::TableDifference;
 use stormglass_scenarios::trace::gauges::{ComponentGauges, GaugeSample};
 use stormglass_scenarios::trace::lineage::DropReason;
 use stormglass_sim::time::Span;
 use stormglass_studies::failure::explain::lives::{
     LifeEvent, LifeFinder, Lives, TRACED_ROWS, is_about_data, wrong_tables,
 };
+use stormglass_verdict::expectations::TableDifference;
+use stormglass_verdict::finding::Violation;
 
 use super::document::{Section, TableCell, TableRow};
 use crate::page::Align::{self, Left, Right};

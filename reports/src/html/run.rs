@@ -1,7 +1,6 @@
 //! The page of a run.
 
 use minijinja::context;
-use stormglass_scenarios::checkers::finding::Violation;
 use stormglass_scenarios::outcome::recording::{CheckpointEnd, CheckpointHistory, RunHistory};
 use stormglass_scenarios::outcome::{
     ComponentFacts, FaultOutcome, LoadFacts, RecoveryFacts, RestartFacts,
@@ -9,6 +8,7 @@ use stormglass_scenarios::outcome::{
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_studies::failure::explain::lives;
+use stormglass_verdict::finding::Violation;
 
 use super::data::{ChartData, fault_effect, micros};
 use super::document::{Document, Section, TableCell, TableRow, class};

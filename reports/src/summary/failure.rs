@@ -1,8 +1,8 @@
 //! Report section on a broken run: the invariant, the finding, the relevant events, the faults and
 //! the options.
 
-use stormglass_scenarios::checkers::finding::{Finding, Violation};
 use stormglass_studies::failure::shrink::{PlanSize, Shrinkage};
+use stormglass_verdict::finding::{Finding, Violation};
 
 use crate::page::{Style, labelled};
 use crate::summary::report::Report;

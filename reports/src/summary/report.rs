@@ -2,10 +2,10 @@
 
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_studies::failure::shrink::Shrinkage;
+use stormglass_verdict::finding::Invariant;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::page::{Style, Terminal};
 use crate::text::words::Names;

@@ -33,9 +33,9 @@ use stormglass_format::scenario::Role;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::acking::AckingEvent;
 use stormglass_protocol::raft::RaftPoint;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::page::Style;
 use crate::summary::report::Report;

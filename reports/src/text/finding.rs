@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 
 use stormglass_protocol::observation::RegisterOp;
-use stormglass_scenarios::checkers::finding::{Finding, MessageTemplate, RegisterCall};
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::finding::{Finding, MessageTemplate, RegisterCall};
 
 use crate::text::rows;
 use crate::text::words::{Names, amount, count, instant, plural};

@@ -3,8 +3,9 @@
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::checkers::finding::{Finding, Violation, Witness};
-use stormglass_scenarios::outcome::{CheckFacts, RunOutcome, Verdict, Warning, Why};
+use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
+use stormglass_verdict::checks::{CheckFacts, Warning};
+use stormglass_verdict::finding::{Finding, Violation, Witness};
 
 use crate::text::facts;
 use crate::text::words::Names;

@@ -12,21 +12,20 @@ use stormglass_protocol::observation::{
 };
 use stormglass_protocol::raft::{Index, ReplicaId, Term};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::{
-    ClusterFinding as C, Finding as F, FindingTopology, Invariant, LogEntry, MissingStep,
-    OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite, StateRow, TupleId,
-    UserText, Witness,
-};
-use stormglass_scenarios::checkers::pending::{
-    CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun,
-};
-use stormglass_scenarios::outcome::{Skipped, TopicFacts, Warning, Why};
-use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_scenarios::outcome::{TopicFacts, Why};
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
+use stormglass_verdict::checks::{Skipped, Warning};
+use stormglass_verdict::finding::{
+    ClusterFinding as C, Finding as F, FindingTopology, Invariant, LogEntry, MissingStep,
+    OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite, StateRow, TupleId,
+    UserText, Witness,
+};
+use stormglass_verdict::layout::ClusterLayout;
+use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
 
 use super::{describe_proof, describe_topic};
 use crate::text::words::Names;

@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 use stormglass_format::budget::{DestroyedCopy, LossProof, quorum};
 use stormglass_format::scenario::Role;
 use stormglass_protocol::observation::{AbortReason, Suspicion};
-use stormglass_scenarios::checkers::pending::{
-    CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun,
-};
-use stormglass_scenarios::outcome::{RunOutcome, Skipped, Verdict, Warning, Why};
+use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_sim::fault::DamageKind;
+use stormglass_verdict::checks::{Skipped, Warning};
+use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
 
 use crate::text::words::{Names, count, instant, plural, span};
 

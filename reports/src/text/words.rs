@@ -12,10 +12,10 @@ use stormglass_protocol::observation::fact::Fact;
 use stormglass_protocol::observation::step::StepKind;
 use stormglass_protocol::observation::{Observation, OperationId};
 use stormglass_protocol::raft::ReplicaId;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::trace::Trace;
 use stormglass_scenarios::trace::difference::shown_values;
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::page::printable;
 

@@ -2,31 +2,29 @@
 //!
 //! To add a checker, implement `Checker` in a new file and list it in [`checkers`](super).
 
-use std::ops::Deref;
 use std::sync::Arc;
 
 use stormglass_api::ids::{Generation, Partition, ServiceId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Topology;
 use stormglass_connectors::cassandra::model::rows::LatestRows;
-use stormglass_format::budget::Name;
 use stormglass_format::plan::{Plan, PlannedAction};
-use stormglass_format::scenario::{Guarantee, Harm, Operation, Role, Scenario};
+use stormglass_format::scenario::{Harm, Operation, Role, Scenario};
 use stormglass_inputs::records;
 use stormglass_protocol::model::files::FileId;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::detail::Detail;
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Drift;
+use stormglass_verdict::finding::{Invariant, Witness};
+use stormglass_verdict::layout::ClusterLayout;
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::checkpoints::files::FileDefect;
-use super::finding::{Finding, Invariant, Subject, Violation, Witness};
-use crate::oracle::dataflow::Dataflow;
-use crate::outcome::{CheckFacts, CheckKind, Skipped, Why};
-use crate::run::placement::ClusterLayout;
-use crate::trace::difference::Expectations;
+use crate::outcome::Why;
 
 /// Static description of a run, from which checkers take their settings.
 #[derive(Clone, Debug)]
@@ -293,101 +291,5 @@ pub(crate) trait Checker {
     /// Returns the reason why the checker could not reach a verdict, if it could not.
     fn undecided(&self) -> Option<&Why> {
         None
-    }
-}
-
-/// The first violation of each invariant, in the order of discovery.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Findings {
-    /// Whether a checksum of results differs. Only the whole tables show the violation.
-    pub(crate) needs_tables: bool,
-    violations: Vec<Violation>,
-    /// Set in a traced run.
-    pub(crate) expected: Option<Box<Expectations>>,
-    /// The checks that ran and the checks that were skipped. Filled at the end of the run.
-    pub(crate) checks: Vec<CheckFacts>,
-    /// Time of the last observation.
-    pub(crate) now: Instant,
-}
-
-impl Findings {
-    /// Advances the time to an observation and wraps it for the checkers.
-    #[inline]
-    pub(crate) fn begin_event(&mut self, witness: Witness) -> CheckedEvent<'_> {
-        self.now = witness.at;
-        CheckedEvent { witness, findings: self }
-    }
-    /// Records the violation unless its invariant is already broken.
-    #[cold]
-    pub(crate) fn raise(&mut self, violation: Violation) {
-        let same_invariant = |known: &Violation| known.invariant() == violation.invariant();
-        if !self.violations.iter().any(same_invariant) {
-            self.violations.push(violation);
-        }
-    }
-    /// Reports a violation at the current time, with the observations that explain it.
-    #[cold]
-    pub(crate) fn report(
-        &mut self,
-        subject: Subject,
-        finding: Finding,
-        events: impl IntoIterator<Item = Witness>,
-    ) {
-        let events = events.into_iter().collect();
-        self.raise(Violation { subject, finding, at: self.now, events });
-    }
-    /// Records that a check ran, or why it was skipped.
-    pub(crate) fn record_check(&mut self, check: CheckKind, result: Result<(), Skipped>) {
-        self.checks.push(CheckFacts::new(check, result));
-    }
-    /// Records the loss and duplicate checks, as skipped if the guarantee does not require them.
-    pub(crate) fn record_guarantee_checks(&mut self, guarantee: Guarantee) {
-        let unless = |weaker| match guarantee == weaker {
-            true => Err(Skipped::NotClaimed { guarantee: Name(guarantee.name().to_string()) }),
-            false => Ok(()),
-        };
-        self.record_check(CheckKind::NoLoss, unless(Guarantee::AtMostOnce));
-        self.record_check(CheckKind::NoDuplicate, unless(Guarantee::AtLeastOnce));
-    }
-    /// Records the order-independence check, if the topology is declared commutative.
-    pub(crate) fn record_order_check(&mut self, dataflow: &Dataflow, result: Result<(), Skipped>) {
-        if dataflow.topology.is_commutative() || dataflow.topology.has_commutative_outputs() {
-            self.record_check(CheckKind::AnyOrder, result);
-        }
-    }
-    pub(crate) fn violations(&self) -> &[Violation] {
-        &self.violations
-    }
-}
-
-/// The observation being checked, with access to the findings for reporting a violation.
-#[derive(Debug)]
-pub(crate) struct CheckedEvent<'a> {
-    witness: Witness,
-    pub(crate) findings: &'a mut Findings,
-}
-
-impl Deref for CheckedEvent<'_> {
-    type Target = Witness;
-    fn deref(&self) -> &Witness {
-        &self.witness
-    }
-}
-
-impl CheckedEvent<'_> {
-    /// Reports a violation that this observation reveals. `before` lists related earlier
-    /// observations.
-    #[cold]
-    pub(crate) fn report(
-        &mut self,
-        subject: Subject,
-        finding: Finding,
-        before: impl IntoIterator<Item = Witness>,
-    ) {
-        let mut events: Vec<Witness> = before.into_iter().collect();
-        if events.last() != Some(&self.witness) {
-            events.push(self.witness);
-        }
-        self.findings.report(subject, finding, events);
     }
 }

@@ -9,8 +9,9 @@ use stormglass_format::scenario;
 use stormglass_protocol::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use super::checker::{CheckedEvent, Findings, RunDescription};
+use super::checker::RunDescription;
 
 pub(crate) mod acking;
 pub(crate) mod barriers;
@@ -33,7 +34,7 @@ macro_rules! mechanisms {
         impl Recovery {
             /// The invariants that each checker verifies.
             #[cfg(test)]
-            pub(crate) const INVARIANTS: &[&[super::finding::Invariant]] =
+            pub(crate) const INVARIANTS: &[&[stormglass_verdict::finding::Invariant]] =
                 &[$(<$half>::INVARIANTS,)+];
 
             pub(crate) fn new(run: &RunDescription) -> Self {

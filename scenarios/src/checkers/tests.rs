@@ -36,15 +36,15 @@ use stormglass_api::topology::{Delivery, Topology};
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_protocol::observation::Observation;
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Rate;
+use stormglass_verdict::finding::{Invariant, Violation};
 
 use super::checker::{FaultEffects, RunDescription};
 use super::{Checkers, Common, Recovery};
-use crate::checkers::finding::{Invariant, Violation};
-use crate::oracle::dataflow::Dataflow;
 
 impl Checkers {
     fn barriers(&self) -> &super::recovery::barriers::BarrierChecker {

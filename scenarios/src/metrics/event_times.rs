@@ -6,9 +6,8 @@ use stormglass_api::ids::{ComponentId, Partition, TaskId};
 use stormglass_api::time::BEGINNING;
 use stormglass_api::time::progress::PartitionTime;
 use stormglass_api::topology::Component;
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::time::{Instant, Span};
-
-use crate::oracle::dataflow::Dataflow;
 
 /// A partition, as one spout reads it.
 pub(crate) type SpoutPartition = (ComponentId, Partition);

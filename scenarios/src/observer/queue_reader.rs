@@ -9,9 +9,8 @@ use stormglass_api::topology::Topology;
 use stormglass_protocol::cluster::joins::PublishedTopic;
 use stormglass_protocol::connector::sink::SinkBatch;
 use stormglass_protocol::message::Message;
+use stormglass_reference::dataflow::queue_broker_of;
 use stormglass_sim::time::Instant;
-
-use crate::oracle::dataflow::queue_broker_of;
 
 #[derive(Clone, Debug)]
 pub(crate) struct QueueReader {

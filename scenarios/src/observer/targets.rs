@@ -6,9 +6,9 @@ use stormglass_format::scenario::{
     Actor, EventKind, Phase, ProtocolKind, ProtocolPhases, ProtocolRole, Role, Target,
 };
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::protocol_state::{ProtocolTracker, TrackedCheckpoint};
-use crate::run::placement::ClusterLayout;
 
 #[cfg(test)]
 mod tests;

@@ -2,9 +2,9 @@
 
 use stormglass_format::scenario::{Metric, MetricValue, Threshold};
 use stormglass_protocol::observation::AbortReason;
+use stormglass_verdict::finding::{Finding, Subject, Violation};
 
 use super::{Quantiles, RunOutcome, Verdict};
-use crate::checkers::finding::{Finding, Subject, Violation};
 
 impl RunOutcome {
     /// Sets the verdict to `Broken` if the run misses thresholds, with one violation for each.

@@ -4,12 +4,12 @@ use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::Phase;
 use stormglass_protocol::observation::Observation;
+use stormglass_reference::spared::SparedHistory;
 use stormglass_sim::fault::{Fault, Links};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use crate::outcome::recording::GenerationHistory;
-use crate::spared::SparedHistory;
 
 /// State of the newest generation, and the history of all generations.
 #[derive(Clone, Debug)]

@@ -1,12 +1,11 @@
 //! Tracks sink transactions that are not visible yet, and their records.
 
-use crate::spared::SparedHistory;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, Root, TaskId};
 use stormglass_format::scenario::Phase;
 use stormglass_protocol::observation::Observation;
+use stormglass_reference::spared::SparedHistory;
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
 type TransactionKey = (TaskId, Generation, CheckpointId);

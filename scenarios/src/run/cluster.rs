@@ -14,13 +14,14 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Between;
 use stormglass_sim::world::World;
+use stormglass_verdict::layout::ClusterLayout;
 
 use super::setup::{Setup, with_topic};
 use crate::checkers::checker::RunDescription;
 use crate::observer::RunObserver;
 use crate::outcome::RestartFacts;
 use crate::outcome::rows::SinkRows;
-use crate::run::placement::{ClusterLayout, network_spec};
+use crate::run::boot::{self, network_spec};
 use crate::trace::recorder::TraceRecorder;
 
 /// The reason why a job is in a world.
@@ -121,10 +122,11 @@ impl SimulatedCluster {
         let mut world = match role {
             JobRole::First if setup.upgrade.is_some() => {
                 let mut world = World::new(plan.seed, network_spec(scenario), observer);
-                layout.add_machines(scenario, plan.seed, &mut world);
+                boot::add_machines(&layout, scenario, plan.seed, &mut world);
                 world
             }
-            JobRole::First => layout.build(
+            JobRole::First => boot::build(
+                &layout,
                 scenario,
                 topology,
                 &own_input(&setup, &layout),
@@ -160,7 +162,7 @@ impl SimulatedCluster {
         let Setup { scenario, topology, plan, .. } = &*self.setup;
         let log = own_input(&self.setup, &self.layout);
         let origin = self.setup.savepoint.as_ref().map(|savepoint| savepoint.origin(topology));
-        self.layout.boot(scenario, topology, &log, plan, origin, &mut self.world);
+        boot::boot(&self.layout, scenario, topology, &log, plan, origin, &mut self.world);
     }
 
     /// Returns the name of a fault's target, as `SCENARIO/TARGET` for a fault of another job.

@@ -6,14 +6,14 @@ use stormglass_api::planted::PlantedBug;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Threshold;
 use stormglass_protocol::probes::Probe;
+use stormglass_verdict::finding::Violation;
+use stormglass_verdict::pending::UnfinishedRun;
 
 use super::cluster::SimulatedCluster;
 use super::inspect::{self, load, loss_proofs};
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use super::{baseline, programs, sink_rows, upgrade, warnings};
-use crate::checkers::finding::Violation;
-use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::rows::RowRecording;
 use crate::outcome::{Cause, InputFacts, RunOutcome, Unjudged, Verdict, Why};
 

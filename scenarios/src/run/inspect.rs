@@ -16,6 +16,9 @@ use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::checks::Skipped;
+use stormglass_verdict::finding::{ClusterFinding, Subject, Witness};
+use stormglass_verdict::pending::Pending;
 
 use self::checkpoint_files::FileInspector;
 use super::cluster::SimulatedCluster;
@@ -24,11 +27,9 @@ use super::warnings;
 use crate::checkers::checker::{
     AckerStatus, ClusterSnapshot, ReplicaStatus, RunnableTask, UploadStatus,
 };
-use crate::checkers::finding::{ClusterFinding, Subject, Witness};
-use crate::checkers::pending::Pending;
 use crate::metrics::event_times::EventTimes;
 use crate::observer::{CheckpointStorageEvent, RunObserver};
-use crate::outcome::{Skipped, Why};
+use crate::outcome::Why;
 
 pub(super) mod checkpoint_files;
 pub(super) mod load;

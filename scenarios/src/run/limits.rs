@@ -10,13 +10,13 @@ use stormglass_engine::node::Node;
 use stormglass_inputs::records;
 use stormglass_sim::node::Work;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::layout::ClusterLayout;
 
 use super::cluster::SimulatedCluster;
 use super::faults::injection_time;
 use super::setup::Setup;
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::outcome::Why;
-use crate::run::placement::ClusterLayout;
 
 /// Default limits of a run without input.
 const BASE: Work = Work { events: 10_000_000, bytes: 1_000_000_000 };

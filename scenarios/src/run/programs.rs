@@ -11,15 +11,15 @@ use stormglass_api::topology::Component;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::scenario::{Guarantee, Operation, RowDamage};
-use stormglass_inputs::rows::PublishedRow;
 use stormglass_multilang::SecondRun;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
+use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 
 use super::cluster::SimulatedCluster;
 use super::setup::Setup;
-use crate::checkers::finding::{Finding, Invariant, Subject, UserText, Violation};
 use crate::outcome::rows::{RowRecording, SinkRows};
-use crate::outcome::{CheckFacts, CheckKind, RunOutcome, Skipped, Unjudged, Verdict, Warning, Why};
+use crate::outcome::{RunOutcome, Unjudged, Verdict, Why};
 
 /// The difference between two tables of a sink.
 #[derive(Debug, Default)]

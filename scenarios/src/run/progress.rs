@@ -2,12 +2,12 @@
 
 use stormglass_inputs::records;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::pending::Pending;
 
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
 use super::setup::Setup;
 use crate::checkers::connectors::lookups::max_replica_lag;
-use crate::checkers::pending::Pending;
 
 /// Time for which a run continues after all work is done and all faults have healed, so that late
 /// effects (a zombie, a delayed message) are checked too.

@@ -21,12 +21,12 @@ use stormglass_protocol::model::checkpoint::{
 };
 use stormglass_protocol::model::files::{FileRef, SnapshotHandle};
 use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::units::{Between, Share};
 
 use super::savepoint::state_match::counterpart;
 use crate::checkers::recovery::barriers::snapshot::CheckerSnapshot;
-use crate::oracle::dataflow::Dataflow;
 use crate::outcome::rows::SinkRows;
 
 pub(super) mod state_match;

@@ -6,10 +6,10 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::pending::CrashLoop;
 
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
-use crate::checkers::pending::CrashLoop;
 
 /// Roles that the machines' init systems keep running. Workers are restarted by their supervisors.
 const SERVICES: [Role; 8] = [

@@ -14,9 +14,10 @@ use stormglass_inputs::rows::ExpectedRows;
 use stormglass_protocol::cluster::joins::PublishedTopic;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::checks::Warning;
 
 use crate::outcome::rows::{RowRecorder, RowRecording};
-use crate::outcome::{RunOutcome, TopicFacts, UpgradeFacts, Warning};
+use crate::outcome::{RunOutcome, TopicFacts, UpgradeFacts};
 use crate::run::savepoint::Savepoint;
 use crate::trace::Focus;
 

@@ -11,14 +11,15 @@ use stormglass_format::scenario::Guarantee;
 use stormglass_inputs::rows::{ExpectedRows, RowDifference, RowField};
 use stormglass_protocol::cluster::joins::Isolation;
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
+use stormglass_verdict::finding::{ClusterFinding, Finding, Subject, Violation};
 
 use super::cluster::SimulatedCluster;
 use super::progress::Progress;
 use super::setup::Setup;
-use crate::checkers::finding::{ClusterFinding, Finding, Subject, Violation};
-use crate::oracle::whole_input::RunEnd;
+use crate::checkers::whole_input::RunEnd;
+use crate::outcome::RunOutcome;
 use crate::outcome::rows::SinkRows;
-use crate::outcome::{CheckFacts, CheckKind, RunOutcome, Skipped};
 
 /// Compares the tables of the sinks with those that the topology computes from the whole input.
 pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster) {

@@ -10,14 +10,15 @@ use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{Operation, Scenario};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::checks::Warning;
+use stormglass_verdict::finding::{Finding, FindingTopology, Subject, Violation};
+use stormglass_verdict::layout::ClusterLayout;
 
-use super::placement::ClusterLayout;
 use super::savepoint::{Savepoint, state_match};
 use super::setup::{OldRun, RecordOptions, Setup};
-use crate::checkers::finding::{Finding, FindingTopology, Subject, Violation};
 use crate::outcome::rows::RowRecording;
 use crate::outcome::{
-    Cause, RecoveryTime, RunOutcome, Unjudged, UpgradeEffect, UpgradeFacts, Verdict, Warning, Why,
+    Cause, RecoveryTime, RunOutcome, Unjudged, UpgradeEffect, UpgradeFacts, Verdict, Why,
 };
 
 /// Returns the setup of the job before the upgrade, if there is one.

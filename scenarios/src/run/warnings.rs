@@ -18,16 +18,17 @@ use stormglass_format::scenario::{InputSource, Role, Scenario};
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_protocol::cluster::ReceiverSettings;
 use stormglass_protocol::connector::BoundConnector;
+use stormglass_reference::order_free;
 use stormglass_sim::time::Span;
 use stormglass_sql::timestamp_text;
+use stormglass_verdict::checks::Warning;
+use stormglass_verdict::finding::UserText;
 
 use super::cluster::SimulatedCluster;
 use super::progress::Progress;
 use super::setup::{Setup, Upstream, table_input};
-use crate::checkers::finding::UserText;
 use crate::metrics::event_times::{EventTimes, event_time_bolts};
-use crate::oracle::order_free;
-use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict, Warning};
+use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict};
 
 /// Minimum time that a partition must hold back a watermark to be reported.
 const STALL_THRESHOLD: Span = Span::secs(10);

@@ -2,60 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_api::ids::{ComponentId, Generation, TaskId};
+use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
 use stormglass_protocol::observation::step::{SnapshotScope, StepKind, TaskStep};
-
-/// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
-pub(super) const STEP_BUDGET: u64 = 160 << 20;
-
-/// Returns the approximate bytes of memory that a step takes in a trace.
-pub(super) fn step_bytes(step: &TaskStep) -> u64 {
-    fn bytes(values: &[Value]) -> u64 {
-        let inner = |value: &Value| match value {
-            Value::List(items) => 40 + bytes(items),
-            other => other.size().saturating_sub(24),
-        };
-        values.iter().map(|value| 24 + inner(value)).sum()
-    }
-    let input = match &step.kind {
-        StepKind::Tuple { values, .. } => bytes(values),
-        StepKind::Snapshot { rows, .. } => {
-            rows.iter().flatten().map(|row| 80 + bytes(&row.1)).sum()
-        }
-        _ => 0,
-    };
-    let emitted: u64 = step.emitted.iter().map(|tuple| 100 + bytes(&tuple.1)).sum();
-    400 + input + emitted + bytes(&step.before) + bytes(&step.after)
-}
-
-/// The expectations of the checkers in a traced run.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Expectations {
-    /// The steps of the oracle of checkpoints: epoch by epoch, upstream components first.
-    pub(super) steps: Vec<TaskStep>,
-    bytes: u64,
-    /// Expected outputs that a finding names by their fingerprints.
-    pub(crate) outputs: Vec<Vec<Value>>,
-    /// The expected tables of bolts.
-    pub(crate) stages: BTreeMap<ComponentId, Vec<Vec<Value>>>,
-    pub(crate) sinks: Vec<TableDifference>,
-}
-
-impl Expectations {
-    pub(crate) fn has_room(&self) -> bool {
-        self.bytes < STEP_BUDGET
-    }
-
-    pub(crate) fn add_step(&mut self, step: TaskStep) {
-        if self.has_room() {
-            self.bytes += step_bytes(&step);
-            self.steps.push(step);
-        }
-    }
-}
+use stormglass_verdict::expectations::{Expectations, TableDifference};
 
 /// A step in which a task differs from the oracle, though all its inputs so far were right.
 #[derive(Clone, Debug)]
@@ -66,39 +18,6 @@ pub struct StepDivergence {
     pub previous: Option<usize>,
     /// `None` if the task should have been done with its input.
     pub expected: Option<TaskStep>,
-}
-
-/// The difference of a table from its reference. Each copy of a row is listed.
-#[derive(Clone, Debug)]
-pub struct TableDifference {
-    /// A sink, or a bolt whose changes add up to the table.
-    pub component: ComponentId,
-    pub missing: Vec<Vec<Value>>,
-    pub surplus: Vec<Vec<Value>>,
-    /// The rows of either list that both tables have, in different numbers.
-    pub miscounted: BTreeSet<Vec<Value>>,
-}
-
-impl TableDifference {
-    /// Creates a difference from the expected and the actual number of copies of each row.
-    pub fn new(
-        component: ComponentId,
-        rows: impl IntoIterator<Item = (Vec<Value>, [i64; 2])>,
-    ) -> Self {
-        let (mut missing, mut surplus) = (Vec::new(), Vec::new());
-        let mut miscounted = BTreeSet::new();
-        for (row, [expected, found]) in rows {
-            let by = found - expected;
-            miscounted.extend((by != 0 && expected > 0 && found > 0).then(|| row.clone()));
-            let side = if by < 0 { &mut missing } else { &mut surplus };
-            side.extend(std::iter::repeat_n(row, by.unsigned_abs() as usize));
-        }
-        TableDifference { component, missing, surplus, miscounted }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.missing.is_empty() && self.surplus.is_empty()
-    }
 }
 
 /// Returns a tuple of a component with its values formatted as in the rows of sinks.

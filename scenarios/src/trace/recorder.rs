@@ -14,12 +14,12 @@ use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::step::{StepKind, TaskStep, tuple_step};
 use stormglass_sim::hash;
 use stormglass_sim::watch::Stamp;
+use stormglass_verdict::expectations::{Expectations, STEP_BUDGET, step_bytes};
 
-use super::difference::{self, Expectations, STEP_BUDGET, step_bytes};
 use super::gauges::GaugeSampler;
 use super::lineage::Concern;
 use super::state_links::{MAX_LATER_RESULTS, is_join};
-use super::{Focus, Trace, TraceEntry, TraceEvent};
+use super::{Focus, Trace, TraceEntry, TraceEvent, difference};
 
 /// Number of records that are remembered for each key or window of a full trace.
 const RECENT_RECORDS: usize = 7;

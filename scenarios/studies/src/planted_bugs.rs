@@ -10,8 +10,8 @@ use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::checkers::finding::{Invariant, Violation};
 use stormglass_sim::settings::suggest;
+use stormglass_verdict::finding::{Invariant, Violation};
 
 pub mod canaries;
 pub mod fork;

@@ -14,11 +14,11 @@ use stormglass_connectors::rabbitmq::model::messages::{
 };
 use stormglass_connectors::rabbitmq::model::settings::{QueueKind, QueueOverflow, QueueSettings};
 use stormglass_protocol::observation::queue::DeathReason;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Size, Text};
 use stormglass_tests::runs::{scenario, setup};
+use stormglass_verdict::finding::Invariant;
 
 use crate::{Outcome, first_difference};
 

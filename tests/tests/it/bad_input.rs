@@ -16,7 +16,6 @@ use stormglass_format::scenario::{
 };
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::{Finding, Subject};
 use stormglass_scenarios::outcome::{RunOutcome, Unjudged};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
@@ -24,6 +23,7 @@ use stormglass_sim::units::{Bandwidth, Between, Share};
 use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with, short};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
+use stormglass_verdict::finding::{Finding, Subject};
 
 /// Runs the `flight-delays` scenario, including its faults, with `text` as the CSV file.
 fn run_file(text: &str) -> Result<RunOutcome, String> {

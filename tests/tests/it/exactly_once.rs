@@ -4,7 +4,6 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::{FaultSpec, Scenario};
 use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::{Finding, Invariant, Subject};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
@@ -13,6 +12,7 @@ use stormglass_studies::planted_bugs::hunt::{CleanRuns, HuntResult};
 use stormglass_studies::planted_bugs::{self, ExpectedCheck};
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::{Finding, Invariant, Subject};
 
 const NAMES: [&str; 3] = ["flight-delays", "word-count", "reference"];
 

@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode};
@@ -18,6 +17,7 @@ use stormglass_sim::time::Span;
 use stormglass_studies::failure::case::Case;
 use stormglass_tests::runs::{draw, range_from_env, setup, short};
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Finding;
 
 /// Number of events after which a run is abandoned as valid but too large.
 const MAX_EVENTS: u64 = 300_000;

@@ -11,12 +11,12 @@ use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
-use stormglass_scenarios::outcome::Warning;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sql::SqlPlan;
 use stormglass_tests::runs::{assert_holds, scenario};
 use stormglass_topologies::Registry;
+use stormglass_verdict::checks::Warning;
 
 pub(crate) mod answers;
 pub(crate) mod sqlite;

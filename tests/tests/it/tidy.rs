@@ -111,10 +111,10 @@ const RULES: &[Rule] = &[
         check: no_text_fields,
         counterexamples: &[
             &[(
-                "scenarios/src/checkers/finding.rs",
+                "scenarios/verdict/src/finding.rs",
                 "pub struct Violation {\n    sentence: String,\n}",
             )],
-            &[("scenarios/src/checkers/finding.rs", "named! {\n    Lost { why: &'static str }\n}")],
+            &[("scenarios/verdict/src/finding.rs", "named! {\n    Lost { why: &'static str }\n}")],
             &[(
                 "scenarios/src/outcome.rs",
                 "pub struct FaultOutcome {\n    why: Option<String>,\n}",
@@ -429,9 +429,9 @@ fn declared_modules(source: &Source) -> BTreeSet<String> {
 /// Files in which no type may have a plain text field.
 const TYPED: [&str; 6] = [
     "scenarios/format/src/budget/proof.rs",
-    "scenarios/src/checkers/finding.rs",
-    "scenarios/src/checkers/finding/raft.rs",
-    "scenarios/src/checkers/pending.rs",
+    "scenarios/verdict/src/finding.rs",
+    "scenarios/verdict/src/finding/raft.rs",
+    "scenarios/verdict/src/pending.rs",
     "scenarios/src/outcome/recovery.rs",
     "scenarios/studies/src/failure/regression.rs",
 ];

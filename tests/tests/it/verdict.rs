@@ -13,14 +13,15 @@ use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
-use stormglass_scenarios::checkers::finding::Finding;
-use stormglass_scenarios::outcome::{Cause, CheckKind, RunOutcome, Skipped, Warning, Why};
+use stormglass_scenarios::outcome::{Cause, RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_sql::bugs::{FIRST_ROW_BY_ARRIVAL, RANK_FORGETS_OTHERS};
 use stormglass_studies::planted_bugs::find_engine_bug;
 use stormglass_tests::runs::{self, assert_holds, draw, range_from_env};
 use stormglass_topologies::Registry;
+use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
+use stormglass_verdict::finding::Finding;
 
 pub(crate) mod any_order;
 pub(crate) mod assertions;

@@ -11,9 +11,10 @@ use stormglass_harness::campaign::row::{RowVerdict, RunRow};
 use stormglass_harness::campaign::tally::{Coverage, Tally};
 use stormglass_protocol::probes::Probe;
 use stormglass_runner::signature::Signature;
-use stormglass_scenarios::checkers::finding::Invariant;
-use stormglass_scenarios::outcome::{Cause, Skipped};
+use stormglass_scenarios::outcome::Cause;
 use stormglass_studies::campaign::coverage::reachable_probes;
+use stormglass_verdict::checks::Skipped;
+use stormglass_verdict::finding::Invariant;
 
 use super::fault_matrix::FaultCoverage;
 use super::row::RunCounts;

@@ -8,9 +8,9 @@ use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario}
 use stormglass_generators::DrawScenario;
 use stormglass_harness::campaign::row::{RowVerdict, RunRow, UnjudgedReason};
 use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_studies::failure::signature::signature;
 use stormglass_topologies::Registry;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::text::describe_proof;
 use crate::text::words::Names;

@@ -2,7 +2,7 @@
 
 use stormglass_format::scenario::Role;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_verdict::layout::ClusterLayout;
 
 use super::{LEGEND, all_nodes, column_heading};
 

@@ -7,8 +7,9 @@ use stormglass_api::ids::ComponentId;
 use stormglass_api::topology::HIDDEN_FIELD;
 use stormglass_api::value::Value;
 use stormglass_protocol::observation::step::TaskStep;
-use stormglass_scenarios::trace::difference::{StepDivergence, TableDifference};
+use stormglass_scenarios::trace::difference::StepDivergence;
 use stormglass_studies::failure::explain::lives::wrong_tables;
+use stormglass_verdict::expectations::TableDifference;
 
 use super::{LifeWriter, event_time, shortened};
 use crate::page::{Terminal, labelled};

@@ -12,10 +12,11 @@ use stormglass_protocol::observation::Observation;
 use stormglass_protocol::raft::RaftPoint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
+use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation, Witness};
+use stormglass_verdict::pending::UnfinishedRun;
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, Findings, RunDescription};
-use crate::checkers::finding::{Finding, Invariant, Subject, Violation, Witness};
-use crate::checkers::pending::UnfinishedRun;
+use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
 
 /// Matches checkpoints that were declared unreadable with proofs of data loss.
 #[derive(Clone, Debug)]

@@ -15,9 +15,10 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Bandwidth;
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
 
 /// Time for the coordinator to order a copy, and for stores to read, send and sync it.
 const COPY_OVERHEAD: Span = Span::millis(300);

@@ -11,12 +11,12 @@ use stormglass_protocol::model::files::FileId;
 use stormglass_protocol::observation::Observation;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{
-    AckerStatus, CheckedEvent, Checker, ClusterSnapshot, FaultEffects, Findings, RunDescription,
-    UploadStatus,
+    AckerStatus, Checker, ClusterSnapshot, FaultEffects, RunDescription, UploadStatus,
 };
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
 /// Allowed delay of a periodic timer.
 const SLACK: Span = Span::secs(1);

@@ -10,9 +10,10 @@ use stormglass_api::ids::CheckpointId;
 use stormglass_protocol::model::checkpoint::CheckpointKind;
 use stormglass_protocol::observation::{AbortReason, Observation};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
+use stormglass_verdict::finding::{Finding, Invariant, Subject};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
-use crate::checkers::finding::{Finding, Invariant, Subject};
+use crate::checkers::checker::{Checker, RunDescription};
 
 /// Checker of `tolerance`: counts checkpoint failures since the last success.
 #[derive(Clone, Debug)]

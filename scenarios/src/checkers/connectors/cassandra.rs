@@ -21,14 +21,13 @@ use stormglass_protocol::message::service::ClientId;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::detail::Detail;
 use stormglass_protocol::observation::table::TableEvent;
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::finding::{ClusterFinding, Invariant};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::lookups::TablePromises;
-use crate::checkers::checker::{
-    CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription, ServiceAddresses,
-};
-use crate::checkers::finding::{ClusterFinding, Invariant};
-use crate::oracle::dataflow::Dataflow;
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
 
 /// Checker of conditional writes, counters and batches.
 #[derive(Clone, Debug)]

@@ -16,9 +16,10 @@ use stormglass_api::ids::Partition;
 use stormglass_format::scenario::Role;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::hdfs::GrowingFileEvent;
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
+use crate::checkers::checker::{Checker, RunDescription};
 
 /// Tracks the lease and length of each partition's folder.
 #[derive(Clone, Debug)]

@@ -9,11 +9,10 @@ use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::input::InputEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{
-    CheckedEvent, Checker, ClusterSnapshot, Findings, ReplicaStatus, RunDescription,
-};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, ClusterSnapshot, ReplicaStatus, RunDescription};
 
 /// Checker of partition leadership and replication among the brokers.
 #[derive(Clone, Debug)]

@@ -28,15 +28,14 @@ use stormglass_format::scenario::{Role, Scenario};
 use stormglass_protocol::connector::BoundConnector;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::table::{TableEvent, requester};
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{
-    CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription, ServiceAddresses,
-};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
-use crate::oracle::dataflow::Dataflow;
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
 
 /// Checker of `acknowledged-rows` and `replicas-agree`.
 #[derive(Clone, Debug)]

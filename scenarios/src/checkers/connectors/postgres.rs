@@ -15,12 +15,13 @@ use stormglass_connectors::postgres::model::record::ChangeRecord;
 use stormglass_format::scenario::Role;
 use stormglass_protocol::connector::BoundConnector;
 use stormglass_protocol::observation::Observation;
+use stormglass_reference::dataflow::last_write_wins;
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
-use crate::oracle::dataflow::last_write_wins;
-use crate::outcome::{CheckKind, Skipped};
+use crate::checkers::checker::{Checker, RunDescription};
 
 /// Compares the tables of each database with a sink's copy.
 #[derive(Clone, Debug)]

@@ -10,14 +10,13 @@ use std::sync::Arc;
 use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_reference::dataflow::{Dataflow, queue_broker_of};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{ClusterFinding, Invariant};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{
-    CheckedEvent, Checker, Findings, Frequent, RunDescription, ServiceAddresses,
-};
-use crate::checkers::finding::{ClusterFinding, Invariant};
-use crate::oracle::dataflow::{Dataflow, queue_broker_of};
+use crate::checkers::checker::{Checker, Frequent, RunDescription, ServiceAddresses};
 
 /// The tuple from which a message was made.
 type Origin = (ComponentId, Root, Child);
@@ -134,9 +133,9 @@ mod tests {
     use stormglass_sim::time::Instant;
 
     use super::*;
-    use crate::checkers::checker::Findings;
-    use crate::checkers::finding::{Finding, Witness};
     use crate::checkers::tests::with_settings;
+    use stormglass_verdict::finding::{Finding, Witness};
+    use stormglass_verdict::report::Findings;
 
     const SINK: TaskId = TaskId(2);
 

@@ -18,11 +18,12 @@ use stormglass_api::topology::{Component, SourceKind};
 use stormglass_connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_reference::dataflow::{Dataflow, queue_broker_of};
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{ClusterFinding, Invariant};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription, ServiceAddresses};
-use crate::checkers::finding::{ClusterFinding, Invariant};
-use crate::oracle::dataflow::{Dataflow, queue_broker_of};
+use crate::checkers::checker::{Checker, RunDescription, ServiceAddresses};
 
 /// A queue: its spout, and its partition unless the spout's partitions share it.
 type QueueId = (ComponentId, Option<Partition>);

@@ -8,9 +8,10 @@ use stormglass_api::ids::ServiceId;
 use stormglass_format::budget::Name;
 use stormglass_protocol::connector::{BoundConnector, ServiceChecker};
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription, ServiceAddresses};
-use crate::checkers::finding::{Finding, Invariant, Subject, UserText};
+use crate::checkers::checker::{Checker, RunDescription, ServiceAddresses};
 
 /// The checkers of all services that have one.
 #[derive(Clone, Debug)]

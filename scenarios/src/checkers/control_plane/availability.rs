@@ -10,9 +10,10 @@ use stormglass_protocol::observation::{Observation, OperationId};
 use stormglass_protocol::raft::{Index, RaftPoint};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
 
 /// Time allowed for a client to try the coordinators in turn until it finds the leader.
 const LEADER_SEARCH: Span = Span::secs(2);

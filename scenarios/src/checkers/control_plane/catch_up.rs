@@ -9,9 +9,10 @@ use stormglass_protocol::observation::Observation;
 use stormglass_protocol::raft::{Index, RaftPoint};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
 
 #[derive(Clone, Debug)]
 pub(crate) struct CatchUpChecker {

@@ -9,11 +9,10 @@ use stormglass_api::ids::{Generation, Sender, TaskId};
 use stormglass_protocol::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{
-    CheckedEvent, Checker, ClusterSnapshot, Findings, Frequent, RunDescription,
-};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescription};
 
 /// Fault-free time that workers get to finish the work that they have requested or begun.
 const GRACE_PERIOD: Span = Span::secs(10);

@@ -12,9 +12,10 @@ use stormglass_protocol::raft::RaftPoint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
+use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, Frequent, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Finding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
 
 /// Checker of `fair-suspicion`.
 #[derive(Clone, Debug)]

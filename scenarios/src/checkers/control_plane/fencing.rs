@@ -19,13 +19,14 @@ use std::sync::Arc;
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_format::scenario::{Role, Scenario};
 use stormglass_protocol::observation::{Observation, Resource};
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::spared::SparedHistory;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{Finding, Invariant, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, Frequent, RunDescription};
-use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
-use crate::oracle::dataflow::Dataflow;
-use crate::spared::SparedHistory;
+use crate::checkers::checker::{Checker, Frequent, RunDescription};
 
 /// Tracks which process has fenced which generation.
 #[derive(Clone, Debug)]

@@ -7,9 +7,10 @@ use stormglass_protocol::observation::Observation;
 use stormglass_protocol::raft::Term;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, RunDescription};
 
 /// Tracks the newest leader that each worker has followed in its current incarnation.
 #[derive(Clone, Debug, Default)]

@@ -13,10 +13,10 @@ use stormglass_format::scenario::Role;
 use stormglass_protocol::observation::{Observation, OperationId, RegisterOp};
 use stormglass_runner::linearizability::Linearizability;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{self, Finding, Invariant, Subject, Violation, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription};
-use crate::checkers::finding;
-use crate::checkers::finding::{Finding, Invariant, Subject, Violation, Witness};
+use crate::checkers::checker::{Checker, RunDescription};
 use crate::outcome::Why;
 
 mod register;

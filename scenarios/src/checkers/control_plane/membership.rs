@@ -4,9 +4,10 @@
 //! Does not verify: that members are used evenly.
 
 use stormglass_format::scenario::Role;
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
 
 #[derive(Clone, Debug)]
 pub(crate) struct MembershipChecker;

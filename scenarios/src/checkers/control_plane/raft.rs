@@ -15,9 +15,10 @@ use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_verdict::finding::{Invariant, LogEntry, RaftFinding, Subject, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
-use crate::checkers::finding::{Invariant, LogEntry, RaftFinding, Subject, Witness};
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
 
 mod durable;
 mod log;

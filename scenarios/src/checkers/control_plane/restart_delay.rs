@@ -12,10 +12,11 @@ use stormglass_format::budget::Name;
 use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_protocol::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
 use super::false_suspicion::is_early;
-use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
 use crate::outcome::Why;
 
 /// Maximum duration of a restart decision, during which more workers may be suspected.

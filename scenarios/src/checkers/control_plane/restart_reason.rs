@@ -12,9 +12,10 @@ use stormglass_protocol::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
+use crate::checkers::checker::{Checker, RunDescription};
 
 /// Tracks the reasons for a restart since the last generation was granted.
 #[derive(Clone, Debug)]

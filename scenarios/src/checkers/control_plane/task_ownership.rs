@@ -9,9 +9,10 @@ use stormglass_protocol::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
+use stormglass_verdict::finding::{Finding, Invariant, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, Frequent, RunDescription};
-use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, Frequent, RunDescription};
 
 /// Maximum time for which a connected worker may claim old tasks.
 const GRACE: Span = Span::secs(10);

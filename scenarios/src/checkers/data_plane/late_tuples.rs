@@ -5,11 +5,9 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{Child, Root, TaskId};
 use stormglass_api::time::{LateKind, LateTuple};
+use stormglass_reference::event_time::LateEntry;
 
 use crate::outcome::LateRecord;
-
-/// A late tuple with its root record. Shared between clones of a run.
-pub(crate) type LateEntry = Arc<(Root, LateTuple)>;
 
 /// Late tuples as reported by the engine. If the oracle evaluates the run, its own list is used
 /// instead, because that list excludes attempts that a failure rolled back.

@@ -10,9 +10,10 @@ use stormglass_format::scenario::Role;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::wire::WireEvent;
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, RunDescription};
 
 /// Checker of `unique-nonces`.
 #[derive(Clone, Debug, Default)]

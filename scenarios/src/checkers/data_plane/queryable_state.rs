@@ -13,12 +13,13 @@ use std::sync::Arc;
 use stormglass_api::ids::Generation;
 use stormglass_format::scenario::Role;
 use stormglass_protocol::observation::Observation;
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
+use stormglass_verdict::finding::{Finding, Invariant, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
-use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
-use crate::oracle::dataflow::Dataflow;
+use crate::checkers::checker::{Checker, RunDescription};
 
 /// Matches the results that clients receive with the replies that owners sent.
 #[derive(Clone, Debug)]

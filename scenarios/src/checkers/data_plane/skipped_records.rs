@@ -18,17 +18,16 @@ use stormglass_format::scenario::{Guarantee, Role, Scenario};
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::detail::Detail;
 use stormglass_protocol::observation::input::InputEvent;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::order_free::{fails_alone, fails_on_input};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText};
+use stormglass_verdict::pending::Pending;
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{
-    CheckedEvent, Checker, FaultEffects, Findings, Frequent, RunDescription,
-};
-use crate::checkers::finding::{Finding, Invariant, Subject, UserText};
-use crate::checkers::pending::Pending;
-use crate::oracle::dataflow::Dataflow;
-use crate::oracle::order_free::{fails_alone, fails_on_input};
+use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
 use crate::outcome::{ErrorFacts, Unjudged, Why};
 
 const BROKER: Subject = Subject::Role(Role::Broker);

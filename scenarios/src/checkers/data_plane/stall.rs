@@ -11,11 +11,10 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_protocol::observation::{CheckpointStep, Observation};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{
-    CheckedEvent, Checker, ClusterSnapshot, Findings, Frequent, RunDescription,
-};
-use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
+use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescription};
 
 /// Maximum time without any execution after broken connections have timed out, not counting the
 /// time for one batch.

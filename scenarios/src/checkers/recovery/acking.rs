@@ -40,16 +40,18 @@ use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::acking::{AckingEvent, StateVersionChange};
 use stormglass_protocol::observation::input::InputEvent;
 use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant};
+use stormglass_verdict::pending::Pending;
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::RecoveryChecker;
-use crate::checkers::checker::{CheckedEvent, FaultEffects, Findings, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Finding, Invariant};
-use crate::checkers::pending::Pending;
+use crate::checkers::checker::{FaultEffects, RunDescription};
 use crate::checkers::recovery::record_sets::{RecordSet, TupleSet, count_duplicates};
-use crate::oracle::dataflow::Dataflow;
-use crate::outcome::{CheckKind, DuplicateFacts, Skipped};
+use crate::outcome::DuplicateFacts;
 
 mod replayed;
 mod required_tuples;
@@ -697,7 +699,7 @@ impl RecoveryChecker for AckingChecker {
         findings.record_guarantee_checks(guarantee);
         findings.record_check(CheckKind::State, Err(Skipped::NoOracle));
         findings.record_check(CheckKind::Outputs, Err(Skipped::NoOracle));
-        findings.record_order_check(&self.dataflow, Err(Skipped::NeedsCheckpoints));
+        findings.record_order_check(&self.dataflow.topology, Err(Skipped::NeedsCheckpoints));
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {

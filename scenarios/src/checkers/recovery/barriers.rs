@@ -24,20 +24,22 @@ use stormglass_format::scenario::{Guarantee, StateBackend};
 use stormglass_protocol::model::checkpoint::CheckpointKind;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::epochs::{self, Oracle, ReopenedWindow};
+use stormglass_reference::expected_outputs::{EpochWrites, SinkOutput, TransactionKey};
+use stormglass_reference::history::History;
+use stormglass_reference::order_free;
+use stormglass_reference::results::SinkResults;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::finding::{Finding, Invariant, Subject, Witness};
+use stormglass_verdict::pending::Pending;
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::{OracleResults, RecoveryChecker};
-use crate::checkers::checker::{CheckedEvent, FaultEffects, Findings, RunDescription};
-use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
-use crate::checkers::pending::Pending;
-use crate::oracle::dataflow::Dataflow;
-use crate::oracle::epochs::Oracle;
-use crate::oracle::expected_outputs::{SinkOutput, TransactionKey};
-use crate::oracle::history::History;
-use crate::oracle::results::SinkResults;
-use crate::oracle::{epochs, order_free};
-use crate::outcome::{CheckKind, DuplicateFacts, ReopenedWindow, Skipped, Why};
+use crate::checkers::checker::{FaultEffects, RunDescription};
+use crate::outcome::{DuplicateFacts, Why};
 
 mod committed;
 pub(crate) mod direct;
@@ -173,7 +175,7 @@ impl BarrierChecker {
     fn check_direct_writes(&mut self, checkpoint: CheckpointId, event: &mut CheckedEvent<'_>) {
         let visible =
             self.direct.take_covered(&self.dataflow, checkpoint, &self.history, event.findings);
-        for direct::EpochWrites { task, outputs, .. } in &visible {
+        for EpochWrites { task, outputs, .. } in &visible {
             let outputs: Vec<SinkOutput> = outputs.iter().map(|(_, output)| *output).collect();
             let generation = self.history.generation_of(*task);
             self.count_outputs((*task, generation, checkpoint), &outputs, event);
@@ -493,7 +495,7 @@ impl RecoveryChecker for BarrierChecker {
             {
                 findings.record_check(check, Err(Skipped::CheckpointsLost));
             }
-            return findings.record_order_check(dataflow, Err(Skipped::CheckpointsLost));
+            return findings.record_order_check(&dataflow.topology, Err(Skipped::CheckpointsLost));
         }
         let mut covered = oracle.covered();
         // Like records in flight, those that a queue has removed need no effect.
@@ -531,7 +533,7 @@ impl RecoveryChecker for BarrierChecker {
                 findings,
             )
         });
-        findings.record_order_check(&self.dataflow, any_order);
+        findings.record_order_check(&self.dataflow.topology, any_order);
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {

@@ -21,17 +21,19 @@ use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_api::value::fingerprint;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_reference::changelog::ChangelogOracle;
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::finding::{Finding, Invariant, SinkWrite, TupleId};
+use stormglass_verdict::pending::Pending;
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::RecoveryChecker;
-use crate::checkers::checker::{CheckedEvent, Findings, RunDescription};
-use crate::checkers::finding::{Finding, Invariant, SinkWrite, TupleId};
-use crate::checkers::pending::Pending;
+use crate::checkers::checker::RunDescription;
 use crate::checkers::recovery::record_sets::{RecordSet, TupleSet, count_duplicates};
-use crate::oracle::changelog::ChangelogOracle;
-use crate::oracle::dataflow::Dataflow;
-use crate::outcome::{CheckKind, DuplicateFacts, Skipped};
+use crate::outcome::DuplicateFacts;
 
 #[cfg(test)]
 mod tests;
@@ -368,7 +370,7 @@ impl RecoveryChecker for ChangelogChecker {
             CheckKind::Outputs,
             (!self.oracle.is_disabled).then_some(()).ok_or(Skipped::NotRepeated),
         );
-        findings.record_order_check(&self.dataflow, Err(Skipped::NeedsCheckpoints));
+        findings.record_order_check(&self.dataflow.topology, Err(Skipped::NeedsCheckpoints));
     }
 
     fn pending(&self) -> Option<Pending> {

@@ -3,18 +3,21 @@
 use stormglass_api::ids::{CheckpointId, Partition};
 use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_protocol::observation::Observation;
+use stormglass_reference::epochs::ReopenedWindow;
+use stormglass_reference::event_time::LateEntry;
+use stormglass_reference::history::History;
+use stormglass_reference::order_free::TupleWatermarks;
+use stormglass_reference::results::SinkResults;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::checks::Skipped;
+use stormglass_verdict::finding::Witness;
+use stormglass_verdict::pending::Pending;
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::barriers::snapshot::{CheckerSnapshot, SnapshotUnavailable};
-use crate::checkers::checker::{CheckedEvent, FaultEffects, Findings};
-use crate::checkers::data_plane::late_tuples::LateEntry;
-use crate::checkers::finding::Witness;
-use crate::checkers::pending::Pending;
-use crate::oracle::history::History;
-use crate::oracle::order_free::TupleWatermarks;
-use crate::oracle::results::SinkResults;
-use crate::outcome::{DuplicateFacts, ReopenedWindow, Skipped, Why};
+use crate::checkers::checker::FaultEffects;
+use crate::outcome::{DuplicateFacts, Why};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OracleResults<'a> {

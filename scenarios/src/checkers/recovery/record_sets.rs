@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use smallvec::SmallVec;
 use stormglass_api::ids::{Child, Partition, Root};
 use stormglass_api::topology::{Component, ComponentKind};
+use stormglass_reference::dataflow::Dataflow;
 
-use crate::oracle::dataflow::Dataflow;
 use crate::outcome::DuplicateFacts;
 
 /// Number of 64-bit words per chunk.

@@ -14,13 +14,13 @@ use stormglass_protocol::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant};
 
 use super::mini::MiniEngine;
 use super::{checkpoint_loss_proof, conditions, topologies};
 use crate::checkers::Checkers;
 use crate::checkers::checker::{ClusterSnapshot, ReplicaStatus, RunDescription, RunnableTask};
 use crate::checkers::checkpoints::files::FileDefect;
-use crate::checkers::finding::{ClusterFinding, Finding, Invariant};
 
 const LEADER: NodeId = NodeId::new(0, 9);
 const CLIENT: NodeId = NodeId::new(40, 1);

@@ -11,12 +11,13 @@ use stormglass_protocol::observation::{Observation as O, OperationId, RegisterOp
 use stormglass_protocol::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Witness};
+use stormglass_verdict::report::Findings;
 
 use super::mini::{Event, MiniEngine};
 use super::{check_history, conditions_of, expect_violation, new_checkers, topologies};
 use crate::checkers::Common;
-use crate::checkers::checker::{Findings, RunDescription};
-use crate::checkers::finding::{ClusterFinding, Finding, Invariant, Witness};
+use crate::checkers::checker::RunDescription;
 
 const LEADER: NodeId = NodeId::new(0, 1);
 const OTHER: NodeId = NodeId::new(1, 1);

@@ -3,12 +3,11 @@
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::topology::Delivery;
 use stormglass_protocol::observation::Observation as O;
-use stormglass_protocol::observation::queue::DeathReason;
-use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_protocol::observation::queue::{DeathReason, QueueBrokerEvent};
+use stormglass_verdict::finding::Finding;
 
 use super::mini::{Event, MiniEngine};
 use super::{Invariant, check_history, expect_violation, insert, last, position, topologies};
-use crate::checkers::finding::Finding;
 
 /// Runs word count with the given sink delivery and number of restarts.
 fn run_with_restarts(delivery: Delivery, restarts: usize) -> (MiniEngine, Vec<Event>) {

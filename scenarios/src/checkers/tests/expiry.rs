@@ -4,12 +4,12 @@
 use stormglass_format::scenario::Assumption;
 use stormglass_protocol::observation::Observation as O;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::Finding;
 
 use super::mini::{Event, MiniEngine};
 use super::orders::fault_free_history;
 use super::{Invariant, conditions, insert, last, position, with_scenario};
 use crate::checkers::Checkers;
-use crate::checkers::finding::Finding;
 use crate::outcome::Why;
 
 /// Checks a history, with or without the assumption that outages are shorter than the timeout.

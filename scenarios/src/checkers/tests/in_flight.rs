@@ -1,11 +1,11 @@
 //! Corrupted histories: in-flight data of unaligned checkpoints.
 
 use stormglass_protocol::observation::Observation as O;
+use stormglass_verdict::finding::{Finding, OrderViolation};
+use stormglass_verdict::pending::Pending;
 
 use super::mini::{Event, MiniEngine};
 use super::{Invariant, check_history, expect_violation, last, position, topologies};
-use crate::checkers::finding::{Finding, OrderViolation};
-use crate::checkers::pending::Pending;
 
 /// Runs word count with unaligned checkpoints and random restarts.
 fn run_unaligned(seed: u64) -> MiniEngine {

@@ -5,13 +5,13 @@ use stormglass_protocol::observation::Observation as O;
 use stormglass_protocol::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::pending::UnfinishedRun;
 
 use super::mini::{Event, MiniEngine};
 use super::orders::fault_free_history;
 use super::{Invariant, conditions, destroyed, last, position};
 use crate::checkers::Checkers;
 use crate::checkers::checker::RunDescription;
-use crate::checkers::pending::UnfinishedRun;
 use crate::outcome::{Cause, Why};
 
 /// Checks a run that stalls after `events`, given these proofs.

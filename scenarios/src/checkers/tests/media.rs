@@ -10,14 +10,15 @@ use stormglass_protocol::observation::queue::QueueBrokerEvent;
 use stormglass_protocol::observation::table::TableEvent;
 use stormglass_protocol::observation::wire::WireEvent;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::{Finding, Witness};
+use stormglass_verdict::report::Findings;
 
 use super::*;
-use crate::checkers::checker::{Checker, Findings};
+use crate::checkers::checker::Checker;
 use crate::checkers::connectors::cassandra::TableUpdateChecker;
 use crate::checkers::connectors::hdfs::GrowingFilesChecker;
 use crate::checkers::connectors::rabbitmq_source::InputQueueChecker;
 use crate::checkers::data_plane::nonces::NonceChecker;
-use crate::checkers::finding::{Finding, Witness};
 
 const NODE: NodeId = NodeId::new(1, 1);
 

@@ -3,10 +3,10 @@
 use stormglass_api::ids::{Child, Generation, KeyGroup, Root, Sender, TaskId};
 use stormglass_format::budget::Name;
 use stormglass_protocol::observation::Observation as O;
+use stormglass_verdict::finding::{Finding, OrderViolation, Subject};
 
 use super::mini::{Event, MiniEngine};
 use super::{Invariant, check_history, expect_violation, last, position, topologies};
-use crate::checkers::finding::{Finding, OrderViolation, Subject};
 
 /// Runs word count without a failure.
 pub(crate) fn fault_free_history() -> (MiniEngine, Vec<Event>) {

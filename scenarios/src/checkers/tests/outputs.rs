@@ -4,12 +4,12 @@ use stormglass_api::ids::{CheckpointId, Partition};
 use stormglass_format::budget::Name;
 use stormglass_protocol::observation::Observation as O;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{Finding, Subject};
+use stormglass_verdict::pending::{Pending, UnfinishedRun};
 
 use super::mini::Event as Told;
 use super::orders::fault_free_history;
 use super::{Invariant, check_history, expect_violation, last, position};
-use crate::checkers::finding::{Finding, Subject};
-use crate::checkers::pending::{Pending, UnfinishedRun};
 
 fn is_output(o: &O) -> bool {
     matches!(o, O::Staged { .. })

@@ -4,13 +4,13 @@ use stormglass_api::ids::{CheckpointId, Generation, Sender, TaskId};
 use stormglass_api::topology::Delivery;
 use stormglass_protocol::observation::{Observation as O, Resource};
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::finding::{Finding, OrderViolation};
 
 use super::mini::{Event, MiniEngine};
 use super::{
     Invariant, check_history, expect_violation, insert, position, run_with_stale_restore,
     topologies,
 };
-use crate::checkers::finding::{Finding, OrderViolation};
 
 /// Runs word count with a restart after the second checkpoint.
 fn history_with_restart() -> (MiniEngine, Vec<Event>) {

@@ -5,13 +5,13 @@ use stormglass_api::topology::builder::ComponentBuilder;
 use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_protocol::observation::Observation as O;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::grouping::{ExpectedTargets, GroupingRouter};
+use stormglass_verdict::finding::{Finding, OrderViolation, Subject};
 
 use super::mini::{Event, MiniEngine};
 use super::topologies::{RoundRobinGrouping, log, words_by};
 use super::{Invariant, Violation, check_history, expect_violation, position};
-use crate::checkers::finding::{Finding, OrderViolation, Subject};
-use crate::oracle::dataflow::Dataflow;
-use crate::oracle::grouping::{ExpectedTargets, GroupingRouter};
 
 /// Returns a correct history in which words go to the 4 tasks of the bolt `to` within one
 /// checkpoint interval, and the indices of the bolt's executions.

@@ -5,15 +5,16 @@ use stormglass_protocol::model::checkpoint::CheckpointKind;
 use stormglass_protocol::observation::{AbortReason, Observation as O};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{Finding, Violation, Witness};
+use stormglass_verdict::report::Findings;
 
 use super::mini::{Event, MiniEngine};
 use super::{
     Invariant, check_history, conditions, expect_violation, last, position, topologies,
     with_scenario,
 };
-use crate::checkers::checker::{Checker, Findings};
+use crate::checkers::checker::Checker;
 use crate::checkers::checkpoints::tolerated_failures::ToleranceChecker;
-use crate::checkers::finding::{Finding, Violation, Witness};
 
 /// Runs word count with two checkpoints, of which the first has the kind `first`. Its outputs are
 /// published between the two if `between` is set, otherwise after the second.

@@ -3,11 +3,11 @@
 use stormglass_api::ids::{Attempt, CheckpointId};
 use stormglass_format::budget::Name;
 use stormglass_protocol::observation::Observation as O;
+use stormglass_verdict::finding::{Finding, MissingStep, Subject};
 
 use super::mini::{Event, MiniEngine};
 use super::orders::{fault_free_history, is_update};
 use super::{Invariant, expect_violation, last, position, topologies};
-use crate::checkers::finding::{Finding, MissingStep, Subject};
 
 fn is_snapshot(o: &O) -> bool {
     matches!(o, O::Cut { .. })

@@ -6,6 +6,7 @@ use stormglass_format::budget::LossProof;
 use stormglass_protocol::observation::{Observation as O, Resource};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::Finding;
 
 use super::mini::{Event, MiniEngine};
 use super::{
@@ -14,7 +15,6 @@ use super::{
 };
 use crate::checkers::Checkers;
 use crate::checkers::checker::RunDescription;
-use crate::checkers::finding::Finding;
 use crate::outcome::{Cause, Why};
 
 /// Checks a history of a cluster in which `fenced_stores` stores must be fenced. With `destroys`,

@@ -19,11 +19,11 @@ use stormglass_protocol::observation::acking::AckingEvent;
 use stormglass_protocol::observation::queue::QueueBrokerEvent;
 use stormglass_protocol::observation::table::TableEvent;
 use stormglass_protocol::observation::{Observation, Resource};
+use stormglass_reference::dataflow::{last_write_wins, queue_broker_of};
 use stormglass_sim::hash;
 use stormglass_sim::time::Instant;
 
 use super::{FIRST_ROWS, SinkRows, VisibleChange};
-use crate::oracle::dataflow::{last_write_wins, queue_broker_of};
 use crate::protocol_state::transactions::take_part;
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.

@@ -9,12 +9,12 @@ use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Rate;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::metrics::LoadSampler;
 use crate::outcome::{ResourceFacts, Why};
 use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::FaultInjector;
-use crate::run::placement::ClusterLayout;
 use crate::run::progress::Progress;
 
 /// Samples which tasks are under back-pressure, how many tuples wait for each, how much memory

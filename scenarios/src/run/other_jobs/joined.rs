@@ -19,10 +19,10 @@ use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_protocol::cluster::joins::PublishedTopic;
 use stormglass_protocol::connector::BoundConnector;
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::layout::ClusterLayout;
 
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::outcome::{RunOutcome, TopicFacts, Verdict};
-use crate::run::placement::ClusterLayout;
 use crate::run::setup::{RecordOptions, Seal, Setup, Upstream, with_topic};
 use crate::run::{Run, conclusion};
 

@@ -19,8 +19,8 @@ use std::sync::Arc;
 
 use stormglass_format::budget::Name;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::FindingTopology;
 
-use crate::checkers::finding::FindingTopology;
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
 use crate::run::cluster::{JobRole, SimulatedCluster};
@@ -46,7 +46,7 @@ impl SubmittedRuns {
     /// Adds the machines and the observer of a job that starts at `at`.
     pub(crate) fn add(&mut self, first: &mut SimulatedCluster, at: Instant, run: TopologyRun) {
         let SimulatedCluster { setup, layout, world, .. } = &run.cluster;
-        layout.add_machines(&setup.scenario, setup.plan.seed, &mut first.world);
+        crate::run::boot::add_machines(&layout, &setup.scenario, setup.plan.seed, &mut first.world);
         first.world.watcher_mut().submitted.push((layout.clone(), world.watcher().clone()));
         self.0.push(SubmittedRun {
             at,

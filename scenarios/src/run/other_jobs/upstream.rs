@@ -18,15 +18,15 @@ use stormglass_inputs::file::{InputFile, Loader};
 use stormglass_inputs::records;
 use stormglass_protocol::cluster::joins::PublishedTopic;
 use stormglass_protocol::connector::BoundConnector;
+use stormglass_reference::dataflow::queue_broker_of;
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::{Registry, topic};
+use stormglass_verdict::finding::UserText;
 
 use crate::catalog;
-use crate::checkers::finding::UserText;
-use crate::oracle::dataflow::queue_broker_of;
 use crate::outcome::TopicFacts;
 use crate::run::setup::{Setup, Upstream, UpstreamNotes, with_topic};
 use crate::run::warnings;

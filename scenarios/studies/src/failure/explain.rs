@@ -18,8 +18,8 @@ mod tests;
 
 use serde::Serialize;
 use stormglass_runner::trial::ForkableRun;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::run::Run;
+use stormglass_verdict::finding::Invariant;
 
 /// Result of a modified run, relative to the failure being explained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -9,10 +9,10 @@ use stormglass_format::budget::Name;
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::problem::Diagnostic;
 use stormglass_inputs::file::Loader;
-use stormglass_scenarios::checkers::finding::Violation;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Violation;
 
 use crate::failure::case::Case;
 use crate::planted_bugs;

@@ -41,10 +41,10 @@ use crate::campaign::{Next, SharedLoader};
 use crate::failure::case::Case;
 use crate::failure::signature::{FailureKey, signature};
 use crate::planted_bugs;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::run::{Run, Setup};
+use stormglass_verdict::finding::Invariant;
+use stormglass_verdict::layout::ClusterLayout;
 
 mod job;
 mod lists;

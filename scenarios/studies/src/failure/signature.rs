@@ -2,8 +2,8 @@
 //! that broke it, and the phase of the run.
 
 use stormglass_runner::signature::Signature;
-use stormglass_scenarios::checkers::finding::{Finding, Invariant, Subject, Violation};
 use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation};
 
 /// Returns the signature of the run's first violation. If no component is at fault, it names the
 /// role of the responsible processes, or `cluster`.

@@ -2,7 +2,7 @@
 //! for the real bugs cannot be trusted.
 
 use stormglass_connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE;
-use stormglass_scenarios::checkers::finding::Invariant;
+use stormglass_verdict::finding::Invariant;
 
 use super::search::BugProgress;
 use super::{Bug, BugSite, ExpectedCheck};

@@ -9,10 +9,10 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::DrawScenario;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::{Invariant, Violation};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::{Registry, shared};
+use stormglass_verdict::finding::{Invariant, Violation};
 
 use super::fork::check_fork;
 use super::{Bug, BugEvidence, BugSite, DescribeEvidence, ExpectedCheck};

@@ -14,10 +14,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde::{Deserialize, Serialize};
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::{Registry, shared};
+use stormglass_verdict::finding::Invariant;
 
 use super::fork::check_fork;
 use super::worlds::{CorpusKind, SearchCorpus};

@@ -8,10 +8,10 @@ use stormglass_engine::task::bugs::{
     FETCHED_OFFSET_UNCHECKED, OFFSET_RESET_SILENT, SINK_WINDOW_IGNORED,
 };
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::finding::Invariant;
 
 const SEEDS: std::ops::Range<u64> = 0..6;
 

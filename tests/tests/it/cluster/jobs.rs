@@ -2,9 +2,9 @@
 
 use stormglass_engine::coordinator::bugs::DEACTIVATION_FORGOTTEN;
 use stormglass_engine::supervisor::bugs::OTHER_WORKERS_KILLED;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::finding::Invariant;
 
 /// An input of 12 s.
 const SHORT: &str = "input.words.count=12000";

@@ -5,7 +5,6 @@ use stormglass_engine::node::Node;
 use stormglass_format::scenario::Role;
 use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::fault::{
     Break, ClockStep, DiskFailure, Fault, Impairment, Links, MessageAction, Party, partition,
 };
@@ -16,6 +15,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::{Stamp, Watch, Watcher};
 use stormglass_sim::world::World;
 use stormglass_tests::runs::{scenario, setup};
+use stormglass_verdict::layout::ClusterLayout;
 
 /// End of the comparison. The input lasts six seconds.
 const END: Instant = Instant(20_000_000_000);
@@ -70,7 +70,9 @@ fn world(setups: &[Setup; 2]) -> (World<Node, ClusterDigests>, [ClusterLayout; 2
     let places = [first, second];
     for (places, setup) in places.iter().zip(setups) {
         let Setup { scenario, topology, log, plan, .. } = setup;
-        places.add_to_world(scenario, topology, log, plan, None, &mut world);
+        stormglass_scenarios::run::boot::add_to_world(
+            &places, scenario, topology, log, plan, None, &mut world,
+        );
     }
     (world, places)
 }

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::finding::Invariant;
 
 /// The database and the copy crash, and each change is applied once.
 #[test]

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use stormglass_api::harness::BoltHarness;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::outcome::{CheckKind, Warning};
 use stormglass_tests::runs::{assert_holds, setup};
 use stormglass_topologies::Registry;
 use stormglass_topologies::rows::KnownRows;
+use stormglass_verdict::checks::{CheckKind, Warning};
 
 /// Two distributed tables with different promises. Each loses a node, and then a worker crashes.
 const TWO_TABLES: &str = r#"

@@ -3,9 +3,10 @@
 use stormglass_api::planted::PlantedBug;
 use stormglass_connectors::{part_files, table_format};
 use stormglass_format::budget::LossProof;
-use stormglass_scenarios::checkers::finding::Invariant;
-use stormglass_scenarios::outcome::{CheckKind, RunOutcome, Skipped};
+use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::finding::Invariant;
 
 /// The service crashes, a worker crashes, and another one becomes a zombie.
 const FAULTS: &str = "fault=[

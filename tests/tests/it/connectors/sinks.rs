@@ -1,10 +1,10 @@
 //! Sinks of every kind, and data loss through transaction timeouts.
 
 use stormglass_format::budget::LossProof;
-use stormglass_scenarios::checkers::finding::{Finding, Invariant};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::finding::{Finding, Invariant};
 
 /// Runs the catalog's `outage` with the receiver unreachable for `lasting`.
 fn outage(lasting: &str, more: &[&str], seed: u64) -> RunOutcome {

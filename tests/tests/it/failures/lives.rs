@@ -5,10 +5,10 @@ use stormglass::page::Terminal;
 use stormglass::summary::Report;
 use stormglass_generators::jobs::GeneratedJob;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_studies::failure::explain::lives::{self, LifeFinder};
 use stormglass_tests::generated::setup_of;
 use stormglass_tests::runs::range_from_env;
+use stormglass_verdict::layout::ClusterLayout;
 
 /// An explanation of a right run would blame a component if the trace saw a difference in it.
 #[test]

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Invariant;
 
 /// Runs a 20 s word count with these faults.
 fn run(faults: &str) -> RunOutcome {

@@ -6,7 +6,6 @@ use stormglass_format::plan::{Fork, Trigger};
 use stormglass_format::scenario::{EventKind, EventTrigger, Role, Scenario, TriggerEvent};
 use stormglass_runner::signature::Signature;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::Why;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};
@@ -18,6 +17,7 @@ use stormglass_studies::failure::signature::{Signature, signature};
 use stormglass_studies::planted_bugs;
 use stormglass_tests::runs::{scenario, setup};
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Invariant;
 
 /// Returns the signature and the case of the first failing seed of a scenario with a planted bug.
 fn failure(name: &str, bug: &str) -> (Signature, Case) {

@@ -9,13 +9,13 @@ use stormglass_format::scenario::{
     EventKind, PlannedEventTrigger, Role, Scenario, Target, TriggerEvent,
 };
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::assert_holds;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Invariant;
 
 fn scenario(cluster: &str) -> Arc<Scenario> {
     let text = format!(

@@ -5,8 +5,8 @@ use stormglass_format::scenario::Role;
 use stormglass_generators::DrawScenario;
 use stormglass_protocol::probes::{Probe, Site};
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::layout::ClusterLayout;
 
 /// Actions of a scenario file, with their injection times in milliseconds.
 type Plan = Vec<(u64, String)>;

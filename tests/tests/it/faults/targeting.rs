@@ -16,12 +16,12 @@ use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 use stormglass_sim::watch::{Stamp, Watch, Watcher};
 use stormglass_tests::runs::{self, assert_holds, setup};
 use stormglass_topologies::Registry;
+use stormglass_verdict::layout::ClusterLayout;
 
 /// Builds a word count scenario with three coordinators and the given faults.
 fn scenario(faults: &str) -> Arc<Scenario> {
@@ -63,7 +63,15 @@ impl FaultRun {
         let Setup { scenario, topology, log, plan, .. } = &setup;
         let fault_free = Plan { faults: Vec::new(), ..plan.clone() };
         let places = ClusterLayout::new(scenario);
-        let mut world = places.build(scenario, topology, log, &fault_free, None, Tap::default());
+        let mut world = stormglass_scenarios::run::boot::build(
+            &places,
+            scenario,
+            topology,
+            log,
+            &fault_free,
+            None,
+            Tap::default(),
+        );
         world.run_until(resolved.at + Span::nanos(1));
         let mut before = std::mem::take(&mut world.watcher_mut().0);
         before.truncate(resolved.observation.expect("it was no time") as usize);

@@ -3,8 +3,8 @@
 
 use stormglass_engine::task::bugs::RESTORE_ONE_TOO_FAR;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::finding::Invariant;
 
 /// Settings under which barriers arrive far apart, so that tuples pass between them.
 const SETTINGS: [&str; 7] = [

@@ -2,9 +2,9 @@
 //! time that is expected of each mechanism.
 
 use stormglass_engine::recovery::changelog::bugs::POSITION_BEHIND_STATE;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::finding::Invariant;
 
 const HEARTBEAT_TIMEOUT: Span = Span::secs(3);
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use stormglass_engine::task::bugs::BATCH_END_FORGOTTEN;
 use stormglass_format::scenario::Scenario;
 use stormglass_protocol::micro_batches::bugs::BATCH_RENUMBERED;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::finding::Invariant;
 
 /// Returns a scenario in which workers crash after sums are written and before the checkpoint
 /// completes.

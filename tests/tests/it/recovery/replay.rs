@@ -5,9 +5,9 @@ use stormglass_api::component::Record;
 use stormglass_api::log::InputLog;
 use stormglass_engine::recovery::acking::bugs::WINDOW_NOT_REPLAYED;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::finding::Invariant;
 
 fn settings(window: &str) -> [String; 5] {
     [

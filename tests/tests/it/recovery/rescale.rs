@@ -7,13 +7,13 @@ use stormglass_engine::task::bugs::OPERATOR_STATE_LOST;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::savepoint::{Savepoint, stop_halfway};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Finding;
 
 const SIZE: &str = "input.words.count=8000";
 

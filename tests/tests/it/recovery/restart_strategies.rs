@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_protocol::observation::{AbortReason, Observation, Suspicion};
-use stormglass_scenarios::checkers::finding::Witness;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Verdict, Why};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_verdict::finding::Witness;
 
 /// Runs a one-minute word count with this scenario text appended.
 fn run(text: &str) -> RunOutcome {

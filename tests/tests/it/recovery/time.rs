@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
-use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::{RecoveryTime, RunOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_verdict::finding::Finding;
 
 const TOO_SHORT: &str = include_str!("../../../cases/recovery-too-short.toml");
 const LARGE: &str = include_str!("../../../cases/job-200gb.toml");

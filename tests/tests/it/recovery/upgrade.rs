@@ -12,11 +12,12 @@ use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::rows::RowRecording;
-use stormglass_scenarios::outcome::{CheckKind, RunOutcome, Skipped, Why};
+use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::planted_bugs;
 use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
+use stormglass_verdict::checks::{CheckKind, Skipped};
 
 #[derive(Clone, Debug)]
 struct Words;

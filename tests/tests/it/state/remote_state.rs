@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use stormglass_engine::task::bugs::OUTDATED_ROWS_READ;
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_clones_share_its_future, assert_holds, scenario, setup};
+use stormglass_verdict::finding::Invariant;
 
 const SETTINGS: &[&str] = &[
     "input.words.count=6000",

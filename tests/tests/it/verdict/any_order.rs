@@ -8,11 +8,11 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::checkers::finding::Finding;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::{COUNT, Count, Words};
+use stormglass_verdict::finding::Finding;
 
 /// Emits the first three occurrences of each word with their partitions, so its output depends on
 /// which partition is read first.

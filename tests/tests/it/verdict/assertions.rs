@@ -9,13 +9,13 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Operation, Role};
-use stormglass_scenarios::checkers::finding::{Finding, Invariant, Subject};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::time::Instant;
 use stormglass_tests::runs::{scenario, setup, setup_with, short};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
+use stormglass_verdict::finding::{Finding, Invariant, Subject};
+use stormglass_verdict::layout::ClusterLayout;
 
 /// Returns a run whose operator asks for zero workers, which no checked plan does.
 fn rebalance_to_zero(seed: u64) -> Setup {

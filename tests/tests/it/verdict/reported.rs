@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::checkers::finding::{Invariant, Violation};
 use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_sim::time::Span;
 use stormglass_studies::planted_bugs;
 use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_verdict::finding::{Invariant, Violation};
 
 /// Runs a word count with this scenario text appended.
 fn run(seed: u64, text: &str) -> RunOutcome {

@@ -4,11 +4,11 @@ use stormglass_api::planted::PlantedBug;
 use stormglass_format::scenario::Role;
 use stormglass_harness::campaign::folder::FolderRow;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::checkers::finding::Subject;
 use stormglass_scenarios::outcome::Cause;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::planted_bugs;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Subject;
 
 use super::*;
 

@@ -8,7 +8,6 @@ use serde::Serialize;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::units::Share;
 use stormglass_studies::compare::{COMPARISON_METRICS, ComparedRun, ComparisonMetric};
 use stormglass_studies::failure::case::Case;
@@ -16,6 +15,7 @@ use stormglass_studies::sweep::facts::SweepFacts;
 use stormglass_studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 use stormglass_studies::sweep::statistics::{PairedDifference, Summary};
 use stormglass_studies::sweep::{SweepResults, SweepRow};
+use stormglass_verdict::layout::ClusterLayout;
 
 use super::variants::Variants;
 use crate::command::result::ExitStatus;

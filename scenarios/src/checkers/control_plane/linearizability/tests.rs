@@ -8,12 +8,12 @@ use stormglass_protocol::observation::{Observation as O, OperationId, RegisterOp
 use stormglass_runner::linearizability::Linearizability;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{self, Finding, Violation, Witness};
+use stormglass_verdict::report::Findings;
 
 use super::register::{Op, search};
 use super::{LinearizabilityChecker, MAX_LISTED};
-use crate::checkers::checker::{Checker, Findings};
-use crate::checkers::finding;
-use crate::checkers::finding::{Finding, Violation, Witness};
+use crate::checkers::checker::Checker;
 use crate::outcome::Why;
 
 /// Client, call, invocation time, and time and value of the reply. Times are distinct, in seconds.

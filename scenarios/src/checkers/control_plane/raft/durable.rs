@@ -11,10 +11,10 @@
 
 use stormglass_protocol::raft::{Index, Term};
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::finding::{RaftFinding, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
 use super::{RaftChecker, Replica};
-use crate::checkers::checker::CheckedEvent;
-use crate::checkers::finding::{RaftFinding, Subject, Witness};
 
 /// Number of commits kept for checking memberships that are reported late.
 const MAX_RECENT_COMMITS: usize = 64;

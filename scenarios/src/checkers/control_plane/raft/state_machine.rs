@@ -6,9 +6,8 @@
 
 use stormglass_protocol::raft::{Index, Term};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
-
-use crate::checkers::checker::CheckedEvent;
-use crate::checkers::finding::{LogEntry, RaftFinding, Subject, Witness};
+use stormglass_verdict::finding::{LogEntry, RaftFinding, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
 /// The first entry that any replica applied at each index.
 #[derive(Clone, Debug, Default)]

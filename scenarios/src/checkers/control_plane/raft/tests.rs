@@ -10,10 +10,11 @@ use stormglass_protocol::observation::Observation as O;
 use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{Finding, Invariant, LogEntry, RaftFinding, Witness};
+use stormglass_verdict::report::Findings;
 
 use super::RaftChecker;
-use crate::checkers::checker::{Checker, Findings};
-use crate::checkers::finding::{Finding, Invariant, LogEntry, RaftFinding, Witness};
+use crate::checkers::checker::Checker;
 
 /// Builder for a history of a few replicas. An entry's fingerprint is `10 * index + term`.
 #[derive(Clone, Debug)]

@@ -10,9 +10,8 @@
 
 use stormglass_protocol::raft::{Index, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
-
-use crate::checkers::checker::CheckedEvent;
-use crate::checkers::finding::{RaftFinding, Subject, Witness};
+use stormglass_verdict::finding::{RaftFinding, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
 /// The votes of one replica.
 #[derive(Clone, Debug, Default)]

@@ -5,9 +5,9 @@ use stormglass_api::ids::{KeyGroup, Sender, Txid};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::{Invariant, Witness};
 
 use super::*;
-use crate::checkers::finding::{Invariant, Witness};
 use crate::checkers::tests::topologies::log;
 use crate::checkers::tests::{conditions_of, with_scenario};
 

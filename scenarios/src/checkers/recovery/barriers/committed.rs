@@ -9,11 +9,10 @@ use std::collections::BTreeMap;
 use stormglass_api::ids::{ComponentId, ServiceId, TaskId};
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_protocol::observation::Observation;
-
-use crate::checkers::checker::Findings;
-use crate::checkers::finding::{Finding, Witness};
-use crate::oracle::dataflow::Dataflow;
-use crate::oracle::expected_outputs::SinkOutput;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::expected_outputs::SinkOutput;
+use stormglass_verdict::finding::{Finding, Witness};
+use stormglass_verdict::report::Findings;
 
 /// Order-independent digest of rows: their number, and the sum of their fingerprints.
 type RowDigest = (u64, u64);

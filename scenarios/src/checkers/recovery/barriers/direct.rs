@@ -23,26 +23,18 @@ use stormglass_format::scenario::Guarantee;
 use stormglass_protocol::observation::queue::QueueBrokerEvent;
 use stormglass_protocol::observation::table::TableEvent;
 use stormglass_protocol::observation::{Observation, Resource};
+use stormglass_reference::dataflow::{Dataflow, last_write_wins, queue_broker_of};
+use stormglass_reference::expected_outputs::{EpochWrites, SinkOutput, tuple_id};
+use stormglass_reference::history::History;
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::finding::{Finding, SinkWrite};
+use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::sums::{Sum, SumChecker};
-use crate::checkers::checker::{CheckedEvent, Findings, RunDescription, ServiceAddresses};
-use crate::checkers::finding::{Finding, SinkWrite};
-use crate::oracle::dataflow::{Dataflow, last_write_wins, queue_broker_of};
-use crate::oracle::expected_outputs::{SinkOutput, tuple_id};
-use crate::oracle::history::History;
+use crate::checkers::checker::{RunDescription, ServiceAddresses};
 
 /// Fingerprint of an output's key; 0 if the sink is not keyed.
 type Key = u64;
-
-/// The writes of one sink task in one epoch.
-#[derive(Clone, Debug)]
-pub(crate) struct EpochWrites {
-    pub(crate) task: TaskId,
-    pub(crate) outputs: Vec<(Key, SinkOutput)>,
-    /// Amounts added to the sums of an aggregating sink.
-    pub(crate) sums: Vec<(Key, i64)>,
-}
 
 /// A row of an idempotent sink.
 #[derive(Clone, Copy, Debug)]

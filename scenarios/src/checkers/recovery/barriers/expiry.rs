@@ -16,16 +16,16 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::{Assumption, Scenario};
 use stormglass_protocol::observation::Observation;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::{Finding, Violation, Witness};
+use stormglass_verdict::report::Findings;
 
 use super::lineage::Lineage;
 use super::restore::RestoreChecker;
 use super::staging::Staging;
-use crate::checkers::checker::Findings;
-use crate::checkers::finding::{Finding, Violation, Witness};
-use crate::oracle::dataflow::Dataflow;
-use crate::oracle::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use crate::outcome::Why;
 
 /// Tracks transactions that timed out or can no longer be committed.

@@ -12,40 +12,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass_api::ids::{CheckpointId, Child, ComponentId, Partition, Root, Sender, TaskId};
+use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
 use stormglass_api::topology::{Component, ComponentKind, Grouping, Input};
+use stormglass_reference::dataflow::{CoveredInput, Dataflow};
+use stormglass_reference::expected_outputs::SinkOutput;
+use stormglass_reference::history::{ExecutionEntry, History};
+use stormglass_verdict::finding::{Finding, TupleId};
+use stormglass_verdict::report::Findings;
 
-use crate::checkers::checker::Findings;
-use crate::checkers::finding::{Finding, TupleId};
 use crate::checkers::recovery::record_sets::{RecordSet, TupleSet, count_duplicates};
-use crate::oracle::dataflow::Dataflow;
-use crate::oracle::expected_outputs::SinkOutput;
-use crate::oracle::history::{ExecutionEntry, History};
 use crate::outcome::DuplicateFacts;
 
 /// Maximum depth below the root at which child numbers are tracked.
 const EXACT_DEPTH: u32 = 2;
-
-/// Records that the last completed checkpoint covers.
-pub(crate) struct CoveredInput<'a> {
-    /// By component, then partition: the next offset of a spout.
-    pub(crate) positions: &'a [Vec<u64>],
-    /// Records before these offsets that still have in-flight tuples in the checkpoint.
-    pub(crate) in_flight: BTreeSet<Root>,
-}
-
-impl CoveredInput<'_> {
-    /// Returns the minimum offset of a partition over all spouts that feed it to component `at`.
-    fn end(&self, dataflow: &Dataflow, at: ComponentId, partition: Partition) -> u64 {
-        let offset_of =
-            |spout: ComponentId| self.positions[usize::from(spout.0)].get(usize::from(partition.0));
-        dataflow.readers(at, partition).filter_map(offset_of).min().copied().unwrap_or(0)
-    }
-    /// Whether all tuples of a record have arrived at component `at`.
-    fn is_complete(&self, dataflow: &Dataflow, at: ComponentId, root: Root) -> bool {
-        root.offset() < self.end(dataflow, at, root.partition()) && !self.in_flight.contains(&root)
-    }
-}
 
 /// Tracks which records have taken effect in which component.
 #[derive(Clone, Debug)]

@@ -16,13 +16,12 @@
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_protocol::model::checkpoint::CheckpointKind;
 use stormglass_protocol::observation::Observation;
-
-use crate::checkers::checker::CheckedEvent;
-use crate::checkers::finding::{Finding, MissingStep, Subject, Witness};
-use crate::oracle::dataflow::Dataflow;
-use crate::oracle::expected_outputs::TransactionKey;
-use crate::oracle::history::History;
-use crate::spared::SparedHistory;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::expected_outputs::TransactionKey;
+use stormglass_reference::history::History;
+use stormglass_reference::spared::SparedHistory;
+use stormglass_verdict::finding::{Finding, MissingStep, Subject, Witness};
+use stormglass_verdict::report::CheckedEvent;
 
 /// Tracks completed checkpoints, and the checkpoint that each generation restores.
 #[derive(Clone, Debug, Default)]

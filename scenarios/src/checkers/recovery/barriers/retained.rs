@@ -11,10 +11,10 @@ use stormglass_api::ids::CheckpointId;
 use stormglass_api::topology::{ComponentKind, Delivery, SourceKind};
 use stormglass_format::scenario::Operation;
 use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_reference::epochs::Oracle;
 
 use super::lineage::Lineage;
 use crate::checkers::checker::RunDescription;
-use crate::oracle::epochs::Oracle;
 use crate::outcome::Why;
 use crate::protocol_state::retention::Retention;
 

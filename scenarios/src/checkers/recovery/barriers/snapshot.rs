@@ -10,11 +10,11 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Component;
 use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::epochs::{Oracle, OracleSnapshot};
+use stormglass_reference::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 
 use super::lineage::Lineage;
-use crate::oracle::dataflow::Dataflow;
-use crate::oracle::epochs::{Oracle, OracleSnapshot};
-use crate::oracle::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use crate::protocol_state::retention::Retention;
 
 /// The checkers' state as of a savepoint or checkpoint.

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use stormglass_api::ids::CommitNumber;
+use stormglass_reference::expected_outputs::{SinkOutput, TransactionKey};
 
-use crate::oracle::expected_outputs::{SinkOutput, TransactionKey};
 use crate::protocol_state::transactions::take_part;
 
 /// Outputs that the receiver holds in uncommitted transactions.

@@ -10,10 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::ids::ComponentId;
-
-use crate::checkers::checker::Findings;
-use crate::checkers::finding::Finding;
-use crate::oracle::dataflow::Dataflow;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_verdict::finding::Finding;
+use stormglass_verdict::report::Findings;
 
 /// The component of a row, and the fingerprint of its key.
 type SumKey = (u16, u64);

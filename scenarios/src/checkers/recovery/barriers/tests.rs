@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::ComponentId;
+use stormglass_reference::keyed_state::OracleTable;
 
 use super::BarrierChecker;
-use crate::oracle::keyed_state::OracleTable;
 
 impl BarrierChecker {
     pub(crate) fn completed_checkpoints(&self) -> usize {

@@ -4,9 +4,9 @@
 use stormglass_api::ids::{Child, Generation, KeyGroup};
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Witness;
 
 use super::*;
-use crate::checkers::finding::Witness;
 use crate::checkers::tests::conditions_of;
 use crate::checkers::tests::topologies::log;
 

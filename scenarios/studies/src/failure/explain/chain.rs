@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 
 use stormglass_format::scenario::Role;
 use stormglass_protocol::observation::Observation;
-use stormglass_scenarios::checkers::finding::Violation;
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_sim::world::causality::{CausalKind, CausalLog};
+use stormglass_verdict::finding::Violation;
+use stormglass_verdict::layout::ClusterLayout;
 
 /// Maximum number of observations in a short chain, which has only the latest of each kind.
 const MAX_OBSERVATIONS_SHORT: usize = 14;

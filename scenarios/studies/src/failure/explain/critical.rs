@@ -3,10 +3,10 @@
 
 use serde::Serialize;
 use stormglass_format::plan::{Plan, Trigger};
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::finding::Invariant;
 
 use super::RerunResult;
 

@@ -4,9 +4,9 @@ use stormglass_runner::likelihood::{self, curve};
 pub use stormglass_runner::likelihood::{ForkResults, inevitable_from};
 use stormglass_sim::time::Instant;
 
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
+use stormglass_verdict::finding::Invariant;
 
 /// Returns the times at which to fork a run; see [`likelihood::points`].
 pub fn points(outcome: &RunOutcome, violation_time: Instant, points: u64) -> Vec<Instant> {

@@ -13,17 +13,18 @@ use stormglass_inputs::rows::RowField;
 use stormglass_protocol::observation::Observation;
 use stormglass_protocol::observation::fact::Fact;
 use stormglass_protocol::observation::step::{StepKind, TaskStep};
-use stormglass_scenarios::checkers::finding::{Finding, Invariant, Subject, Violation};
-use stormglass_scenarios::checkers::pending::Pending;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::{RowRecording, VisibleChange};
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::run::placement::ClusterLayout;
-use stormglass_scenarios::trace::difference::{TableDifference, shown_values};
+use stormglass_scenarios::trace::difference::shown_values;
 use stormglass_scenarios::trace::lineage::{Concern, DropReason, Lineage};
 use stormglass_scenarios::trace::{Focus, Trace, TraceEvent};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::expectations::TableDifference;
+use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation};
+use stormglass_verdict::layout::ClusterLayout;
+use stormglass_verdict::pending::Pending;
 
 /// Number of rows of each sink that the trace of a long run follows.
 pub const TRACED_ROWS: usize = 200;

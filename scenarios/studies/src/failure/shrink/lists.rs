@@ -1,9 +1,9 @@
 //! Shrink passes that remove list elements: faults, forks, rare events, operations, planted bugs
 //! and settings.
 
-use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::Invariant;
 
 use super::numbers::Topic;
 use super::{Candidate, Shrinker};

@@ -2,9 +2,9 @@
 
 use stormglass_protocol::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::finding::RaftFinding as F;
 
 use super::{Invariant, RaftHistory, two_committed};
-use crate::checkers::finding::RaftFinding as F;
 
 /// Returns the finding that an entry was committed while it was durable only on `having`.
 fn without_quorum(index: u64, having: &[u16], voters: u16) -> F {

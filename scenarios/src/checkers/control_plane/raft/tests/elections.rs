@@ -2,9 +2,9 @@
 
 use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
+use stormglass_verdict::finding::RaftFinding as F;
 
 use super::{Invariant, RaftHistory, entry, two_committed};
-use crate::checkers::finding::RaftFinding as F;
 
 /// Returns the finding for two votes in one term.
 fn voted_twice(term: u32, first: u16, second: u16, restarted: bool) -> F {

@@ -2,10 +2,10 @@
 
 use proptest::prelude::*;
 use stormglass_protocol::raft::{Index, Term};
+use stormglass_verdict::finding::RaftFinding as F;
 
 use super::{Invariant, RaftHistory, entry, two_committed};
 use crate::checkers::control_plane::raft::log::{PossibleLogs, TermLog};
-use crate::checkers::finding::RaftFinding as F;
 
 #[test]
 fn other_contents_at_the_same_place_and_term() {

@@ -2,9 +2,9 @@
 
 use stormglass_protocol::observation::Observation as O;
 use stormglass_protocol::raft::{Index, RaftPoint, Term};
+use stormglass_verdict::finding::RaftFinding as F;
 
 use super::{Invariant, entry, two_committed};
-use crate::checkers::finding::RaftFinding as F;
 
 const INVARIANT: Invariant = Invariant::StateMachineSafety;
 

@@ -1,0 +1,540 @@
+//! The oracle re-executes the user's spouts and bolts in the order in which tasks consumed their
+//! inputs. It verifies:
+//!
+//! * Records are read in log order from the last checkpoint on, and every channel is FIFO, without
+//!   gaps or additions (`legal-order`). A spout may skip the dead letters of a queue.
+//! * A completed checkpoint contains exactly the tuples sent before it, either executed or in
+//!   flight, in order (`consistent-cut`).
+//! * Keyed state and outputs equal those of the re-execution (`state-equals-oracle`,
+//!   `output-equals-oracle`).
+//! * State or outputs that the topology declares commutative finally equal those of a different
+//!   order of the input.
+//!
+//! Does not verify: the values of in-flight tuples (only their effects), generations that never
+//! completed a checkpoint, or order independence if user code reads the clock or random numbers.
+//! After the first illegal order or cut, the oracle disables itself, because it cannot know which
+//! state to expect.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::Serialize;
+use stormglass_api::ids::{CheckpointId, Generation, Partition, Root, TaskId};
+use stormglass_api::log::{InputLog, PartitionLog};
+use stormglass_api::state::cell::CellKind;
+use stormglass_api::topology::{Component, ComponentKind, SourceKind};
+use stormglass_api::value::Value;
+use stormglass_protocol::observation::Observation;
+use stormglass_sim::hash;
+use stormglass_verdict::finding::Finding;
+use stormglass_verdict::pending::Pending;
+use stormglass_verdict::report::Findings;
+
+use crate::dataflow::{Dataflow, KeyGroupAssigner, owner};
+use crate::event_time::{LateEntry, SpoutWatermarks};
+use crate::expected_outputs::{EpochWrites, ExpectedOutputs};
+use crate::grouping::GroupingRouter;
+use crate::history::History;
+use crate::keyed_state::{OracleTable, encode_values};
+use crate::order_free::{ReorderedEvaluator, TupleWatermarks};
+use crate::results::SinkResults;
+use crate::user_code::UserCode;
+
+mod collector;
+mod epoch;
+mod in_flight;
+mod repeatability;
+mod upgrade;
+mod violations;
+
+/// Holds the expected state as of the last completed checkpoint.
+#[derive(Clone, Debug)]
+pub struct Oracle {
+    dataflow: Arc<Dataflow>,
+    log: InputLog,
+    /// Keyed state by component; `None` unless the component is keyed.
+    pub tables: Vec<Option<Arc<OracleTable>>>,
+    /// Operator and broadcast state by task.
+    operator_state: Vec<Vec<Value>>,
+    /// By component, then partition: the next record to read; empty unless a spout.
+    pub positions: Vec<Vec<u64>>,
+    /// By component: records that a queue has removed, so that the spout may skip them.
+    pub removed: Vec<BTreeSet<Root>>,
+    /// By component: the watermark generator; `None` unless it is a spout that emits watermarks.
+    spout_watermarks: Vec<Option<SpoutWatermarks>>,
+    /// By component, then partition: the state of a spout; empty if it keeps none.
+    spout_state: Vec<Vec<Value>>,
+    /// By component: the watermarks that its inputs saw, if results are compared by event time.
+    pub watermarks: TupleWatermarks,
+    /// Tuples that bolts reported as late.
+    pub late: Vec<LateEntry>,
+    /// By task.
+    instances: Vec<TaskInstance>,
+    generation: Generation,
+    /// In-flight tuples of the last completed checkpoint.
+    in_flight: Vec<in_flight::InFlightTuple>,
+    /// Outputs that are yet to become visible.
+    pub outputs: ExpectedOutputs,
+    /// Expected writes of non-transactional sinks in the last evaluated epoch.
+    pub direct_writes: Vec<EpochWrites>,
+    /// By component: accumulated sink outputs, if they are compared with another computation.
+    pub results: Vec<SinkResults>,
+    /// Evaluation of each epoch in reverse order, if the topology declares its state commutative.
+    pub reversed: Option<Box<ReorderedEvaluator>>,
+    /// Whether the oracle has stopped evaluating and only tracks spout offsets.
+    pub is_disabled: bool,
+    /// Whether the job has started from the savepoint of a different job.
+    pub is_upgraded: bool,
+    /// Whether a task may save single rows instead of its key groups.
+    pub saves_rows: bool,
+    scratch: epoch::Scratch,
+}
+
+/// Oracle state that is carried over to the next run.
+#[derive(Clone, Debug)]
+pub struct OracleSnapshot {
+    tables: Vec<Option<Arc<OracleTable>>>,
+    /// By component, then by task.
+    operator_state: Vec<Vec<Vec<Value>>>,
+    pub positions: Vec<Vec<u64>>,
+    removed: Vec<BTreeSet<Root>>,
+    spout_watermarks: Vec<Option<SpoutWatermarks>>,
+    spout_state: Vec<Vec<Value>>,
+    watermarks: TupleWatermarks,
+    late: Vec<LateEntry>,
+    results: Vec<SinkResults>,
+    reversed: Option<Box<ReorderedEvaluator>>,
+    is_disabled: bool,
+    is_upgraded: bool,
+}
+
+impl OracleSnapshot {
+    /// Returns, by partition, the highest offset that any spout has reached.
+    pub fn max_offsets(&self) -> Vec<u64> {
+        let partitions = self.positions.iter().map(Vec::len).max().unwrap_or(0);
+        let offsets =
+            |partition| self.positions.iter().filter_map(move |offsets| offsets.get(partition));
+        (0..partitions).map(|partition| offsets(partition).copied().max().unwrap_or(0)).collect()
+    }
+}
+
+/// State of a task that lasts for one generation: its user code and routing state.
+#[derive(Clone, Debug, Default)]
+struct TaskInstance {
+    code: Option<UserCode>,
+    /// Second copy of the bolt, for the repeatability check.
+    shadow: Option<repeatability::ShadowBolt>,
+    /// By outlet of its component.
+    routers: Vec<GroupingRouter>,
+}
+
+impl Oracle {
+    /// Creates an oracle at the start of the log, with empty state.
+    pub fn new(dataflow: Arc<Dataflow>, log: InputLog) -> Self {
+        let topology = Arc::clone(&dataflow.topology);
+        let table = |c: &Component| {
+            let empty = || OracleTable::new(KeyGroupAssigner::new(&topology), c.cells.len());
+            c.is_keyed().then(|| Arc::new(empty().with_timers(c.timing.timer_slot)))
+        };
+        let time = |c: &Component| c.timing.source.is_some().then(|| SpoutWatermarks::new(c, &log));
+        let spout_state = |c: &Component| match c.has_partition_state {
+            true => vec![Value::Null; log.partitions.len()],
+            false => Vec::new(),
+        };
+        let mut operator_state = vec![Vec::new(); usize::from(topology.tasks()) + 1];
+        for component in topology.components() {
+            let row = vec![Value::Null; component.operator_cells.len()];
+            component.tasks().for_each(|task| operator_state[usize::from(task.0)].clone_from(&row));
+        }
+        Oracle {
+            operator_state,
+            tables: topology.components().iter().map(table).collect(),
+            positions: topology.components().iter().map(|c| initial_offsets(c, &log)).collect(),
+            removed: vec![BTreeSet::new(); topology.components().len()],
+            spout_state: topology.components().iter().map(spout_state).collect(),
+            spout_watermarks: topology.components().iter().map(time).collect(),
+            instances: vec![TaskInstance::default(); usize::from(topology.tasks()) + 1],
+            generation: Generation(0),
+            in_flight: Vec::new(),
+            outputs: ExpectedOutputs::default(),
+            direct_writes: Vec::new(),
+            watermarks: vec![Vec::new(); topology.components().len()],
+            late: Vec::new(),
+            results: vec![SinkResults::default(); topology.components().len()],
+            reversed: topology
+                .is_commutative()
+                .then(|| Box::new(ReorderedEvaluator::new(&dataflow))),
+            is_disabled: false,
+            is_upgraded: false,
+            saves_rows: false,
+            scratch: epoch::Scratch::default(),
+            dataflow,
+            log,
+        }
+    }
+
+    /// Returns the state as of the last completed checkpoint, for the next run.
+    pub fn snapshot(&self) -> OracleSnapshot {
+        let (tables, positions) = (self.tables.clone(), self.positions.clone());
+        let (results, reversed) = (self.results.clone(), self.reversed.clone());
+        let task_states = |component: &Component| {
+            component.tasks().map(|task| self.operator_state[usize::from(task.0)].clone()).collect()
+        };
+        let operator_state = self.dataflow.topology.components().iter().map(task_states).collect();
+        OracleSnapshot {
+            tables,
+            operator_state,
+            positions,
+            removed: self.removed.clone(),
+            spout_watermarks: self.spout_watermarks.clone(),
+            spout_state: self.spout_state.clone(),
+            watermarks: self.watermarks.clone(),
+            late: self.late.clone(),
+            results,
+            reversed,
+            is_disabled: self.is_disabled,
+            is_upgraded: self.is_upgraded,
+        }
+    }
+    /// Restores a snapshot of a previous run. Operator state is redistributed if a component's
+    /// parallelism has changed.
+    pub fn inherit(&mut self, from: &OracleSnapshot) {
+        self.tables.clone_from(&from.tables);
+        self.positions.clone_from(&from.positions);
+        // The queues of the new run have all records again.
+        for ((removed, before), next) in
+            self.removed.iter_mut().zip(&from.removed).zip(&from.positions)
+        {
+            let is_skipped = |root: &&Root| root.offset() < next[usize::from(root.partition().0)];
+            removed.extend(before.iter().filter(is_skipped));
+        }
+        self.spout_state.clone_from(&from.spout_state);
+        self.watermarks.clone_from(&from.watermarks);
+        self.late.clone_from(&from.late);
+        for (time, from) in self.spout_watermarks.iter_mut().zip(&from.spout_watermarks) {
+            if let (Some(time), Some(from)) = (time, from) {
+                time.inherit(from);
+            }
+        }
+        self.results.clone_from(&from.results);
+        self.reversed.clone_from(&from.reversed);
+        if let Some(reversed) = &mut self.reversed {
+            reversed.dataflow = Arc::clone(&self.dataflow);
+        }
+        self.is_disabled = from.is_disabled;
+        self.is_upgraded = from.is_upgraded;
+        for (component, rows) in
+            self.dataflow.topology.components().iter().zip(&from.operator_state)
+        {
+            for (index, task) in component.tasks().enumerate() {
+                let state = &mut self.operator_state[usize::from(task.0)];
+                match rows.len() == usize::from(component.parallelism) {
+                    true => state.clone_from(&rows[index]),
+                    false => *state = redistribute(component, rows, index),
+                }
+                if let Some(slot) = component.timing.watermark_slot {
+                    super::event_time::activate_channels(&mut state[usize::from(slot)]);
+                }
+            }
+        }
+    }
+
+    /// Returns a source whose final watermark no checkpoint covers. Offsets cannot show this,
+    /// because a source with empty partitions emits the watermark without a record.
+    pub fn pending_final_watermark(&self) -> Option<Pending> {
+        let mut spouts = self.dataflow.topology.components().iter().zip(&self.spout_watermarks);
+        let task = spouts
+            .find_map(|(spout, time)| spout.tasks().nth(time.as_ref()?.unfinished_task()?))?;
+        // A source does not see the end if the last record was removed.
+        let ends = !self.log.is_unbounded && !self.has_removed_input();
+        (!self.is_disabled && ends).then_some(Pending::EndOfInput { task })
+    }
+
+    pub fn has_removed_input(&self) -> bool {
+        self.removed.iter().any(|records| !records.is_empty())
+    }
+
+    /// Starts a new generation from the last completed checkpoint. Resets user code and routing
+    /// state, and also event time unless checkpoints save it.
+    pub fn on_granted(&mut self, history: &History, saves_event_time: bool) {
+        self.generation = history.generation();
+        if !saves_event_time {
+            self.reset_event_time(history);
+        }
+        for (_, instance) in
+            self.instances.iter_mut().enumerate().filter(|(task, _)| !history.is_spared(*task))
+        {
+            let shadow = instance.code.take().and_then(repeatability::ShadowBolt::survivor);
+            *instance = TaskInstance { shadow, ..TaskInstance::default() };
+        }
+    }
+    /// Resets event time. Keeps the highest watermark, to detect windows that reopen.
+    fn reset_event_time(&mut self, history: &History) {
+        // Watermarks are broadcast, so the tasks of a component with event time are one region.
+        let components = self.dataflow.topology.components().iter();
+        for component in
+            components.filter(|component| !history.is_spared(component.first_task.0.into()))
+        {
+            self.spout_watermarks[usize::from(component.id.0)]
+                .iter_mut()
+                .for_each(SpoutWatermarks::reset);
+            let Some(slot) = component.timing.watermark_slot else { continue };
+            for task_index in component.tasks().map(|task| usize::from(task.0)) {
+                let now = epoch::watermark(component, &self.operator_state[task_index]);
+                if let Some(table) = &mut self.tables[usize::from(component.id.0)] {
+                    let table = Arc::make_mut(table);
+                    table.lost_watermark = table.lost_watermark.max(now);
+                }
+                self.operator_state[task_index][usize::from(slot)] = Value::Null;
+            }
+        }
+    }
+
+    /// Returns the windows that reopened because event time was reset.
+    pub fn reopened_windows(&self) -> Vec<ReopenedWindow> {
+        let all = self.dataflow.topology.components().iter().zip(&self.tables);
+        let all = all.flat_map(|(component, table)| {
+            let refired = table.iter().flat_map(|table| &table.refired_timers);
+            refired.map(|(at, key)| ReopenedWindow {
+                component: component.name.to_string(),
+                key: key.iter().map(Value::to_string).collect::<Vec<_>>().join(", "),
+                time: *at,
+            })
+        });
+        all.collect()
+    }
+
+    /// Rolls back to the state of an earlier checkpoint, because `lost` is unreadable.
+    pub fn roll_back(&mut self, to: &Oracle, lost: CheckpointId) {
+        // The lost checkpoint has allowed queues to remove the records that it covered.
+        for spout in self.dataflow.topology.spouts() {
+            let at = usize::from(spout.id.0);
+            let ranges = (0..).map(Partition).zip(to.positions[at].iter().zip(&self.positions[at]));
+            for (partition, (from, until)) in
+                ranges.filter(|_| spout.source.kind != SourceKind::Log)
+            {
+                self.removed[at].extend((*from..*until).map(|offset| Root::new(partition, offset)));
+            }
+        }
+        self.tables.clone_from(&to.tables);
+        self.operator_state.clone_from(&to.operator_state);
+        self.positions.clone_from(&to.positions);
+        self.spout_watermarks.clone_from(&to.spout_watermarks);
+        self.spout_state.clone_from(&to.spout_state);
+        self.watermarks.clone_from(&to.watermarks);
+        self.late.clone_from(&to.late);
+        self.results.clone_from(&to.results);
+        self.reversed.clone_from(&to.reversed);
+        self.in_flight.clone_from(&to.in_flight);
+        self.instances.iter_mut().for_each(|stage| *stage = TaskInstance::default());
+        self.outputs.drop_checkpoint(lost);
+    }
+    /// Stops evaluating, because the expected state is no longer known.
+    pub fn disable(&mut self) {
+        self.is_disabled = true;
+    }
+
+    /// Evaluates the epoch that a completed checkpoint ends, and compares the resulting state.
+    pub fn on_checkpoint_completed(
+        &mut self,
+        checkpoint: CheckpointId,
+        history: &History,
+        findings: &mut Findings,
+    ) {
+        let at = findings.now;
+        if self.is_disabled {
+            self.adopt_offsets(checkpoint, history);
+            return;
+        }
+        let expected = findings.expected.as_deref_mut().filter(|steps| steps.has_room());
+        if let Err(violation) = self.evaluate(checkpoint, history, at, expected) {
+            findings.raise(*violation);
+            self.is_disabled = true;
+            self.adopt_offsets(checkpoint, history);
+            return;
+        }
+        self.compare_operator_state(checkpoint, history, findings);
+        self.compare_keyed_state(checkpoint, history, findings);
+    }
+
+    /// Adopts the spout offsets that the engine reported. Used while the oracle is disabled.
+    fn adopt_offsets(&mut self, checkpoint: CheckpointId, history: &History) {
+        for component in self.dataflow.topology.components() {
+            let positions = &mut self.positions[usize::from(component.id.0)];
+            for task in component.tasks() {
+                let reported = history
+                    .task(task)
+                    .into_iter()
+                    .flat_map(|history| history.positions(checkpoint));
+                for next in reported {
+                    let partition = usize::from(next.partition().0);
+                    if partition < positions.len()
+                        && reader_task(component, partition) == Some(task)
+                    {
+                        positions[partition] = next.offset();
+                    }
+                }
+            }
+        }
+    }
+
+    /// Compares the key groups of a checkpoint with the tables.
+    fn compare_keyed_state(
+        &mut self,
+        checkpoint: CheckpointId,
+        history: &History,
+        findings: &mut Findings,
+    ) {
+        let dataflow = &self.dataflow;
+        for (component, table) in dataflow.topology.components().iter().zip(&mut self.tables) {
+            let Some(table) = table.as_mut().map(Arc::make_mut) else { continue };
+            let subject = || dataflow.subject_of(component.id);
+            let mut missing = vec![true; usize::from(table.group_count())];
+            let mut unmatched_keys = table.key_count();
+            for task in component.tasks() {
+                for event in history
+                    .task(task)
+                    .into_iter()
+                    .flat_map(|history| history.snapshot_events(checkpoint))
+                {
+                    let Observation::GroupCut { group, keys, print: found, .. } = event.observation
+                    else {
+                        continue;
+                    };
+                    let group = group.0;
+                    let (expected_keys, expected) = table.group_fingerprint(group);
+                    if let Some(missing) = missing.get_mut(usize::from(group)) {
+                        unmatched_keys -=
+                            if std::mem::take(missing) { expected_keys as usize } else { 0 };
+                    }
+                    let groups = dataflow.topology.max_parallelism();
+                    let index = owner(group, component.parallelism, groups);
+                    let owner = TaskId(component.first_task.0 + index);
+                    if (owner, expected_keys, expected) != (task, keys, found) {
+                        let finding = Finding::KeyGroupDiffers {
+                            task,
+                            owner,
+                            group,
+                            checkpoint,
+                            keys,
+                            found,
+                            expected_keys,
+                            expected,
+                        };
+                        findings.report(subject(), finding, [*event]);
+                    }
+                }
+            }
+            let mut groups =
+                0..if self.saves_rows || unmatched_keys == 0 { 0 } else { table.group_count() };
+            let lost = groups.find(|g| missing[usize::from(*g)] && !table.is_empty(*g));
+            if let Some(group) = lost {
+                let (component, (keys, _)) = (component.id, table.group_fingerprint(group));
+                let finding = Finding::KeyGroupMissing { component, group, checkpoint, keys };
+                findings.report(subject(), finding, []);
+            }
+        }
+    }
+
+    /// Compares the operator and broadcast state of each task.
+    fn compare_operator_state(
+        &self,
+        checkpoint: CheckpointId,
+        history: &History,
+        findings: &mut Findings,
+    ) {
+        let components = self.dataflow.topology.components().iter();
+        let stateful = components.filter(|component| !component.operator_cells.is_empty());
+        for task in stateful.flat_map(Component::tasks) {
+            let expected = row_fingerprint(&self.operator_state[usize::from(task.0)]);
+            let mut events = history
+                .task(task)
+                .into_iter()
+                .flat_map(|history| history.snapshot_events(checkpoint));
+            let reported = events.find_map(|seen| match seen.observation {
+                Observation::OperatorCut { print, .. } => Some((print, *seen)),
+                _ => None,
+            });
+            let found = reported.map(|(print, _)| print);
+            if found != Some(expected) {
+                let finding = Finding::OperatorStateDiffers { task, checkpoint, found, expected };
+                findings.report(
+                    self.dataflow.subject(task),
+                    finding,
+                    reported.map(|(_, seen)| seen),
+                );
+            }
+        }
+    }
+}
+
+/// Returns the checksum of a row's encoding: a 16-bit count, then each value.
+fn row_fingerprint(row: &[Value]) -> u64 {
+    let mut out = Vec::new();
+    encode_values(row, &mut out);
+    hash::checksum(&out)
+}
+
+/// Returns the operator state of task `index` after rescaling. List elements are distributed round
+/// robin, starting with those of the first task. Broadcast state is copied.
+fn redistribute(component: &Component, rows: &[Vec<Value>], index: usize) -> Vec<Value> {
+    let tasks = usize::from(component.parallelism);
+    let mut state = vec![Value::Null; component.operator_cells.len()];
+    for (slot, (cell, value)) in component.operator_cells.iter().zip(&mut state).enumerate() {
+        if cell.kind == CellKind::Broadcast {
+            *value =
+                rows.get(index % rows.len().max(1)).map_or(Value::Null, |row| row[slot].clone());
+            continue;
+        }
+        let (mut position, mut assigned) = (0, Vec::new());
+        for row in rows {
+            let Value::List(elements) = &row[slot] else { continue };
+            for element in elements.iter() {
+                if position % tasks == index {
+                    assigned.push(element.clone());
+                }
+                position += 1;
+            }
+        }
+        if !assigned.is_empty() {
+            *value = Value::List(Arc::new(assigned));
+        }
+    }
+    state
+}
+
+/// Returns the task of a spout that reads a partition, or `None` if the spout does not
+/// read that topic.
+pub fn reader_task(component: &Component, partition: usize) -> Option<TaskId> {
+    let Range { start, end } = component.partitions;
+    (usize::from(start)..usize::from(end)).contains(&partition).then(|| {
+        let index = (partition - usize::from(start)) % usize::from(component.parallelism);
+        TaskId(component.first_task.0 + index as u16)
+    })
+}
+
+/// Returns a spout's initial offset in each partition: 0, or the end if it does not read the
+/// partition. Empty for other components.
+fn initial_offsets(component: &Component, log: &InputLog) -> Vec<u64> {
+    let ComponentKind::Spout(_) = component.kind else { return Vec::new() };
+    let initial_offset =
+        |(partition, log): (usize, &PartitionLog)| match reader_task(component, partition) {
+            None => log.len(),
+            Some(_) => 0,
+        };
+    log.partitions.iter().enumerate().map(initial_offset).collect()
+}
+
+/// A closed window that reopened after a restart, or another timer that fired although its time had
+/// passed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ReopenedWindow {
+    /// Name of the component.
+    pub component: String,
+    /// The key, its values separated by commas.
+    pub key: String,
+    /// Last millisecond of the window, since 1970.
+    #[serde(rename = "time_ms")]
+    pub time: i64,
+}

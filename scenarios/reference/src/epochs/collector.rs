@@ -1,0 +1,512 @@
+//! The oracle's collector, which routes the tuples that user code emits into the oracle's own
+//! channels and arenas.
+
+use std::sync::Arc;
+
+use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId};
+use stormglass_api::time::{BEGINNING, LateKind, LateTuple};
+use stormglass_api::topology::{Component, Grouping};
+use stormglass_api::value::{Value, fingerprint};
+use stormglass_protocol::observation::step::{StepKind, TaskStep, copy_state};
+use stormglass_verdict::expectations::Expectations;
+use stormglass_verdict::finding::TupleId;
+
+use crate::dataflow::{ComponentRouting, FastPath, KeyGroupAssigner, Outlet, hash_fields, owner};
+use crate::event_time::LateEntry;
+use crate::grouping::{ExpectedTargets, GroupingRouter};
+use crate::order_free::QueuedTuple;
+use crate::user_code::{Execution, ExecutionHost};
+
+/// A tuple in a channel.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SentTuple {
+    pub(crate) root: Root,
+    pub(crate) child: Child,
+    /// Index among the receiver's inputs.
+    pub(crate) input: u16,
+    pub(crate) arity: u16,
+    pub(crate) contents: TupleContents,
+}
+
+/// Stored form of a tuple's values.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TupleContents {
+    /// The values start at offset `at` in the emitting component's arena. `hash` is the hash of the
+    /// grouping fields.
+    Values { at: u32, hash: i32 },
+    /// Only the fingerprint, if no subscriber needs the values.
+    Fingerprint(u64),
+}
+
+impl TupleContents {
+    /// Sets the hash of the grouping fields.
+    #[inline(always)]
+    fn with_hash(self, hash: i32) -> Self {
+        match self {
+            TupleContents::Values { at, .. } => TupleContents::Values { at, hash },
+            other => other,
+        }
+    }
+}
+
+impl SentTuple {
+    /// Returns the tuple's id.
+    pub(crate) fn tuple(&self) -> TupleId {
+        TupleId { root: self.root, child: self.child }
+    }
+    /// Returns the tuple as it arrives over `outlet` at the subscriber's task `index`.
+    fn for_target(self, outlet: &Outlet, index: u16) -> SentTuple {
+        SentTuple { child: outlet.child_at(self.child, index), ..self }
+    }
+    /// Converts the tuple for the reordered evaluation, if its values are stored.
+    pub(crate) fn to_queued(self) -> Option<QueuedTuple> {
+        let SentTuple { root, arity, input, .. } = self;
+        match self.contents {
+            TupleContents::Values { at, hash } => {
+                Some(QueuedTuple { root, hash, arena_offset: at, arity, input, time: BEGINNING })
+            }
+            TupleContents::Fingerprint(_) => None,
+        }
+    }
+    /// Returns the hash of the grouping fields; 0 if only the fingerprint is stored.
+    #[inline]
+    pub(crate) fn hash(&self) -> i32 {
+        match self.contents {
+            TupleContents::Values { hash, .. } => hash,
+            TupleContents::Fingerprint(_) => 0,
+        }
+    }
+    /// Returns the values; empty if only the fingerprint is stored.
+    #[inline]
+    pub(crate) fn values<'v>(&self, arena: &'v [Value]) -> &'v [Value] {
+        match self.contents {
+            TupleContents::Values { at, .. } => &arena[at as usize..][..usize::from(self.arity)],
+            TupleContents::Fingerprint(_) => &[],
+        }
+    }
+}
+
+/// The channel between two tasks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OracleChannel {
+    pub(crate) sent: Vec<SentTuple>,
+    /// Index of the next tuple to be consumed.
+    pub(crate) next: usize,
+    /// Number of leading tuples that come from earlier epochs.
+    pub(crate) carried_over: usize,
+    /// Tuples that the receiver consumed in this epoch. Filled only if its groupings need a router.
+    pub(crate) consumed: Vec<(Root, Child)>,
+}
+
+impl OracleChannel {
+    /// Whether the receiver consumed this tuple. Checks the most likely position first.
+    fn was_consumed(&self, TupleId { root, child }: TupleId) -> bool {
+        let id = (root, child);
+        self.consumed.get(self.sent.len()) == Some(&id) || self.consumed.contains(&id)
+    }
+}
+
+/// A tuple that the engine sent to a target that its grouping does not allow.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MisroutedTuple {
+    /// Index among the emitter's outlets.
+    pub(crate) outlet: u16,
+    pub(crate) child: Child,
+    pub(crate) error: RoutingError,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RoutingError {
+    /// The actual and the expected task index.
+    WrongTarget(u16, u16),
+    /// The engine reported a task index that does not exist.
+    InvalidIndex(u64),
+}
+
+/// Routing state and output buffers of one task.
+pub(crate) struct Emitter<'a> {
+    pub(crate) routing: &'a ComponentRouting,
+    pub(crate) component: &'a Component,
+    /// By outlet.
+    pub(crate) routers: &'a mut [GroupingRouter],
+    pub(crate) channels: &'a mut [OracleChannel],
+    pub(crate) arena: &'a mut Vec<Value>,
+    pub(crate) assigner: KeyGroupAssigner,
+    pub(crate) task: TaskId,
+    /// The task's index in its component.
+    pub(crate) index: u16,
+    /// Tuples that bolts have reported as late.
+    pub(crate) late: &'a mut Vec<LateEntry>,
+}
+
+/// Collector for consecutive executions of one task.
+pub(crate) struct OracleCollector<'a> {
+    pub(crate) emitter: Emitter<'a>,
+    pub(crate) root: Root,
+    pub(crate) parent: Child,
+    /// Number of the next emission, and the step to the following one. The step exceeds 1 if all
+    /// tasks receive the input, because each of them may emit.
+    pub(crate) next_emission: (u32, u32),
+    /// Highest event time among the emitted tuples, for a spout that emits watermarks.
+    pub(crate) max_event_time: Option<i64>,
+    pub(crate) watermark: i64,
+    /// Bit mask of the streams on which a tuple reached a subscriber.
+    pub(crate) streams_used: u64,
+    /// Nondeterministic values that the engine recorded for the current input, in order.
+    pub(crate) nondet_values: &'a [u64],
+    /// Nondeterministic values of later inputs.
+    pub(crate) later_values: &'a [u64],
+    /// Number of nondeterministic values requested for the current input.
+    pub(crate) nondet_calls: usize,
+    /// The first misrouted tuple.
+    pub(crate) misrouted: Option<MisroutedTuple>,
+    /// Digest of the emitted tuples, while the repeatability check is active.
+    pub(crate) digest: Option<u64>,
+    /// Receives the steps of a traced run.
+    pub(crate) expected: Option<(&'a mut Expectations, Generation)>,
+    /// The current step of a traced run.
+    step: Option<Box<TaskStep>>,
+}
+
+/// An execution of user code in the oracle.
+pub(crate) type OracleExecution<'a, 'b> = Execution<'b, &'b mut OracleCollector<'a>>;
+
+impl OracleExecution<'_, '_> {
+    /// Calls user code. A traced run also reports the step with its kind and key.
+    #[inline(always)]
+    pub(crate) fn step<T>(
+        &mut self,
+        describe: impl FnOnce() -> (StepKind, Option<Vec<Value>>),
+        user_code: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        if self.out.expected.is_none() {
+            return user_code(self);
+        }
+        let (kind, key) = describe();
+        self.traced_step(kind, key, user_code)
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn traced_step<T>(
+        &mut self,
+        kind: StepKind,
+        key: Option<Vec<Value>>,
+        user_code: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let state = |collector: &Self| {
+            let (row, operator) = collector.rows();
+            copy_state(collector.out.emitter.component, row.map_or(&[], |row| row.cells), operator)
+        };
+        let (key, before) = (key.filter(|_| self.rows().0.is_some()), state(self));
+        self.out.begin_step(kind, key, before);
+        let result = user_code(self);
+        let after = state(self);
+        self.out.end_step(after);
+        result
+    }
+}
+
+/// Adds an emission to a digest.
+pub(crate) fn add_to_digest(
+    digest: u64,
+    stream: Option<u16>,
+    direct: Option<TaskId>,
+    values: &[Value],
+) -> u64 {
+    let target = u64::from(stream.unwrap_or(u16::MAX)) << 16 | direct.map_or(0, |to| to.0.into());
+    digest.rotate_left(7).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ target ^ fingerprint(values)
+}
+
+impl ExecutionHost for OracleCollector<'_> {
+    fn component(&self) -> &Component {
+        self.emitter.component
+    }
+    #[inline]
+    fn default_stream(&self) -> Option<u16> {
+        self.emitter.routing.default_stream
+    }
+    fn task(&self) -> TaskId {
+        self.emitter.task
+    }
+    fn next_nondet(&mut self) -> u64 {
+        let value = self.nondet_values.get(self.nondet_calls).copied().unwrap_or(0);
+        self.nondet_calls += 1;
+        value
+    }
+    fn watermark(&self) -> i64 {
+        self.watermark
+    }
+    fn on_late_tuple(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        let (bolt, watermark) = (self.emitter.component.name.clone(), self.watermark);
+        let tuple = LateTuple { bolt, kind, time, watermark, values: values.to_vec() };
+        self.emitter.late.push(Arc::new((self.root, tuple)));
+    }
+
+    #[inline(always)]
+    fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
+        let is_plain =
+            stream == Some(0) && direct.is_none() && self.digest.is_none() && self.step.is_none();
+        match self.emitter.routing.fast_path {
+            FastPath::ByKey(field) if is_plain => self.send_by_key(field, values),
+            FastPath::Shuffle if is_plain => self.send_shuffled(values),
+            _ => self.send_to_each(stream, direct, values),
+        }
+    }
+}
+
+/// Stores the values of a tuple in `arena`, or computes only their fingerprint.
+#[inline(always)]
+fn store_values(values: &[Value], fingerprint_only: bool, arena: &mut Vec<Value>) -> TupleContents {
+    if fingerprint_only {
+        return TupleContents::Fingerprint(fingerprint(values));
+    }
+    let at = arena.len() as u32;
+    for value in values {
+        value.push_to(arena);
+    }
+    TupleContents::Values { at, hash: 0 }
+}
+
+impl<'a> OracleCollector<'a> {
+    /// Creates the collector for an epoch in which the task consumed these nondeterministic values.
+    pub(crate) fn new(emitter: Emitter<'a>, nondet_values: &'a [u64]) -> Self {
+        OracleCollector {
+            emitter,
+            root: Root(0),
+            parent: Child::ROOT,
+            next_emission: (0, 1),
+            max_event_time: None,
+            watermark: BEGINNING,
+            streams_used: 0,
+            nondet_values: &[],
+            later_values: nondet_values,
+            nondet_calls: 0,
+            misrouted: None,
+            digest: None,
+            expected: None,
+            step: None,
+        }
+    }
+
+    /// Prepares for the next input, which consumed `nondet_count` nondeterministic values.
+    #[inline(always)]
+    pub(crate) fn begin_input(&mut self, TupleId { root, child }: TupleId, nondet_count: u16) {
+        (self.root, self.parent, self.next_emission) = (root, child, (0, 1));
+        (self.streams_used, self.nondet_calls) = (0, 0);
+        self.nondet_values = &[];
+        if nondet_count > 0 {
+            self.nondet_values =
+                self.later_values.split_off(..usize::from(nondet_count)).unwrap_or_default();
+        }
+    }
+
+    /// Starts a step of a traced run, with the state before it.
+    #[cold]
+    fn begin_step(&mut self, kind: StepKind, key: Option<Vec<Value>>, before: Vec<Value>) {
+        let Some((_, generation)) = self.expected else { return };
+        let step = TaskStep::new(self.emitter.task, generation, (self.root, self.parent), kind);
+        self.step = Some(Box::new(TaskStep { key, before, watermark: self.watermark, ..step }));
+    }
+
+    #[cold]
+    fn end_step(&mut self, after: Vec<Value>) {
+        if let (Some((expected, _)), Some(step)) = (&mut self.expected, self.step.take()) {
+            expected.add_step(TaskStep { after, ..*step });
+        }
+    }
+
+    /// Reports a step without user code, if the run is traced.
+    #[inline]
+    pub(crate) fn report_step(&mut self, kind: impl FnOnce() -> StepKind) {
+        if self.expected.is_some() {
+            self.begin_step(kind(), None, Vec::new());
+            self.end_step(Vec::new());
+        }
+    }
+
+    /// Sends a tuple over the only outlet, to the owner of its key.
+    #[inline(never)]
+    fn send_by_key(&mut self, field: u16, values: &[Value]) {
+        let Emitter { routing: part, assigner: spread, .. } = self.emitter;
+        let hash = hash_fields(values, &[field]);
+        self.send_to(owner(spread.group(hash), part.outlets[0].tasks, spread.groups), hash, values);
+    }
+
+    /// Sends a tuple over the only outlet, which has a shuffle grouping.
+    #[inline(never)]
+    fn send_shuffled(&mut self, values: &[Value]) {
+        let [GroupingRouter::Shuffle(shuffle)] = self.emitter.routers else {
+            unreachable!("it shuffles")
+        };
+        let index = shuffle.next_target();
+        self.send_to(index, 0, values);
+    }
+
+    #[inline(always)]
+    fn send_to(&mut self, index: u16, hash: i32, values: &[Value]) {
+        let (outlet, fingerprint_only) =
+            (&self.emitter.routing.outlets[0], self.emitter.routing.fingerprint_only[0]);
+        let contents = store_values(values, fingerprint_only, self.emitter.arena).with_hash(hash);
+        let child = outlet.child_at(self.next_child(), index);
+        let (root, arity) = (self.root, values.len() as u16);
+        self.streams_used |= 1;
+        let channel = &mut self.emitter.channels[channel_index(outlet, self.emitter.index, index)];
+        channel.sent.push(SentTuple { root, child, arity, contents, input: outlet.input });
+    }
+
+    #[inline(always)]
+    fn next_child(&mut self) -> Child {
+        let child = self.parent.step(self.next_emission.0);
+        self.next_emission.0 += self.next_emission.1;
+        child
+    }
+
+    /// Sends a tuple over every outlet of its stream.
+    #[inline(never)]
+    fn send_to_each(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
+        if let Some(digest) = &mut self.digest {
+            *digest = add_to_digest(*digest, stream, direct, values);
+        }
+        let child = self.next_child();
+        let Some(stream) = stream else { return };
+        self.step
+            .iter_mut()
+            .for_each(|step| step.emitted.push((StreamId(stream), values.to_vec())));
+        if stream == self.emitter.routing.late_stream {
+            self.record_late(values);
+        }
+        if let Some((timed_stream, field, _)) = self.emitter.component.timing.source
+            && timed_stream.0 == stream
+        {
+            self.max_event_time = self.max_event_time.max(values[usize::from(field)].as_int());
+        }
+        let routing = self.emitter.routing;
+        let contents =
+            store_values(values, routing.fingerprint_only[usize::from(stream)], self.emitter.arena);
+        let (root, arity) = (self.root, values.len() as u16);
+        let mut reached = false;
+        for (nth, outlet) in
+            routing.outlets.iter().enumerate().filter(|outlet| outlet.1.stream == stream)
+        {
+            let tuple = SentTuple { root, child, arity, contents, input: outlet.input };
+            reached |= self.send_over(nth, outlet, tuple, direct, values);
+        }
+        self.streams_used |= u64::from(reached) << (stream % 64);
+    }
+
+    /// Emits a watermark or idleness signal downstream.
+    #[cold]
+    pub(crate) fn emit_time_signal(&mut self, signal: Value) {
+        if let Some(stream) = self.emitter.component.timing.stream {
+            self.report_step(|| StepKind::Mark(signal.clone()));
+            self.send(Some(stream.0), None, &[signal]);
+        }
+    }
+
+    #[cold]
+    fn record_late(&mut self, values: &[Value]) {
+        let component = self.emitter.component;
+        let fields = &component.streams[usize::from(self.emitter.routing.late_stream)].fields;
+        let time = fields.index_of("time").and_then(|at| values[at].as_int());
+        self.on_late_tuple(LateKind::Dropped, time.unwrap_or(BEGINNING), values);
+    }
+
+    /// Sends a tuple over an outlet. Returns whether it reached any task.
+    fn send_over(
+        &mut self,
+        nth: usize,
+        outlet: &Outlet,
+        mut tuple: SentTuple,
+        direct: Option<TaskId>,
+        values: &[Value],
+    ) -> bool {
+        let emitter = &mut self.emitter;
+        let to = match (&outlet.grouping, direct) {
+            (Grouping::Fields(fields), None) => {
+                let hash = hash_fields(values, fields);
+                tuple.contents = tuple.contents.with_hash(hash);
+                let index =
+                    owner(emitter.assigner.group(hash), outlet.tasks, emitter.assigner.groups);
+                index..index + 1
+            }
+            (Grouping::Shuffle, None)
+                if let GroupingRouter::Shuffle(shuffle) = &mut emitter.routers[nth] =>
+            {
+                let index = shuffle.next_target();
+                index..index + 1
+            }
+            (Grouping::All, None) => 0..outlet.tasks,
+            (Grouping::Global, None) => 0..1,
+            (Grouping::Direct, Some(task)) => {
+                let index = task.0.wrapping_sub(outlet.first_task);
+                if index < outlet.tasks { index..index + 1 } else { 0..0 }
+            }
+            (Grouping::Direct | Grouping::Shuffle, None) | (_, Some(_)) => 0..0,
+            (_, None) => {
+                let mut reported_target = || {
+                    let value = self.nondet_values.get(self.nondet_calls).copied().unwrap_or(0);
+                    self.nondet_calls += 1;
+                    value
+                };
+                let error = emitter.route(nth, outlet, tuple, values, &mut reported_target);
+                let misrouted =
+                    |how| MisroutedTuple { outlet: nth as u16, child: tuple.child, error: how };
+                self.misrouted = self.misrouted.or(error.map(misrouted));
+                return true;
+            }
+        };
+        let reached = !to.is_empty();
+        to.for_each(|index| {
+            emitter.channels[channel_index(outlet, emitter.index, index)]
+                .sent
+                .push(tuple.for_target(outlet, index));
+        });
+        reached
+    }
+}
+
+impl Emitter<'_> {
+    /// Sends a tuple to the targets that its router chooses. Returns an error if the engine sent it
+    /// elsewhere.
+    fn route(
+        &mut self,
+        nth: usize,
+        outlet: &Outlet,
+        tuple: SentTuple,
+        values: &[Value],
+        reported_target: &mut dyn FnMut() -> u64,
+    ) -> Option<RoutingError> {
+        let expected = match self.routers[nth].route(outlet, self.task, values) {
+            ExpectedTargets::One(index) => vec![index],
+            ExpectedTargets::Each(indices) => indices,
+            ExpectedTargets::Reported => match reported_target() {
+                index if index < u64::from(outlet.tasks) => vec![index as u16],
+                index => return Some(RoutingError::InvalidIndex(index)),
+            },
+        };
+        let channels = &mut *self.channels;
+        let channel_to = |index: u16| channel_index(outlet, self.index, index);
+        let was_consumed = |index: &u16| {
+            channels[channel_to(*index)].was_consumed(tuple.for_target(outlet, *index).tuple())
+        };
+        let missed = expected.iter().copied().find(|index| !was_consumed(index));
+        // A tuple that no task consumed is reported later, when its channel is checked.
+        let error = missed.and_then(|lost| {
+            let mut others = (0..outlet.tasks).filter(|index| !expected.contains(index));
+            let id = tuple.for_target(outlet, lost).tuple();
+            let actual = others
+                .find(|other| was_consumed(other) || channels[channel_to(*other)].was_consumed(id));
+            actual.map(|got| RoutingError::WrongTarget(got, lost))
+        });
+        expected.iter().for_each(|index| {
+            channels[channel_to(*index)].sent.push(tuple.for_target(outlet, *index))
+        });
+        error
+    }
+}
+
+#[inline]
+fn channel_index(outlet: &Outlet, from: u16, to: u16) -> usize {
+    outlet.first_channel as usize + usize::from(from) * usize::from(outlet.tasks) + usize::from(to)
+}

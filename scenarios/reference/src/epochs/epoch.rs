@@ -1,0 +1,890 @@
+//! Evaluates one epoch, the interval between two completed checkpoints. Components are evaluated
+//! one after another, and each task executes its inputs in the order in which it consumed them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use stormglass_api::component::{Bolt, Outcome, Spout};
+use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId};
+use stormglass_api::log::{InputLog, RecordRange};
+use stormglass_api::time::{BEGINNING, TimeDomain, Timer};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, WholeInput};
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::{Value, fingerprint};
+use stormglass_protocol::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
+use stormglass_sim::time::Instant;
+use stormglass_verdict::expectations::Expectations;
+use stormglass_verdict::finding::{Finding, OrderViolation, Violation};
+
+use super::collector::{
+    Emitter, OracleChannel, OracleCollector, OracleExecution, SentTuple, TupleContents,
+};
+use super::in_flight::senders;
+use super::repeatability::{DigestCollector, ShadowBolt};
+use super::{Oracle, TaskInstance, reader_task};
+use crate::dataflow::{Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, hash_fields, owned_groups};
+use crate::event_time::{SpoutWatermarks, WatermarkMerger, set_timer};
+use crate::expected_outputs::{EpochWrites, SinkOutput};
+use crate::grouping::GroupingRouter;
+use crate::history::{CutPosition, ExecutionEntry, History, StateRead, TaskHistory};
+use crate::keyed_state::OracleTable;
+use crate::order_free::{QueuedTuple, TupleWatermark};
+use crate::results::SinkResults;
+use crate::user_code::{BoltTask, Execution, ExecutionHost as _, TaskInput, UserCode, key_of};
+
+/// Buffers for in-flight tuples while an epoch is evaluated. They are empty between epochs, so a
+/// clone does not copy them.
+#[derive(Debug, Default)]
+pub(crate) struct Scratch {
+    pub(crate) channels: Vec<OracleChannel>,
+    /// By emitting component.
+    pub(crate) arenas: Vec<Vec<Value>>,
+}
+
+impl Clone for Scratch {
+    fn clone(&self) -> Self {
+        Scratch::default()
+    }
+}
+
+impl Scratch {
+    fn reset(&mut self, dataflow: &Dataflow) {
+        self.channels.resize(dataflow.channel_count, OracleChannel::default());
+        self.arenas.resize(dataflow.routing.len(), Vec::new());
+        for channel in &mut self.channels {
+            channel.sent.clear();
+            channel.consumed.clear();
+            (channel.next, channel.carried_over) = (0, 0);
+        }
+        self.arenas.iter_mut().for_each(Vec::clear);
+    }
+
+    /// Returns the channels to the tasks of a component, each with its sender.
+    fn channels_to(
+        &self,
+        dataflow: &Dataflow,
+        to: &Component,
+    ) -> impl Iterator<Item = (TaskId, &OracleChannel)> + Clone {
+        let channels_from =
+            (0..).map(TaskId).zip(&dataflow.routing[usize::from(to.id.0)].channels_from);
+        channels_from.filter(|(_, first)| **first != NO_CHANNEL).flat_map(move |(from, first)| {
+            let channels = &self.channels[*first as usize..][..usize::from(to.parallelism)];
+            channels.iter().map(move |channel| (from, channel))
+        })
+    }
+
+    /// Appends the tuples that spouts sent to a component in this epoch, each channel in reverse
+    /// order.
+    fn add_from_spouts(&self, dataflow: &Dataflow, to: &Component, out: &mut Vec<QueuedTuple>) {
+        for (from, channel) in self.channels_to(dataflow, to) {
+            if dataflow.topology.component_of(from).inputs.is_empty() {
+                out.extend(
+                    channel.sent[channel.carried_over..]
+                        .iter()
+                        .rev()
+                        .filter_map(|tuple| tuple.to_queued()),
+                );
+            }
+        }
+    }
+
+    /// Records the tuples consumed from each channel, for components whose groupings need a router.
+    fn record_consumed(
+        &mut self,
+        dataflow: &Dataflow,
+        history: &History,
+        checkpoint: CheckpointId,
+    ) {
+        let components = dataflow.topology.components().iter();
+        for component in components.filter(|c| dataflow.routing[usize::from(c.id.0)].needs_router) {
+            for (index, task) in (0..).zip(component.tasks()) {
+                let Some(task_history) = history.task(task) else { continue };
+                let Some(cut) = task_history.cut(checkpoint) else { continue };
+                for entry in task_history.entries.until(cut.entries).flatten() {
+                    let Some(from) = entry.from.task() else { continue };
+                    if let Some(channel) = dataflow.channel(from, component, index) {
+                        self.channels[channel].consumed.push((entry.root, entry.child));
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Offsets and state of a spout, by partition.
+struct SpoutProgress<'a> {
+    positions: &'a mut [u64],
+    removed: &'a BTreeSet<Root>,
+    time: Option<&'a mut SpoutWatermarks>,
+    /// Empty if the spout is stateless.
+    state: &'a mut [Value],
+}
+
+/// Context for re-executing one task's part of an epoch.
+#[derive(Clone, Copy)]
+pub(crate) struct EpochReplay<'a> {
+    pub(crate) dataflow: &'a Dataflow,
+    pub(crate) history: &'a History,
+    pub(crate) checkpoint: CheckpointId,
+    pub(crate) at: Instant,
+    pub(crate) component: &'a Component,
+    pub(crate) task: TaskId,
+    pub(crate) index: u16,
+    pub(crate) task_history: &'a TaskHistory,
+    /// Whether the epoch has no in-flight tuples and no executions at all.
+    pub(crate) is_idle_epoch: bool,
+    /// Number of input partitions.
+    partitions: usize,
+    cut: CutPosition,
+}
+
+pub(crate) type CheckResult<T> = Result<T, Box<Violation>>;
+
+/// Outputs with their keys, and the amounts added to the sums of keys.
+type DirectWrites = (Vec<(u64, SinkOutput)>, Vec<(u64, i64)>);
+
+impl Oracle {
+    /// Evaluates the epoch that a checkpoint ends.
+    pub(crate) fn evaluate(
+        &mut self,
+        checkpoint: CheckpointId,
+        history: &History,
+        at: Instant,
+        mut expected: Option<&mut Expectations>,
+    ) -> CheckResult<()> {
+        let dataflow = Arc::clone(&self.dataflow);
+        let mut scratch = std::mem::take(&mut self.scratch);
+        scratch.reset(&dataflow);
+        self.restore_in_flight(&mut scratch);
+        scratch.record_consumed(&dataflow, history, checkpoint);
+        let is_idle_epoch = self.in_flight.is_empty() && history.was_idle(checkpoint);
+        let is_bolt = |component: &Component| matches!(component.kind, ComponentKind::Bolt(_));
+        for component in dataflow.topology.in_order() {
+            if is_idle_epoch && is_bolt(component) {
+                for expected in expected.iter_mut() {
+                    component
+                        .tasks()
+                        .for_each(|task| self.trace_snapshot(task, checkpoint, expected));
+                }
+                continue;
+            }
+            if let Some(table) = &self.tables[usize::from(component.id.0)] {
+                let channels =
+                    scratch.channels_to(&dataflow, component).map(|(_, channel)| &channel.sent);
+                table.prefetch(
+                    channels.clone().map(Vec::len).sum(),
+                    channels.flatten().map(SentTuple::hash),
+                );
+            }
+            for (index, task) in (0..).zip(component.tasks()) {
+                let Some(task_history) = history.task(task) else { continue };
+                let Some(cut) = task_history.cut(checkpoint) else { continue };
+                let dataflow = &*dataflow;
+                let replay = EpochReplay {
+                    dataflow,
+                    history,
+                    checkpoint,
+                    at,
+                    component,
+                    task,
+                    index,
+                    task_history,
+                    is_idle_epoch,
+                    partitions: self.log.partitions.len(),
+                    cut,
+                };
+                let result = self.replay_task(replay, &mut scratch, expected.as_deref_mut());
+                if result.as_ref().err().is_none_or(|failure| {
+                    matches!(failure.finding, Finding::SavedRowDiffers { .. })
+                }) {
+                    expected
+                        .iter_mut()
+                        .for_each(|steps| self.trace_snapshot(task, checkpoint, steps));
+                }
+                result?;
+            }
+        }
+        if !is_idle_epoch {
+            if let Some(reversed) = &mut self.reversed {
+                reversed.run_emitted(&scratch.arenas, |component, inbox| {
+                    scratch.add_from_spouts(&dataflow, component, inbox);
+                });
+            }
+            self.save_in_flight(&mut scratch);
+            scratch.reset(&dataflow);
+        }
+        self.scratch = scratch;
+        Ok(())
+    }
+
+    /// Reports the state that a task must have saved, if it has any.
+    #[cold]
+    fn trace_snapshot(&self, task: TaskId, checkpoint: CheckpointId, expected: &mut Expectations) {
+        let (topology, operator) =
+            (&self.dataflow.topology, &self.operator_state[usize::from(task.0)]);
+        let (component, assigner) = (topology.component_of(task), KeyGroupAssigner::new(topology));
+        let owned =
+            owned_groups(task.0 - component.first_task.0, component.parallelism, assigner.groups);
+        let is_own = |key: &[Value]| {
+            owned.contains(&assigner.group(hash_fields(key, &Vec::from_iter(0..key.len() as u16))))
+        };
+        let rows = self.tables[usize::from(component.id.0)]
+            .as_ref()
+            .map(|table| table.rows().filter(|(key, _)| is_own(key)));
+        if rows.is_some() || !operator.is_empty() {
+            let (generation, scope) = (self.generation, SnapshotScope::Saved);
+            let step =
+                TaskStep::snapshot(component, task, generation, checkpoint, scope, rows, operator);
+            expected.add_step(TaskStep { watermark: watermark(component, operator), ..step });
+        }
+    }
+
+    /// Re-executes one task's part of the epoch.
+    fn replay_task(
+        &mut self,
+        replay: EpochReplay<'_>,
+        scratch: &mut Scratch,
+        expected: Option<&mut Expectations>,
+    ) -> CheckResult<()> {
+        let id = usize::from(replay.component.id.0);
+        let generation = replay.history.generation_of(replay.task);
+        let instance = &mut self.instances[usize::from(replay.task.0)];
+        instance.set_up(&replay);
+        let mut arena = std::mem::take(&mut scratch.arenas[id]);
+        let nondet_values = replay.nondet_values();
+        let emitter = Emitter {
+            routing: &replay.dataflow.routing[id],
+            component: replay.component,
+            routers: &mut instance.routers,
+            channels: &mut scratch.channels,
+            arena: &mut arena,
+            assigner: KeyGroupAssigner::new(&replay.dataflow.topology),
+            task: replay.task,
+            index: replay.index,
+            late: &mut self.late,
+        };
+        let mut out = OracleCollector::new(emitter, &nondet_values);
+        out.expected = expected.map(|steps| (steps, generation));
+        match instance.code.as_mut() {
+            Some(UserCode::Spout(spout)) => {
+                let progress = SpoutProgress {
+                    positions: &mut self.positions[id],
+                    removed: &self.removed[id],
+                    time: self.spout_watermarks[id].as_mut(),
+                    state: &mut self.spout_state[id],
+                };
+                replay.replay_spout(&self.log, progress, &mut out, spout.as_mut())?;
+            }
+            Some(UserCode::Bolt(bolt)) => {
+                let table = self.tables[id].as_mut().map(Arc::make_mut);
+                let operator_state = &mut self.operator_state[usize::from(replay.task.0)];
+                let task = BoltTask { bolt: bolt.as_mut(), table, operator_state };
+                let shadow = instance.shadow.as_mut();
+                let watermarks = self.watermarks.get_mut(id).filter(|_| {
+                    let topology = &replay.dataflow.topology;
+                    let compares = topology.has_commutative_outputs()
+                        || topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks());
+                    compares && replay.component.timing.watermark_slot.is_some()
+                });
+                replay.replay_bolt(task, shadow, &scratch.arenas, watermarks, &mut out)?;
+            }
+            Some(UserCode::Sink) | None => match replay.component.kind {
+                ComponentKind::Sink(delivery) if !delivery.is_transactional() => {
+                    let (outputs, sums) = replay.replay_direct_sink(
+                        &scratch.arenas,
+                        out.emitter.channels,
+                        &mut self.results[id],
+                    )?;
+                    if replay.dataflow.topology.has_commutative_outputs() {
+                        let (results, sink) = (&mut self.results[id], replay.component);
+                        outputs
+                            .iter()
+                            .for_each(|(key, output)| _ = results.add(sink, *key, output.2));
+                    }
+                    self.direct_writes.push(EpochWrites { task: replay.task, outputs, sums });
+                }
+                _ => {
+                    let outputs = replay.replay_sink(
+                        &scratch.arenas,
+                        out.emitter.channels,
+                        &mut self.results[id],
+                    )?;
+                    if replay.dataflow.topology.has_commutative_outputs() {
+                        let (results, sink) = (&mut self.results[id], replay.component);
+                        outputs.iter().for_each(|output| _ = results.add(sink, 0, output.2));
+                    }
+                    self.outputs.expect((replay.task, generation, replay.checkpoint), outputs);
+                }
+            },
+        }
+        scratch.arenas[id] = arena;
+        replay.check_in_flight(&scratch.channels)
+    }
+}
+
+/// Advances a position toward `to`, as far as a queue has removed the records in between.
+#[cold]
+fn skip_removed(position: &mut u64, to: Root, removed: &BTreeSet<Root>) {
+    while *position < to.offset() && removed.contains(&Root::new(to.partition(), *position)) {
+        *position += 1;
+    }
+}
+
+impl TaskInstance {
+    /// Creates fresh user code and routers in the task's first epoch of a generation.
+    fn set_up(&mut self, replay: &EpochReplay<'_>) {
+        if self.code.is_some() {
+            return;
+        }
+        self.code = Some(UserCode::new(replay.component, replay.task));
+        if self.shadow.is_none() {
+            self.shadow = ShadowBolt::new(UserCode::new(replay.component, replay.task));
+        }
+        let outlets = &replay.dataflow.routing[usize::from(replay.component.id.0)].outlets;
+        let generation = replay.history.generation_of(replay.task);
+        let node_of =
+            |task: TaskId| replay.history.task(task).map(|task_history| task_history.node);
+        let router = |outlet: &Outlet| {
+            GroupingRouter::new(replay.dataflow, outlet, replay.task, generation, &node_of)
+        };
+        self.routers = outlets.iter().map(router).collect();
+    }
+}
+
+impl EpochReplay<'_> {
+    /// Returns the task's executions in this epoch, as slices.
+    fn entry_chunks(&self) -> impl Iterator<Item = &[ExecutionEntry]> {
+        self.task_history.entries.until(self.cut.entries)
+    }
+    /// Returns the task's senders, each with the index of its channel.
+    pub(super) fn input_channels(&self) -> impl Iterator<Item = (TaskId, usize)> {
+        let channel = |from| Some((from, self.dataflow.channel(from, self.component, self.index)?));
+        senders(&self.dataflow.topology, self.component).filter_map(channel)
+    }
+    /// Returns the nondeterministic values that the task consumed in this epoch.
+    fn nondet_values(&self) -> Vec<u64> {
+        self.task_history.nondet_values.until(self.cut.nondet_values).flatten().copied().collect()
+    }
+
+    /// Re-executes a spout task, which must read its partitions from the last checkpoint's offsets
+    /// on.
+    #[inline(never)]
+    fn replay_spout(
+        &self,
+        log: &InputLog,
+        SpoutProgress { positions, removed, mut time, state: remembered }: SpoutProgress<'_>,
+        out: &mut OracleCollector<'_>,
+        spout: &mut dyn Spout,
+    ) -> CheckResult<()> {
+        let task = usize::from(self.index);
+        let strategy = self.component.timing.source.map(|(.., strategy)| strategy);
+        let is_end = |at: usize, next: u64| !log.is_unbounded && log.partitions[at].len() <= next;
+        // Cache the last partition and whether this task reads it, because records arrive in
+        // batches.
+        let mut last = (Partition(0), self.reads_partition(0, positions));
+        // By partition: the segment that is being read.
+        let mut segments = vec![None::<RecordRange>; positions.len()];
+        for chunk in self.entry_chunks() {
+            for entry in chunk {
+                let (partition, offset) = (entry.root.partition(), entry.root.offset());
+                let at = usize::from(partition.0);
+                if last.0 != partition {
+                    last = (partition, self.reads_partition(at, positions));
+                }
+                let is_assigned = last.1;
+                let is_tick = entry.child.is_tick() && time.is_some();
+                if !is_assigned
+                    || entry.from != Sender::BROKER
+                    || entry.child != Child::ROOT && !is_tick
+                {
+                    return Err(self.order_violation(entry, OrderViolation::ForeignPartition));
+                }
+                if offset != positions[at] {
+                    skip_removed(&mut positions[at], entry.root, removed);
+                }
+                if let (Some(time), Some(strategy), true) = (&mut time, &strategy, is_tick) {
+                    let next = Root::new(partition, positions[at]);
+                    let number = entry.child.0 & !Child::end_tick(0).0;
+                    let is_seal = entry.child == Child::end_tick(number);
+                    if !time.on_tick(task, number)
+                        || entry.root != next
+                        || is_seal && !(is_end(at, positions[at]) && time.on_seal(at))
+                    {
+                        return Err(self.order_violation(entry, OrderViolation::NextRecord(next)));
+                    }
+                    out.begin_input(entry.tuple(), 0);
+                    if !is_seal {
+                        time.mark_idle(at);
+                    } else if time.mark_active(task, at) {
+                        out.emit_time_signal(Value::Bool(true));
+                    }
+                    let signals = time.poll(task, strategy, |at| is_end(at, positions[at]));
+                    signals.into_iter().for_each(|signal| out.emit_time_signal(signal));
+                    continue;
+                }
+                let segment = &mut segments[at];
+                if segment.as_ref().and_then(|segment| segment.at(offset)).is_none()
+                    && let Some(next) = log.partitions[at].read_from(offset)
+                {
+                    spout.read_ahead(self.component.position_of(entry.root).partition(), &next);
+                    *segment = Some(next);
+                }
+                let record = segment.as_ref().and_then(|segment| segment.at(offset));
+                if offset != positions[at] || record.is_none() {
+                    let next = Root::new(partition, positions[at]);
+                    return Err(self.order_violation(entry, OrderViolation::NextRecord(next)));
+                }
+                positions[at] += 1;
+                out.begin_input(entry.tuple(), entry.nondet_count);
+                if time.as_mut().is_some_and(|time| time.mark_active(task, at)) {
+                    out.emit_time_signal(Value::Bool(true));
+                }
+                let partition_state = remembered.get_mut(at..=at).unwrap_or_default();
+                let root = Root::new(partition, offset);
+                let mut execution = Execution::of_record(&mut *out, root, partition_state);
+                let outcome = record.map_or(Ok(()), |record| {
+                    execution.step(|| (StepKind::Read, None), |cx| spout.next(record, cx))
+                });
+                if let (Some(time), Some(strategy)) = (&mut time, &strategy) {
+                    let may_advance = time.on_record(task, at, execution.out.max_event_time.take());
+                    if may_advance || is_end(at, positions[at]) {
+                        let signals = time.poll(task, strategy, |at| is_end(at, positions[at]));
+                        signals
+                            .into_iter()
+                            .for_each(|signal| execution.out.emit_time_signal(signal));
+                    }
+                }
+                self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
+            }
+        }
+        for next in self.task_history.positions(self.checkpoint).filter(|_| !removed.is_empty()) {
+            skip_removed(&mut positions[usize::from(next.partition().0)], next, removed);
+        }
+        // A snapshot lists the partitions in order.
+        let mut reported = self.task_history.positions(self.checkpoint);
+        for (at, position) in positions.iter().enumerate() {
+            if reader_task(self.component, at) == Some(self.task)
+                && reported.next() != Some(Root::new(Partition(at as u16), *position))
+            {
+                self.check_offset(at, *position)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn reads_partition(&self, partition: usize, positions: &[u64]) -> bool {
+        partition < positions.len() && reader_task(self.component, partition) == Some(self.task)
+    }
+
+    /// Re-executes a bolt task's inputs in the order in which it consumed them.
+    #[inline(never)]
+    fn replay_bolt(
+        &self,
+        BoltTask { bolt, mut table, operator_state }: BoltTask<'_>,
+        mut shadow: Option<&mut ShadowBolt>,
+        arenas: &[Vec<Value>],
+        mut watermarks: Option<&mut Vec<TupleWatermark>>,
+        out: &mut OracleCollector<'_>,
+    ) -> CheckResult<()> {
+        let feeds = TaskInput::all(&self.dataflow.topology, self.component);
+        let mut from = self.task_history.entries.start();
+        // Execute up to each state read in turn, and finally up to the snapshot.
+        for read in self.task_history.reads_until(self.cut.entries).map(Some).chain([None]) {
+            let until = read.map_or(self.cut.entries, |look| look.entries.max(from));
+            for mut rest in self.task_history.entries.range(from, until) {
+                while let Some(first) = rest.first() {
+                    out.watermark = watermark(self.component, operator_state);
+                    if first.root.is_timer() && first.from.task() == Some(self.task) {
+                        rest = &rest[1..];
+                        self.on_processing_timer(
+                            first,
+                            table.as_deref_mut(),
+                            operator_state,
+                            out,
+                            bolt,
+                        )?;
+                        continue;
+                    }
+                    let (entries, channel, at) = self.receive(out.emitter.channels, &mut rest)?;
+                    // The channel can be borrowed, because the bolt emits only to other channels.
+                    let queued = std::mem::take(&mut out.emitter.channels[channel].sent);
+                    let feed = &feeds[usize::from(queued[at].input)];
+                    let (inputs, arena) =
+                        (entries.iter().zip(&queued[at..]), &arenas[feed.from][..]);
+                    if feed.carries_watermarks {
+                        for (entry, sent) in inputs {
+                            let table = table.as_deref_mut();
+                            self.on_time_signal(
+                                entry,
+                                sent.values(arena),
+                                table,
+                                operator_state,
+                                out,
+                                bolt,
+                            )?;
+                        }
+                    } else {
+                        let lost_watermark =
+                            table.as_ref().map_or(BEGINNING, |table| table.lost_watermark);
+                        if let Some(met) = watermarks
+                            .as_mut()
+                            .filter(|_| out.watermark.max(lost_watermark) > BEGINNING)
+                        {
+                            met.extend(inputs.clone().map(|(entry, sent)| {
+                                TupleWatermark::new(
+                                    entry.root,
+                                    sent.input,
+                                    sent.values(arena),
+                                    out.watermark,
+                                    lost_watermark,
+                                )
+                            }));
+                        }
+                        shadow.take_if(|twin| twin.is_done());
+                        let table = table.as_deref_mut().filter(|_| feed.is_keyed);
+                        table.iter().for_each(|table| {
+                            table.prefetch_lists(inputs.clone().map(|(_, sent)| sent.hash()))
+                        });
+                        let task = BoltTask { bolt, table, operator_state };
+                        self.execute_tuples(task, shadow.as_deref_mut(), inputs, feed, arena, out)?;
+                    }
+                    out.emitter.channels[channel].sent = queued;
+                }
+            }
+            from = until;
+            read.map_or(Ok(()), |look| self.check_read(table.as_deref(), look))?;
+        }
+        Ok(())
+    }
+
+    /// Executes tuples of one input, whose values are stored in `arena`.
+    #[inline(never)]
+    fn execute_tuples<'v>(
+        &self,
+        BoltTask { bolt, table, operator_state }: BoltTask<'_>,
+        mut shadow: Option<&mut ShadowBolt>,
+        inputs: impl Iterator<Item = (&'v ExecutionEntry, &'v SentTuple)>,
+        feed: &TaskInput<'v>,
+        arena: &'v [Value],
+        out: &mut OracleCollector<'_>,
+    ) -> CheckResult<()> {
+        let (mut tuple, mut key_buffer) = (feed.tuple(Root(0), &[]), Vec::new());
+        let Some(table) = table else {
+            for (entry, sent) in inputs {
+                (tuple.root, tuple.values) = (entry.root, sent.values(arena));
+                self.check_group(entry, None)?;
+                let execution = Execution::new(&mut *out, None, operator_state);
+                self.execute_tuple(entry, &tuple, execution, bolt, shadow.as_deref_mut()).1?;
+            }
+            return Ok(());
+        };
+        for (entry, sent) in inputs {
+            (tuple.root, tuple.values) = (entry.root, sent.values(arena));
+            let found =
+                table.find(sent.hash(), key_of(tuple.values, feed.key_fields, &mut key_buffer));
+            self.check_group(entry, Some(found.group))?;
+            table.change(found, |row| {
+                let execution = Execution::new(&mut *out, Some(row), operator_state);
+                self.execute_tuple(entry, &tuple, execution, bolt, shadow.as_deref_mut())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the engine updated the expected key group.
+    #[inline(always)]
+    fn check_group(&self, entry: &ExecutionEntry, expected: Option<u16>) -> CheckResult<()> {
+        match expected == entry.group().map(|group| group.0) {
+            true => Ok(()),
+            false => Err(self.key_group_violation(entry, expected)),
+        }
+    }
+
+    /// Executes a tuple. Also returns whether the row may have changed.
+    #[inline(always)]
+    fn execute_tuple(
+        &self,
+        entry: &ExecutionEntry,
+        tuple: &Tuple<'_>,
+        mut execution: OracleExecution<'_, '_>,
+        bolt: &mut dyn Bolt,
+        shadow: Option<&mut ShadowBolt>,
+    ) -> (bool, CheckResult<()>) {
+        execution.out.begin_input(entry.tuple(), entry.nondet_count);
+        let result = match shadow.filter(|twin| !twin.is_done()) {
+            Some(shadow) => self.execute_twice(entry, tuple, &mut execution, bolt, shadow),
+            None => {
+                let outcome =
+                    execution.step(|| self.describe(entry, tuple), |cx| bolt.execute(tuple, cx));
+                self.check_execution(entry, outcome, execution.out, execution.undeclared)
+            }
+        };
+        (execution.changed, result)
+    }
+
+    #[cold]
+    fn describe(
+        &self,
+        entry: &ExecutionEntry,
+        tuple: &Tuple<'_>,
+    ) -> (StepKind, Option<Vec<Value>>) {
+        let input = &self.component.inputs[tuple.input];
+        tuple_step(
+            entry.from.task().unwrap_or_default(),
+            input.stream,
+            &input.grouping,
+            tuple.values,
+        )
+    }
+
+    /// Executes a tuple on both copies of a bolt, and compares the results.
+    #[inline(never)]
+    fn execute_twice(
+        &self,
+        entry: &ExecutionEntry,
+        tuple: &Tuple<'_>,
+        execution: &mut OracleExecution<'_, '_>,
+        bolt: &mut dyn Bolt,
+        shadow: &mut ShadowBolt,
+    ) -> CheckResult<()> {
+        let collector = DigestCollector::beside(execution.out);
+        let (row, operator_state) = execution.rows();
+        let other = shadow.execute(collector, tuple, row, operator_state);
+        execution.out.digest = Some(0);
+        let outcome = execution.step(|| self.describe(entry, tuple), |cx| bolt.execute(tuple, cx));
+        let result = execution.result();
+        execution.out.digest = None;
+        self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
+        other.map_or(Ok(()), |other| self.check_repeatable(entry, &result, &other))
+    }
+
+    /// Handles a watermark or idleness signal: fires the timers that are due, then forwards the
+    /// change.
+    #[cold]
+    fn on_time_signal(
+        &self,
+        entry: &ExecutionEntry,
+        values: &[Value],
+        mut table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
+        out: &mut OracleCollector<'_>,
+        bolt: &mut dyn Bolt,
+    ) -> CheckResult<()> {
+        let (component, topology) = (self.component, &self.dataflow.topology);
+        self.check_group(entry, None)?;
+        out.begin_input(entry.tuple(), entry.nondet_count);
+        let signal = values.first().unwrap_or(&Value::Null);
+        out.next_emission = (self.index.into(), component.parallelism.into());
+        let Some(cell) = component
+            .timing
+            .watermark_slot
+            .and_then(|slot| operator_state.get_mut(usize::from(slot)))
+        else {
+            return Ok(());
+        };
+        let merger = WatermarkMerger::new(topology, component, self.partitions);
+        let before = cell_watermark(Some(&*cell));
+        let from = entry.from.task().expect("the signal came on a channel from a task");
+        let (now, idle) = merger.on_signal(cell, from, signal);
+        out.watermark = watermark(component, operator_state);
+        if now.is_some() {
+            out.report_step(|| StepKind::Advance { from, mark: signal.clone() });
+        }
+        let has_timers = |id| topology.component(id).timing.timer_slot.is_some();
+        if let Some(table) = &mut table
+            && component.inputs.iter().any(|input| has_timers(input.from))
+        {
+            let groups =
+                owned_groups(self.index, component.parallelism, out.emitter.assigner.groups);
+            table.has_late_timer_input |=
+                table.next_timer(TimeDomain::Event, before, groups).is_some();
+        }
+        let until = now.map(|now| (TimeDomain::Event, now));
+        let (outcome, undeclared) = self.fire_timers(until, None, table, operator_state, out, bolt);
+        now.into_iter().for_each(|now| out.emit_time_signal(Value::Int(now)));
+        idle.into_iter().for_each(|idle| out.emit_time_signal(Value::Bool(!idle)));
+        self.check_execution(entry, outcome, out, undeclared)
+    }
+
+    /// Re-executes a firing of processing-time timers, which a task triggers itself.
+    #[cold]
+    fn on_processing_timer(
+        &self,
+        entry: &ExecutionEntry,
+        table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
+        out: &mut OracleCollector<'_>,
+        bolt: &mut dyn Bolt,
+    ) -> CheckResult<()> {
+        out.begin_input(entry.tuple(), entry.nondet_count);
+        let wall_clock = out.next_nondet();
+        let until = self.component.timing.fires_until((wall_clock / 1_000_000) as i64);
+        let until = Some((TimeDomain::Processing, until));
+        let (outcome, undeclared) =
+            self.fire_timers(until, Some(wall_clock), table, operator_state, out, bolt);
+        self.check_execution(entry, outcome, out, undeclared)
+    }
+
+    /// Fires the timers up to `until`, in order. `wall_clock` is the clock reading, if there was
+    /// one. Returns the outcome and any undeclared cell that was written.
+    fn fire_timers(
+        &self,
+        until: Option<(TimeDomain, i64)>,
+        mut wall_clock: Option<u64>,
+        mut table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
+        out: &mut OracleCollector<'_>,
+        bolt: &mut dyn Bolt,
+    ) -> (Outcome, Option<u16>) {
+        let groups = out.emitter.assigner.groups;
+        let owned = owned_groups(self.index, self.component.parallelism, groups);
+        if let (Some(table), Some((domain, until))) = (&table, until) {
+            table.prefetch_timers(domain, until, &owned);
+        }
+        let (mut outcome, mut undeclared) = (Ok(()), None);
+        while let Some(((domain, until), table)) = until.zip(table.as_deref_mut())
+            && outcome.is_ok()
+            && let Some((at, hash, key)) = table.next_timer(domain, until, owned.clone())
+        {
+            let slot = self.component.timing.timer_slot.unwrap_or_default();
+            if domain == TimeDomain::Event && at <= table.lost_watermark {
+                table.refired_timers.push((at, key.clone()));
+            }
+            table.with_row(hash, &key, |mut row| {
+                row.update(slot.into(), &mut |cell| _ = set_timer(cell, (domain, at), false));
+                let mut execution = Execution::new(&mut *out, Some(row), operator_state);
+                execution.clock = wall_clock;
+                let describe = || (StepKind::Timer { domain, at }, Some(key.to_vec()));
+                outcome = execution
+                    .step(describe, |cx| bolt.on_timer(&Timer { domain, at, key: &key }, cx));
+                (undeclared, wall_clock) = (undeclared.or(execution.undeclared), execution.clock);
+                (true, ())
+            });
+        }
+        (outcome, undeclared)
+    }
+
+    /// Checks that a state read returned the row that the oracle has now.
+    fn check_read(&self, table: Option<&OracleTable>, look: &StateRead) -> CheckResult<()> {
+        match table.map(|table| table.row_fingerprint(look.hash, look.key)) {
+            Some(row) if row == look.row => Ok(()),
+            _ => Err(self.read_violation(look)),
+        }
+    }
+
+    /// Returns the reference computation of this sink's table, if there is one.
+    fn whole_input(&self) -> Option<&dyn WholeInput> {
+        self.dataflow.topology.whole_input_of(self.component)
+    }
+
+    /// Re-executes a transactional sink task, and returns the outputs that must become visible.
+    #[inline(never)]
+    fn replay_sink(
+        &self,
+        arenas: &[Vec<Value>],
+        channels: &mut [OracleChannel],
+        results: &mut SinkResults,
+    ) -> CheckResult<Vec<SinkOutput>> {
+        let mut outputs =
+            Vec::with_capacity(self.entry_chunks().map(<[ExecutionEntry]>::len).sum());
+        let feeds = TaskInput::all(&self.dataflow.topology, self.component);
+        let reference = self.whole_input();
+        for mut rest in self.entry_chunks() {
+            while !rest.is_empty() {
+                let (entries, channel, at) = self.receive(channels, &mut rest)?;
+                let run = &channels[channel].sent[at..][..entries.len()];
+                let arena = &arenas[feeds[usize::from(run[0].input)].from];
+                outputs.extend(run.iter().map(|sent| match sent.contents {
+                    TupleContents::Fingerprint(hash) => (sent.root, sent.child, hash),
+                    TupleContents::Values { .. } => {
+                        (sent.root, sent.child, fingerprint(sent.values(arena)))
+                    }
+                }));
+                if let Some(whole) = reference {
+                    run.iter().for_each(|sent| results.apply_output(whole, sent.values(arena)));
+                }
+            }
+        }
+        Ok(outputs)
+    }
+
+    /// Re-executes a non-transactional sink task, and returns its expected writes.
+    fn replay_direct_sink(
+        &self,
+        arenas: &[Vec<Value>],
+        channels: &mut [OracleChannel],
+        results: &mut SinkResults,
+    ) -> CheckResult<DirectWrites> {
+        let has_delivery =
+            |delivery| matches!(self.component.kind, ComponentKind::Sink(own) if own == delivery);
+        let (keyed, aggregates) =
+            (has_delivery(Delivery::Idempotent), has_delivery(Delivery::Aggregating));
+        let (mut outputs, mut sums, mut key_buffer) = (Vec::new(), Vec::new(), Vec::new());
+        let feeds = TaskInput::all(&self.dataflow.topology, self.component);
+        let reference = self.whole_input();
+        for entry in self.entry_chunks().flatten() {
+            let (_, channel, at) = self.receive(channels, &mut std::slice::from_ref(entry))?;
+            let sent = &channels[channel].sent[at];
+            let feed = &feeds[usize::from(sent.input)];
+            let values = sent.values(&arenas[feed.from]);
+            let key = match keyed || aggregates {
+                true => fingerprint(key_of(values, feed.key_fields, &mut key_buffer)),
+                false => 0,
+            };
+            if aggregates {
+                sums.push((key, values.last().and_then(Value::as_int).unwrap_or(0)));
+            }
+            let key = if keyed { key } else { 0 };
+            outputs.push((key, (entry.root, entry.child, fingerprint(values))));
+            if let Some(whole) = reference {
+                results.apply_output(whole, values);
+            }
+        }
+        Ok((outputs, sums))
+    }
+
+    /// Splits off the leading executions of `rest` that share a sender and input, and checks that
+    /// they match the next tuples on that channel. Returns the executions, the channel, and their
+    /// start index in the channel.
+    fn receive<'e>(
+        &self,
+        channels: &mut [OracleChannel],
+        rest: &mut &'e [ExecutionEntry],
+    ) -> CheckResult<(&'e [ExecutionEntry], usize, usize)> {
+        let first = &rest[0];
+        let channel = |from| self.dataflow.channel(from, self.component, self.index);
+        let Some(channel) = first.from.task().and_then(channel) else {
+            return Err(self.channel_violation(None, first));
+        };
+        let OracleChannel { sent, next, .. } = &mut channels[channel];
+        let (at, expected) = (*next, &sent[*next..]);
+        let is_match = |(entry, sent): &(&ExecutionEntry, &SentTuple)| {
+            entry.from == first.from
+                && sent.input == expected[0].input
+                && entry.tuple() == sent.tuple()
+        };
+        let run;
+        (run, *rest) = rest.split_at(rest.iter().zip(expected).take_while(is_match).count());
+        if run.is_empty() {
+            return Err(self.channel_violation(expected.first(), first));
+        }
+        *next += run.len();
+        Ok((run, channel, at))
+    }
+}
+
+/// Returns the watermark stored in a task's operator state.
+#[inline]
+pub(super) fn watermark(component: &Component, operator_state: &[Value]) -> i64 {
+    cell_watermark(
+        component.timing.watermark_slot.and_then(|slot| operator_state.get(usize::from(slot))),
+    )
+}
+
+/// Returns the watermark stored in a state cell.
+fn cell_watermark(state: Option<&Value>) -> i64 {
+    match state {
+        Some(Value::List(all)) => all.first().and_then(Value::as_int).unwrap_or(BEGINNING),
+        _ => BEGINNING,
+    }
+}

@@ -1,0 +1,160 @@
+//! Verifies that bolts are repeatable (`repeatable`). Two copies of a bolt execute the first inputs
+//! of each generation on the same state.
+//!
+//! Before the first failure, both copies are fresh: if they differ, the bolt depends on the clock,
+//! on randomness or on hash map order. After a failure, one copy survives from the previous
+//! generation: if they differ, the bolt keeps state in a field.
+//!
+//! Does not verify: spouts, or differences that appear only after many more inputs.
+
+use smallvec::SmallVec;
+use stormglass_api::component::Bolt;
+use stormglass_api::ids::TaskId;
+use stormglass_api::topology::Component;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
+
+use super::collector::{Emitter, OracleCollector, OracleExecution, add_to_digest};
+use crate::dataflow::ComponentRouting;
+use crate::keyed_state::KeyRow;
+use crate::user_code::{Execution, ExecutionHost, UserCode};
+
+/// Number of inputs per generation that both copies execute.
+const COMPARED_INPUTS: u32 = 200;
+
+/// The second copy of a task's bolt.
+#[derive(Clone, Debug)]
+pub(crate) struct ShadowBolt {
+    bolt: Box<dyn Bolt>,
+    /// Number of inputs still to compare.
+    remaining: u32,
+    /// Whether this copy survived a restart with its fields intact.
+    is_survivor: bool,
+}
+
+/// A copy of a row. Most rows have one cell.
+type Cells = SmallVec<[Value; 1]>;
+
+#[inline]
+fn copy(cells: &[Value]) -> Cells {
+    match cells {
+        [] => Cells::new(),
+        [only] => Cells::from_buf([only.clone()]),
+        all => Cells::from_vec(all.to_vec()),
+    }
+}
+
+/// Emissions and resulting state of one execution.
+#[derive(PartialEq, Eq)]
+pub(crate) struct ExecutionResult {
+    /// Digest of the emitted tuples.
+    digest: u64,
+    row: Option<Cells>,
+    operator_state: Cells,
+}
+
+impl OracleExecution<'_, '_> {
+    /// Returns the result of the primary copy's execution.
+    pub(crate) fn result(&self) -> ExecutionResult {
+        let (row, operator_state) = self.rows();
+        let row = row.and_then(KeyRow::existing);
+        ExecutionResult {
+            digest: self.out.digest.unwrap_or(0),
+            row: row.map(copy),
+            operator_state: copy(operator_state),
+        }
+    }
+}
+
+impl ShadowBolt {
+    /// Wraps a fresh copy of a bolt. Returns `None` for other components.
+    pub(crate) fn new(code: UserCode) -> Option<ShadowBolt> {
+        let UserCode::Bolt(bolt) = code else { return None };
+        Some(ShadowBolt { bolt, remaining: COMPARED_INPUTS, is_survivor: false })
+    }
+    /// Wraps the copy from the previous generation, for comparison with a fresh copy.
+    pub(crate) fn survivor(code: UserCode) -> Option<ShadowBolt> {
+        Some(ShadowBolt { is_survivor: true, ..ShadowBolt::new(code)? })
+    }
+
+    /// Whether enough inputs have been compared.
+    #[inline]
+    pub(crate) fn is_done(&self) -> bool {
+        self.remaining == 0
+    }
+
+    /// Executes an input on a copy of the state. Returns the result and whether this copy is a
+    /// survivor; `None` if enough inputs have been compared or the bolt fails.
+    pub(super) fn execute(
+        &mut self,
+        mut collector: DigestCollector<'_>,
+        tuple: &Tuple<'_>,
+        row: Option<&KeyRow<'_>>,
+        operator_state: &[Value],
+    ) -> Option<(ExecutionResult, bool)> {
+        self.remaining = self.remaining.checked_sub(1)?;
+        let (mut row, mut own) =
+            (row.map(|row| (copy(row.cells), *row.exists)), copy(operator_state));
+
+        let new_timers = &mut Vec::new();
+        let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists, new_timers });
+        let mut execution = Execution::new(&mut collector, row, &mut own);
+        if self.bolt.execute(tuple, &mut execution).is_err() {
+            // A failure is not a result to compare: in the engine, the worker would exit.
+            self.remaining = 0;
+            return None;
+        }
+        let row = execution.rows().0.and_then(KeyRow::existing).map(copy);
+        Some((
+            ExecutionResult { digest: collector.digest, row, operator_state: own },
+            self.is_survivor,
+        ))
+    }
+}
+
+/// A collector that keeps only a digest of the emitted tuples.
+pub(super) struct DigestCollector<'a> {
+    component: &'a Component,
+    routing: &'a ComponentRouting,
+    task: TaskId,
+    nondet_values: std::slice::Iter<'a, u64>,
+    watermark: i64,
+    digest: u64,
+}
+
+impl<'a> DigestCollector<'a> {
+    /// Returns a collector that sees the same task, clock readings and watermark as `out`.
+    pub(super) fn beside(out: &OracleCollector<'a>) -> Self {
+        let Emitter { component, routing, task, .. } = out.emitter;
+        let nondet_values = out.nondet_values.iter();
+        DigestCollector {
+            component,
+            routing,
+            task,
+            nondet_values,
+            watermark: out.watermark,
+            digest: 0,
+        }
+    }
+}
+
+impl ExecutionHost for DigestCollector<'_> {
+    fn component(&self) -> &Component {
+        self.component
+    }
+    fn default_stream(&self) -> Option<u16> {
+        self.routing.default_stream
+    }
+    fn task(&self) -> TaskId {
+        self.task
+    }
+    fn next_nondet(&mut self) -> u64 {
+        self.nondet_values.next().copied().unwrap_or(0)
+    }
+    fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
+        self.digest = add_to_digest(self.digest, stream, direct, values);
+    }
+    fn watermark(&self) -> i64 {
+        self.watermark
+    }
+}

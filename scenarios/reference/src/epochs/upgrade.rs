@@ -1,0 +1,72 @@
+//! The state that a changed job must have after it has restored a savepoint.
+
+use std::sync::Arc;
+
+use stormglass_api::log::InputLog;
+use stormglass_api::state::cell::{Cell, CellKind};
+use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
+
+use super::{Oracle, OracleSnapshot};
+use crate::dataflow::Dataflow;
+
+impl OracleSnapshot {
+    /// Converts the snapshot for a changed job. `saved` has the old version of each component.
+    pub fn upgraded(
+        &self,
+        job: &Arc<Dataflow>,
+        log: &InputLog,
+        saved: &[Option<&Component>],
+    ) -> Self {
+        let mut new = Oracle::new(Arc::clone(job), log.clone()).snapshot();
+        (new.is_upgraded, new.is_disabled, new.reversed) = (true, self.is_disabled, None);
+        for (component, old) in job.topology.components().iter().zip(saved) {
+            let Some(old) = old else { continue };
+            let (from, to) = (usize::from(old.id.0), usize::from(component.id.0));
+            new.positions[to].clone_from(&self.positions[from]);
+            new.removed[to].clone_from(&self.removed[from]);
+            new.spout_state[to].clone_from(&self.spout_state[from]);
+            new.spout_watermarks[to].clone_from(&self.spout_watermarks[from]);
+            let tasks = self.operator_state[from].iter();
+            new.operator_state[to] = tasks
+                .map(|row| convert(row, &old.operator_cells, &component.operator_cells))
+                .collect();
+            let schema = |cell: &Cell| (cell.name, cell.version);
+            if old.cells.iter().map(schema).eq(component.cells.iter().map(schema)) {
+                new.tables[to].clone_from(&self.tables[from]);
+            } else if let (Some(table), Some(rows)) = (&mut new.tables[to], &self.tables[from]) {
+                Arc::make_mut(table)
+                    .fill_from(rows, |row| convert(row, &old.cells, &component.cells));
+            }
+        }
+        new
+    }
+}
+
+/// Returns a row with the `declared` cells, taken by name from a row with the `stored` ones.
+fn convert(row: &[Value], stored: &[Cell], declared: &[Cell]) -> Vec<Value> {
+    let contents = |cell: &Cell| {
+        let (old, value) = stored.iter().zip(row).find(|(old, _)| old.name == cell.name)?;
+        let migration = cell
+            .migrations
+            .iter()
+            .find(|migration| migration.from == old.version && migration.from != cell.version);
+        let Some(migration) = migration.filter(|_| *value != Value::Null) else {
+            return Some(value.clone());
+        };
+        // An entry has a write time if it expires, a key if it is in a map, and then its value.
+        let is_map = matches!(cell.kind, CellKind::Map | CellKind::Broadcast);
+        let width = usize::from(cell.ttl.is_some()) + usize::from(is_map) + 1;
+        Some(match value {
+            Value::List(items) if cell.stride() > 0 => {
+                let mut items = items.to_vec();
+                for last in items.chunks_mut(width).filter_map(<[Value]>::last_mut) {
+                    *last = (migration.change)(last.clone());
+                }
+                Value::List(Arc::new(items))
+            }
+            single => (migration.change)(single.clone()),
+        })
+    };
+    declared.iter().map(|cell| contents(cell).unwrap_or(Value::Null)).collect()
+}

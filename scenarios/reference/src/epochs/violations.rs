@@ -1,0 +1,228 @@
+//! Builds the violations that the oracle reports for an epoch. Mostly cold code.
+
+use stormglass_api::component::Outcome;
+use stormglass_api::ids::{ComponentId, Partition, TaskId};
+use stormglass_format::budget::Name;
+use stormglass_protocol::observation::Observation;
+use stormglass_verdict::finding::{Finding, OrderViolation, UserText, Violation, Witness};
+
+use super::collector::{MisroutedTuple, OracleCollector, RoutingError, SentTuple};
+use super::epoch::{CheckResult, EpochReplay};
+use super::repeatability::ExecutionResult;
+use crate::history::{ExecutionEntry, StateRead};
+
+impl EpochReplay<'_> {
+    pub(crate) fn violation(&self, finding: Finding, events: Vec<Witness>) -> Box<Violation> {
+        let subject = self.dataflow.subject(self.task);
+        Box::new(Violation { subject, finding, at: self.at, events })
+    }
+
+    /// Builds the violation for an execution that is out of order.
+    #[cold]
+    pub(crate) fn order_violation(
+        &self,
+        entry: &ExecutionEntry,
+        why: OrderViolation,
+    ) -> Box<Violation> {
+        let finding = Finding::OutOfOrder {
+            task: self.task,
+            tuple: entry.tuple(),
+            from: entry.from,
+            generation: self.history.generation(),
+            why,
+        };
+        let events = vec![self.history.witness(self.task, entry)];
+        self.violation(finding, events)
+    }
+
+    /// Builds the violation for a state read that returned a row different from the oracle's.
+    #[cold]
+    pub(crate) fn read_violation(&self, read: &StateRead) -> Box<Violation> {
+        let generation = self.history.generation();
+        let task = self.task;
+        let finding = match read.witness.observation {
+            Observation::RowSaved { .. } => Finding::SavedRowDiffers { task, generation },
+            _ => Finding::QueryDiffers { task, generation },
+        };
+        self.violation(finding, vec![read.witness])
+    }
+
+    /// Builds the violation for an input that is not the next tuple on its channel.
+    #[cold]
+    pub(crate) fn channel_violation(
+        &self,
+        expected: Option<&SentTuple>,
+        entry: &ExecutionEntry,
+    ) -> Box<Violation> {
+        if let Some(due) = expected {
+            return self.order_violation(entry, OrderViolation::NextTuple(due.tuple()));
+        }
+        let sender = entry.from.task().and_then(|from| Some((from, self.history.task(from)?)));
+        let Some((from, emitter)) = sender else {
+            return self.order_violation(entry, OrderViolation::NoChannel);
+        };
+        let Some(cut) = emitter.cut(self.checkpoint) else {
+            return self.order_violation(entry, OrderViolation::NothingSent);
+        };
+        let mut later = emitter.entries.range(cut.entries, u64::MAX).flatten();
+        let Some(cause) = later.find(|other| other.root == entry.root) else {
+            return self.order_violation(entry, OrderViolation::NothingSent);
+        };
+        let (task, tuple) = (self.task, entry.tuple());
+        let finding = Finding::SentAfterSnapshot { task, tuple, from, checkpoint: self.checkpoint };
+        let mut events = vec![self.history.witness(from, cause)];
+        events.extend(self.history.cut_witness(from, self.checkpoint));
+        events.push(self.history.witness(self.task, entry));
+        self.violation(finding, events)
+    }
+
+    /// Checks that two copies of a bolt produced the same result from the same input and state.
+    #[inline]
+    pub(crate) fn check_repeatable(
+        &self,
+        entry: &ExecutionEntry,
+        result: &ExecutionResult,
+        (other, is_survivor): &(ExecutionResult, bool),
+    ) -> CheckResult<()> {
+        if result == other {
+            return Ok(());
+        }
+        let (component, root) = (self.component.id, entry.root);
+        let finding = match *is_survivor {
+            true => Finding::StateInField { component, root },
+            false => Finding::NotRepeatable { component, root },
+        };
+        Err(self.violation(finding, vec![self.history.witness(self.task, entry)]))
+    }
+
+    /// Builds the violation for an update of the wrong key group.
+    #[cold]
+    pub(crate) fn key_group_violation(
+        &self,
+        entry: &ExecutionEntry,
+        expected: Option<u16>,
+    ) -> Box<Violation> {
+        let (task, tuple) = (self.task, entry.tuple());
+        let found = entry.group().map(|group| group.0);
+        let finding = Finding::WrongKeyGroup { task, tuple, found, expected };
+        let events = vec![self.history.witness(self.task, entry)];
+        self.violation(finding, events)
+    }
+
+    /// Checks that user code behaved in the oracle as the engine reported.
+    #[inline(always)]
+    pub(crate) fn check_execution(
+        &self,
+        entry: &ExecutionEntry,
+        outcome: Outcome,
+        collector: &OracleCollector<'_>,
+        undeclared: Option<u16>,
+    ) -> CheckResult<()> {
+        let high = || u16::from(collector.streams_used >> 15 != 0) << 15;
+        let used = || collector.streams_used as u16 & 0x7fff | high();
+        let emitted_on_unused = entry.unused_streams != 0 && entry.unused_streams & used() != 0;
+        let is_consistent = outcome.is_ok()
+            && collector.nondet_calls == collector.nondet_values.len()
+            && undeclared.is_none();
+        if is_consistent && !emitted_on_unused && collector.misrouted.is_none() {
+            return Ok(());
+        }
+        if let Some(misrouted) =
+            collector.misrouted.filter(|_| collector.nondet_calls == collector.nondet_values.len())
+        {
+            return Err(self.routing_violation(entry, misrouted));
+        }
+        Err(self.execution_violation(entry, outcome, collector, undeclared))
+    }
+
+    #[cold]
+    fn execution_violation(
+        &self,
+        entry: &ExecutionEntry,
+        outcome: Outcome,
+        collector: &OracleCollector<'_>,
+        undeclared: Option<u16>,
+    ) -> Box<Violation> {
+        let (task, tuple) = (self.task, entry.tuple());
+        let finding = if let Err(error) = outcome {
+            Finding::FailsInOracle { task, tuple, error: UserText::from(&error) }
+        } else if collector.nondet_calls != collector.nondet_values.len() {
+            let (found, expected) =
+                (collector.nondet_values.len() as u64, collector.nondet_calls as u64);
+            Finding::CallsDiffer { task, tuple, found, expected }
+        } else if let Some(cell) = undeclared {
+            Finding::UndeclaredState { task, tuple, cell }
+        } else {
+            Finding::EmitsInOracle { task, tuple }
+        };
+        let events = vec![self.history.witness(self.task, entry)];
+        self.violation(finding, events)
+    }
+
+    /// Builds the violation for a tuple that was sent to a target that its grouping does not allow.
+    #[cold]
+    fn routing_violation(&self, entry: &ExecutionEntry, astray: MisroutedTuple) -> Box<Violation> {
+        let routing = &self.dataflow.routing[usize::from(self.component.id.0)];
+        let outlet = &routing.outlets[usize::from(astray.outlet)];
+        let (grouping, child) = (Name(outlet.grouping.to_string()), astray.child);
+        let (task, tuple) = (self.task, entry.tuple());
+        let target = |index: u16| TaskId(outlet.first_task + index);
+        let mut events = vec![self.history.witness(self.task, entry)];
+        let (found, expected) = match astray.error {
+            RoutingError::WrongTarget(actual, expected) => (target(actual), target(expected)),
+            RoutingError::InvalidIndex(index) => {
+                let (to, tasks) = (ComponentId(outlet.to), outlet.tasks);
+                let finding =
+                    Finding::NoSuchTask { task, tuple, child, grouping, to, index, tasks };
+                return self.violation(finding, events);
+            }
+        };
+        let finding = Finding::Misrouted { task, tuple, child, grouping, found, expected };
+        let consumed = self.history.task(found).and_then(|task_history| {
+            let mut entries = task_history.entries.until(u64::MAX).flatten();
+            entries.find(|other| {
+                (other.from, other.root, other.child) == (self.task.into(), entry.root, child)
+            })
+        });
+        events.extend(consumed.map(|taken| self.history.witness(found, taken)));
+        self.violation(finding, events)
+    }
+
+    /// Checks that the offset in a spout task's snapshot is the next one to read.
+    #[cold]
+    pub(crate) fn check_offset(&self, partition: usize, next: u64) -> CheckResult<()> {
+        let partition = Partition(partition as u16);
+        let mut reported = self.task_history.positions(self.checkpoint);
+        let found = reported.find(|root| root.partition() == partition).map(|root| root.offset());
+        if found == Some(next) {
+            return Ok(());
+        }
+        let finding = Finding::OffsetDiffers {
+            task: self.task,
+            checkpoint: self.checkpoint,
+            generation: self.history.generation(),
+            partition,
+            found,
+            expected: next,
+        };
+        let events = self.history.cut_witness(self.task, self.checkpoint);
+        Err(self.violation(finding, events.into_iter().collect()))
+    }
+
+    #[cold]
+    pub(crate) fn left_out_violation(
+        &self,
+        from: TaskId,
+        first: &SentTuple,
+        tuples: u64,
+    ) -> Box<Violation> {
+        let finding = Finding::TuplesLeftOut {
+            from,
+            to: self.task,
+            tuples,
+            checkpoint: self.checkpoint,
+            first: first.tuple(),
+        };
+        self.cut_violation(finding, from, Vec::new())
+    }
+}

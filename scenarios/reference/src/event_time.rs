@@ -1,0 +1,388 @@
+//! The checkers' own model of event time: watermark generation at sources, watermark merging at
+//! tasks, and timers.
+//!
+//! The rules follow Flink's documentation of watermarks, as stated in
+//! `stormglass_api::time`. No code is shared with the engine.
+
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+use stormglass_api::ids::{Root, TaskId};
+use stormglass_api::log::InputLog;
+use stormglass_api::time::{BEGINNING, END, LateTuple, TimeDomain, WatermarkStrategy};
+use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::value::Value;
+
+/// Watermark generator of a spout: event time per partition, and the last emission of each task.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SpoutWatermarks {
+    /// By partition: the highest event time so far, and whether the partition is idle.
+    partitions: Vec<(Option<i64>, bool)>,
+    first_partition: usize,
+    /// By partition: `None` if it ends with its last record, else whether a tick has ended it.
+    seals: Vec<Option<bool>>,
+    /// By task.
+    tasks: Vec<EmittedStatus>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct EmittedStatus {
+    watermark: Option<i64>,
+    idle: bool,
+    ticks: u32,
+}
+
+impl SpoutWatermarks {
+    pub fn new(component: &Component, log: &InputLog) -> Self {
+        let tasks = vec![EmittedStatus::default(); component.parallelism.into()];
+        let end = usize::from(component.partitions.end).min(log.partitions.len());
+        let seals =
+            log.partitions.iter().map(|partition| partition.sealed_end().map(|_| false)).collect();
+        let first = usize::from(component.partitions.start);
+        SpoutWatermarks {
+            partitions: vec![(None, false); end],
+            first_partition: first,
+            seals,
+            tasks,
+        }
+    }
+
+    /// Takes over the partition state of the previous run. Tasks emit their watermarks again, and
+    /// no partition is idle.
+    pub fn inherit(&mut self, from: &SpoutWatermarks) {
+        self.partitions = from.partitions.iter().map(|(highest, _)| (*highest, false)).collect();
+        self.seals.clone_from(&from.seals);
+        let ticks = from.tasks.iter().map(|task| task.ticks).max().unwrap_or(0);
+        self.tasks
+            .iter_mut()
+            .for_each(|task| *task = EmittedStatus { ticks, ..EmittedStatus::default() });
+    }
+
+    /// Resets everything except the tick counts.
+    pub(crate) fn reset(&mut self) {
+        self.partitions.fill((None, false));
+        self.seals.iter_mut().flatten().for_each(|has_ended| *has_ended = false);
+        self.tasks.iter_mut().for_each(|task| {
+            *task = EmittedStatus { ticks: task.ticks, ..EmittedStatus::default() }
+        });
+    }
+
+    /// Returns the first task that reads partitions and has not emitted the final watermark.
+    pub(crate) fn unfinished_task(&self) -> Option<usize> {
+        let mut readers =
+            self.tasks.iter().take(self.partitions.len().saturating_sub(self.first_partition));
+        readers.position(|told| told.watermark != Some(END))
+    }
+
+    /// Counts a tick, on which a task may emit a watermark without a record. Returns false if
+    /// `number` is not the task's next tick.
+    pub(crate) fn on_tick(&mut self, task: usize, number: u32) -> bool {
+        self.tasks[task].ticks += 1;
+        self.tasks[task].ticks == number
+    }
+
+    /// Ends a sealed partition. Returns false if it has no seal, or has ended before.
+    pub(crate) fn on_seal(&mut self, partition: usize) -> bool {
+        self.seals[partition].replace(true) == Some(false)
+    }
+
+    /// Marks a partition as idle. This has no effect on a partition that has ended.
+    pub(crate) fn mark_idle(&mut self, partition: usize) {
+        self.partitions[partition].1 = true;
+    }
+
+    /// Marks a partition as active when a record arrives. Returns whether the task was idle and
+    /// must first announce that it is active.
+    pub(crate) fn mark_active(&mut self, task: usize, partition: usize) -> bool {
+        self.partitions[partition].1 = false;
+        std::mem::take(&mut self.tasks[task].idle)
+    }
+
+    /// Records the highest event time among a record's tuples. Returns whether the task's watermark
+    /// may advance, not counting the end of the partition.
+    pub(crate) fn on_record(&mut self, task: usize, partition: usize, time: Option<i64>) -> bool {
+        let highest = &mut self.partitions[partition].0;
+        let rises = time > *highest;
+        *highest = time.max(*highest);
+        rises || self.tasks[task].watermark.is_none()
+    }
+
+    /// Returns the signals that a task must emit now: an `Int` for a new watermark, and
+    /// `Bool(false)` if it becomes idle. `has_ended` reports whether all records of a bounded
+    /// partition are read.
+    pub(crate) fn poll(
+        &mut self,
+        task: usize,
+        strategy: &WatermarkStrategy,
+        has_ended: impl Fn(usize) -> bool,
+    ) -> Vec<Value> {
+        let tasks = self.tasks.len();
+        let assigned =
+            self.partitions.iter().enumerate().skip(self.first_partition + task).step_by(tasks);
+        let open: SmallVec<[(i64, bool); 4]> = assigned
+            .filter(|(at, _)| !has_ended(*at) || self.seals[*at] == Some(false))
+            .map(|(_, (time, idle))| {
+                (
+                    time.map_or(BEGINNING, |time| {
+                        time.saturating_sub(strategy.disorder.as_millis() + 1)
+                    }),
+                    *idle,
+                )
+            })
+            .collect();
+        let all_idle = !open.is_empty() && open.iter().all(|(_, idle)| *idle);
+        let emitted = &mut self.tasks[task];
+        let (now, last) = (combined_watermark(&open), emitted.watermark.unwrap_or(BEGINNING));
+        let mut signals = Vec::new();
+        let is_due =
+            now == END || all_idle || now >= last.saturating_add(strategy.every.as_millis());
+        if now > last && is_due {
+            emitted.watermark = Some(now);
+            signals.push(Value::Int(now));
+        }
+        if all_idle && !std::mem::replace(&mut emitted.idle, all_idle) {
+            signals.push(Value::Bool(false));
+        }
+        signals
+    }
+}
+
+/// Combines the `(watermark, is_idle)` pairs of unfinished inputs. Returns the minimum of the
+/// active inputs, the maximum if all are idle, or `END` if there are none.
+fn combined_watermark(open: &[(i64, bool)]) -> i64 {
+    let active = open.iter().filter(|(_, idle)| !idle).map(|(time, _)| *time).min();
+    active.or_else(|| open.iter().map(|(time, _)| *time).max()).unwrap_or(END)
+}
+
+/// Merges the watermarks that a task receives, like Flink's `StatusWatermarkValve`.
+///
+/// Has one entry per upstream component that sends watermarks: its first task, its number of tasks,
+/// and the number of tasks that emit watermarks.
+#[derive(Clone, Debug)]
+pub(crate) struct WatermarkMerger(Vec<(u16, usize, usize)>);
+
+/// Channel states: active and aligned; idle; active again but still behind the watermark.
+const ALIGNED: i64 = 0;
+const IDLE: i64 = 1;
+const CATCHING_UP: i64 = 2;
+
+impl WatermarkMerger {
+    pub fn new(topology: &Topology, component: &Component, partitions: usize) -> WatermarkMerger {
+        let timed = component.inputs.iter().filter(|input| topology.is_watermark_input(input));
+        let mut all: Vec<_> = timed
+            .map(|input| {
+                let from = topology.component(input.from);
+                let tasks = usize::from(from.parallelism);
+                let emitting = match from.kind {
+                    ComponentKind::Spout(_) => {
+                        let end = usize::from(from.partitions.end).min(partitions);
+                        tasks.min(end.saturating_sub(from.partitions.start.into()))
+                    }
+                    _ => tasks,
+                };
+                (from.first_task.0, tasks, emitting)
+            })
+            .collect();
+        all.sort_unstable();
+        WatermarkMerger(all)
+    }
+
+    /// Returns the state of a task that has this watermark and has received nothing.
+    ///
+    /// The layout is the task's watermark, then for each input its number of channels, its
+    /// watermark, and the watermark and state of each channel.
+    fn initial_state(&self, watermark: i64) -> Vec<i64> {
+        let mut state = vec![watermark];
+        for (_, tasks, emitting) in &self.0 {
+            state.extend([*tasks as i64, watermark]);
+            let initial = |task| if task < *emitting { BEGINNING } else { END };
+            state.extend((0..*tasks).flat_map(|task| [initial(task), ALIGNED]));
+        }
+        state
+    }
+
+    /// Converts the state of a task whose inputs had other parallelisms. Each input keeps its
+    /// watermark, and an unchanged one also its channels.
+    fn rescaled_state(&self, old: &[i64]) -> Vec<i64> {
+        let mut state = self.initial_state(old.first().copied().unwrap_or(BEGINNING));
+        let (mut rest, mut old_inputs) = (old.get(1..).unwrap_or_default(), Vec::new());
+        while let Some(tasks) = rest.first()
+            && let Some((input, others)) = rest.split_at_checked(2 + 2 * *tasks as usize)
+        {
+            old_inputs.push(input);
+            rest = others;
+        }
+        let offsets = self.input_offsets(&state).filter(|new| new.len() == old_inputs.len());
+        for (at, input) in offsets.unwrap_or_default().into_iter().zip(old_inputs) {
+            match input[0] == state[at] {
+                true => state[at..][..input.len()].copy_from_slice(input),
+                false => state[at + 1] = input[1],
+            }
+        }
+        state
+    }
+
+    /// Applies a watermark or idleness signal to a task's state. Returns the task's watermark if it
+    /// has advanced, and its idleness if that has changed.
+    pub(crate) fn on_signal(
+        &self,
+        state: &mut Value,
+        from: TaskId,
+        signal: &Value,
+    ) -> (Option<i64>, Option<bool>) {
+        let mut words: Vec<i64> = match &*state {
+            Value::List(all) => all.iter().filter_map(Value::as_int).collect(),
+            _ => self.initial_state(BEGINNING),
+        };
+        if self.input_offsets(&words).is_none() {
+            words = self.rescaled_state(&words);
+        }
+        let offsets = self.input_offsets(&words).unwrap_or_default();
+        let (before, was_idle) = (words[0], self.is_idle(&words, &offsets));
+        for ((first, tasks, _), at) in self.0.iter().zip(&offsets) {
+            if (*first..).take(*tasks).any(|task| task == from.0) {
+                let channel = at + 2 + 2 * usize::from(from.0 - first);
+                update_channel(&mut words, *at, *tasks, channel, signal);
+            }
+        }
+        let open = self.open_inputs(&words, &offsets);
+        words[0] = before.max(combined_watermark(&open));
+        let (now, is_idle) = (words[0], self.is_idle(&words, &offsets));
+        *state = Value::List(Arc::new(words.into_iter().map(Value::Int).collect()));
+        ((now > before).then_some(now), (is_idle != was_idle).then_some(is_idle))
+    }
+
+    /// Returns the offset of each input in `state`; `None` if the state has the layout of other
+    /// inputs.
+    fn input_offsets(&self, state: &[i64]) -> Option<Vec<usize>> {
+        let (mut at, mut offsets) = (1, Vec::new());
+        for (_, tasks, _) in &self.0 {
+            if state.get(at) != Some(&(*tasks as i64)) {
+                return None;
+            }
+            offsets.push(at);
+            at += 2 + 2 * tasks;
+        }
+        (at == state.len()).then_some(offsets)
+    }
+
+    fn open_inputs(&self, state: &[i64], offsets: &[usize]) -> Vec<(i64, bool)> {
+        let status = |((_, tasks, _), at): (&(u16, usize, usize), &usize)| {
+            (state[at + 1], all_idle(&state[at + 2..][..2 * tasks]))
+        };
+        self.0.iter().zip(offsets).map(status).filter(|(time, _)| *time != END).collect()
+    }
+
+    fn is_idle(&self, state: &[i64], offsets: &[usize]) -> bool {
+        let open = self.open_inputs(state, offsets);
+        !open.is_empty() && open.iter().all(|(_, idle)| *idle)
+    }
+}
+
+/// Makes all idle channels in a task's state active, as a start from a savepoint does.
+pub(crate) fn activate_channels(state: &mut Value) {
+    let Value::List(words) = state else { return };
+    let words = Arc::make_mut(words);
+    let mut input = 1;
+    while let Some(tasks) = words.get(input).and_then(Value::as_int) {
+        for status in (0..tasks as usize).map(|channel| input + 3 + 2 * channel) {
+            if words[status] == Value::Int(IDLE) {
+                words[status] = Value::Int(ALIGNED);
+            }
+        }
+        input += 2 + 2 * tasks as usize;
+    }
+}
+
+/// Whether there are unfinished channels and all of them are idle.
+fn all_idle(channels: &[i64]) -> bool {
+    let mut open = channels.chunks(2).filter(|channel| channel[0] != END).peekable();
+    open.peek().is_some() && open.all(|channel| channel[1] == IDLE)
+}
+
+/// Applies a signal from one channel and updates the watermark of its input.
+fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize, signal: &Value) {
+    let (now, state) = (words[input + 1], words[channel + 1]);
+    match signal {
+        Value::Int(_) if state == IDLE => return,
+        Value::Int(time) => {
+            words[channel] = words[channel].max(*time);
+            if words[channel] >= now {
+                words[channel + 1] = ALIGNED;
+            }
+        }
+        Value::Bool(true) if state == IDLE => {
+            words[channel + 1] = if words[channel] >= now { ALIGNED } else { CATCHING_UP };
+            return;
+        }
+        Value::Bool(true) => return,
+        _ => words[channel + 1] = IDLE,
+    }
+    let channels = words[input + 2..][..2 * tasks].chunks(2);
+    let next = if channels.clone().any(|channel| channel[1] == CATCHING_UP) {
+        channels
+            .filter(|channel| channel[1] == ALIGNED)
+            .map(|channel| channel[0])
+            .min()
+            .unwrap_or(BEGINNING)
+    } else {
+        let open = channels
+            .filter(|channel| channel[0] != END)
+            .map(|channel| (channel[0], channel[1] == IDLE));
+        combined_watermark(&open.collect::<Vec<_>>())
+    };
+    words[input + 1] = now.max(next);
+}
+
+/// Returns the timers in a state cell, in ascending order.
+pub(crate) fn timers_in(cell: &Value) -> &[Value] {
+    match cell {
+        Value::Null => &[],
+        Value::List(all) => all,
+        single => std::slice::from_ref(single),
+    }
+}
+
+/// Decodes a timer. Event times are stored as integers, and processing times as floats.
+#[inline]
+pub(crate) fn decode_timer(value: &Value) -> (TimeDomain, i64) {
+    match value {
+        Value::Int(at) => (TimeDomain::Event, *at),
+        other => (TimeDomain::Processing, other.as_float().unwrap_or_default() as i64),
+    }
+}
+
+/// Searches a timer in a cell, like `binary_search`.
+#[inline]
+pub(crate) fn find_timer(cell: &Value, timer: (TimeDomain, i64)) -> Result<usize, usize> {
+    match timers_in(cell) {
+        [next, ..] if decode_timer(next) == timer => Ok(0),
+        all => all.binary_search_by_key(&timer, decode_timer),
+    }
+}
+
+/// Adds a timer to a cell if `is_set`, or deletes it otherwise. Returns whether it was added.
+pub(crate) fn set_timer(cell: &mut Value, timer: (TimeDomain, i64), is_set: bool) -> bool {
+    let new = match timer {
+        (TimeDomain::Event, at) => Value::Int(at),
+        (TimeDomain::Processing, at) => Value::Float(at as f64),
+    };
+    match (find_timer(cell, decode_timer(&new)), is_set, &mut *cell) {
+        (Ok(_), true, _) | (Err(_), false, _) => return false,
+        (Ok(at), _, Value::List(all)) => {
+            Arc::make_mut(all).remove(at);
+            if let [only] = &all[..] {
+                *cell = only.clone();
+            }
+        }
+        (Ok(_), _, _) => *cell = Value::Null,
+        (Err(_), _, Value::Null) => *cell = new,
+        (Err(at), _, Value::List(all)) => Arc::make_mut(all).insert(at, new),
+        (Err(0), _, later) => *cell = Value::List(vec![new, later.clone()].into()),
+        (Err(_), _, earlier) => *cell = Value::List(vec![earlier.clone(), new].into()),
+    }
+    is_set
+}
+
+/// A late tuple with its root record. Shared between clones of a run.
+pub type LateEntry = Arc<(Root, LateTuple)>;

@@ -1,0 +1,154 @@
+//! Verifies that each committed transaction contains exactly the outputs that the oracle computed
+//! for it, with the same records, children and values (`output-equals-oracle`), and that all of
+//! them finally become visible (`no-loss`).
+//!
+//! Does not verify: the order of outputs within a transaction, or when they become visible.
+
+use std::sync::Arc;
+
+use stormglass_api::ids::{CheckpointId, Child, Generation, Root, TaskId};
+use stormglass_verdict::finding::{Finding, TupleId};
+use stormglass_verdict::report::Findings;
+
+use crate::dataflow::Dataflow;
+
+/// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
+pub type TransactionKey = (TaskId, Generation, CheckpointId);
+
+/// One output: its root record, its child number, and the fingerprint of its values.
+pub type SinkOutput = (Root, Child, u64);
+
+/// Returns the id of the tuple from which an output was made.
+pub fn tuple_id((root, child, _): SinkOutput) -> TupleId {
+    TupleId { root, child }
+}
+
+/// A transaction of a completed checkpoint whose outputs are not all visible yet.
+#[derive(Clone, Debug)]
+struct Transaction {
+    key: TransactionKey,
+    expected: Arc<Vec<SinkOutput>>,
+    /// Number of leading outputs that were published in the expected order.
+    matched: usize,
+    /// Outputs published from the first mismatch on.
+    unmatched: Vec<SinkOutput>,
+}
+
+impl Transaction {
+    fn missing(&self) -> u64 {
+        (self.expected.len() - self.matched - self.unmatched.len()) as u64
+    }
+}
+
+/// The outputs that are yet to become visible.
+#[derive(Clone, Debug, Default)]
+pub struct ExpectedOutputs {
+    open: Vec<Transaction>,
+}
+
+impl ExpectedOutputs {
+    /// Registers the outputs of a transaction whose checkpoint has completed.
+    pub fn expect(&mut self, key: TransactionKey, expected: Vec<SinkOutput>) {
+        if !expected.is_empty() {
+            let (expected, matched, unmatched) = (Arc::new(expected), 0, Vec::new());
+            self.open.push(Transaction { key, expected, matched, unmatched });
+        }
+    }
+
+    /// Returns the index of an open transaction.
+    #[inline]
+    fn position(&self, key: TransactionKey) -> Option<usize> {
+        self.open.iter().position(|open| open.key == key)
+    }
+
+    /// Closes a transaction if it published exactly the expected outputs, in order. Otherwise
+    /// returns false, and each output must be passed to [`ExpectedOutputs::check_output`].
+    pub fn close_if_equal(&mut self, key: TransactionKey, outputs: &[SinkOutput]) -> bool {
+        let at = self.position(key);
+        let is_equal = |at: &usize| {
+            let open = &self.open[*at];
+            open.matched == 0 && open.unmatched.is_empty() && open.expected[..] == *outputs
+        };
+        at.filter(is_equal).map(|at| self.open.swap_remove(at)).is_some()
+    }
+
+    /// Records a published output. Returns a finding if it is unexpected, or if it completes a
+    /// transaction whose outputs differ from the expected ones.
+    #[inline]
+    pub fn check_output(&mut self, key: TransactionKey, output: SinkOutput) -> Option<Finding> {
+        let Some(at) = self.position(key) else {
+            let (task, _, checkpoint) = key;
+            let tuple = tuple_id(output);
+            return Some(Finding::OutputUnexpected { task, tuple, checkpoint });
+        };
+        let open = &mut self.open[at];
+        if open.unmatched.is_empty() && open.expected[open.matched] == output {
+            open.matched += 1;
+        } else {
+            open.unmatched.push(output);
+        }
+        if open.missing() > 0 {
+            return None;
+        }
+        let open = self.open.swap_remove(at);
+        (!open.unmatched.is_empty()).then(|| open.difference()).flatten()
+    }
+
+    /// Drops the expected outputs of a lost checkpoint.
+    pub(crate) fn drop_checkpoint(&mut self, checkpoint: CheckpointId) {
+        self.open.retain(|open| open.key.2 != checkpoint);
+    }
+    /// Returns the task, number of missing outputs, and checkpoint of the first open transaction.
+    pub fn pending(&self) -> Option<(TaskId, u64, CheckpointId)> {
+        self.open.first().map(|open| (open.key.0, open.missing(), open.key.2))
+    }
+    /// Reports the outputs that are still not visible at the end of the run.
+    pub fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
+        for open in &self.open {
+            let (task, generation, checkpoint) = open.key;
+            let (outputs, first) = (open.missing(), open.first_missing().0);
+            let finding = Finding::OutputsMissing { task, outputs, checkpoint, generation, first };
+            findings.report(dataflow.subject(task), finding, []);
+        }
+    }
+}
+
+impl Transaction {
+    fn sorted_remainder(&self) -> (Vec<SinkOutput>, Vec<SinkOutput>) {
+        let mut expected = self.expected[self.matched..].to_vec();
+        let mut actual = self.unmatched.clone();
+        expected.sort_unstable();
+        actual.sort_unstable();
+        (expected, actual)
+    }
+    fn first_missing(&self) -> SinkOutput {
+        let (expected, actual) = self.sorted_remainder();
+        let missing = expected.iter().find(|output| actual.binary_search(output).is_err());
+        missing.or(expected.first()).copied().unwrap_or((Root(0), Child::ROOT, 0))
+    }
+    #[cold]
+    fn difference(&self) -> Option<Finding> {
+        let (expected, actual) = self.sorted_remainder();
+        let (oracle_output, engine_output) =
+            expected.iter().zip(&actual).find(|(mine, theirs)| mine != theirs)?;
+        let (task, _, checkpoint) = self.key;
+        let (expected, tuple) = (tuple_id(*oracle_output), tuple_id(*engine_output));
+        Some(match tuple == expected {
+            true => {
+                let (found, expected) = (engine_output.2, oracle_output.2);
+                Finding::OutputDiffers { task, tuple, checkpoint, found, expected }
+            }
+            false => Finding::OutputReplaced { task, tuple, checkpoint, expected },
+        })
+    }
+}
+
+/// The writes of one sink task in one epoch.
+#[derive(Clone, Debug)]
+pub struct EpochWrites {
+    pub task: TaskId,
+    /// Each output with the fingerprint of its key.
+    pub outputs: Vec<(u64, SinkOutput)>,
+    /// Amounts added to the sums of an aggregating sink.
+    pub sums: Vec<(u64, i64)>,
+}

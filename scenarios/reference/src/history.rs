@@ -1,0 +1,352 @@
+//! Records the executions of the newest generation since the last completed checkpoint.
+//!
+//! This is all that the checkers store of the data flow: one flat entry per execution, dropped when
+//! a checkpoint covers it or a newer generation takes over. Executions of older generations are not
+//! recorded, because they must never take effect.
+
+use stormglass_api::ids::{
+    Attempt, CheckpointId, Child, Generation, KeyGroup, Root, Sender, TaskId,
+};
+use stormglass_protocol::observation::Observation;
+use stormglass_sim::node::NodeId;
+use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::{TupleId, Witness};
+
+use crate::chunked_queue::ChunkedQueue;
+use crate::spared::SparedHistory;
+
+const NO_GROUP: u16 = u16::MAX;
+
+/// One execution of an input. 32 bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct ExecutionEntry {
+    pub root: Root,
+    at: Instant,
+    /// Position of the input among the root's descendants.
+    pub child: Child,
+    pub from: Sender,
+    group: u16,
+    /// Number of nondeterministic values (clock, random, routing) that the execution consumed.
+    pub(crate) nondet_count: u16,
+    /// Bit mask of the streams on which the execution emitted nothing.
+    pub unused_streams: u16,
+}
+
+impl ExecutionEntry {
+    /// The input that was executed.
+    pub fn tuple(&self) -> TupleId {
+        TupleId { root: self.root, child: self.child }
+    }
+    /// The key group that was updated.
+    pub fn group(&self) -> Option<KeyGroup> {
+        (self.group != NO_GROUP).then_some(KeyGroup(self.group))
+    }
+}
+
+/// Position in a task's history at which it took its snapshot for a checkpoint.
+#[derive(Clone, Copy, Debug)]
+pub struct CutPosition {
+    checkpoint: CheckpointId,
+    /// Position in the task's entries.
+    pub entries: u64,
+    /// Position in the task's nondeterministic values.
+    pub(crate) nondet_values: u64,
+    witness: Witness,
+}
+
+/// A read of one key's row, for a query or for saving the row to remote state.
+#[derive(Clone, Copy, Debug)]
+pub struct StateRead {
+    /// Position in the task's entries. The row reflects all entries before it.
+    pub entries: u64,
+    /// The hash of the key.
+    pub hash: i32,
+    /// Fingerprint of the key.
+    pub key: u64,
+    /// Fingerprint of the row that the task returned.
+    pub row: u64,
+    pub witness: Witness,
+}
+
+/// The in-flight tuples of one channel in a task's snapshot.
+#[derive(Clone, Copy, Debug)]
+pub struct ChannelState {
+    pub from: TaskId,
+    pub to: TaskId,
+    pub tuples: u32,
+    /// Fingerprint of the tuple ids, in order.
+    pub fingerprint: u64,
+    pub witness: Witness,
+}
+
+/// The history of one task in the newest generation.
+#[derive(Clone, Debug)]
+pub struct TaskHistory {
+    pub node: NodeId,
+    /// The attempt that was restored; `None` before the restore.
+    pub attempt: Option<Attempt>,
+    /// Executions not yet covered by a completed checkpoint.
+    pub entries: ChunkedQueue<ExecutionEntry>,
+    /// Whether any execution has left a stream unused.
+    pub has_unused_streams: bool,
+    /// Nondeterministic values that the executions consumed, in order.
+    pub(crate) nondet_values: ChunkedQueue<u64>,
+    cuts: Vec<CutPosition>,
+    /// Observations about the task's snapshots: their contents and acknowledgements.
+    snapshot_events: Vec<(Witness, CheckpointId)>,
+    reads: Vec<StateRead>,
+}
+
+impl Default for TaskHistory {
+    fn default() -> Self {
+        TaskHistory {
+            node: NodeId::new(0, 0),
+            attempt: None,
+            entries: ChunkedQueue::default(),
+            has_unused_streams: false,
+            nondet_values: ChunkedQueue::default(),
+            cuts: Vec::new(),
+            snapshot_events: Vec::new(),
+            reads: Vec::new(),
+        }
+    }
+}
+
+impl TaskHistory {
+    /// Returns the position of the task's snapshot for a checkpoint.
+    pub fn cut(&self, checkpoint: CheckpointId) -> Option<CutPosition> {
+        self.cuts.iter().find(|mark| mark.checkpoint == checkpoint).copied()
+    }
+    /// Returns the observations about the task's snapshot for a checkpoint.
+    pub(crate) fn snapshot_events(
+        &self,
+        checkpoint: CheckpointId,
+    ) -> impl Iterator<Item = &Witness> {
+        self.snapshot_events.iter().filter(move |(_, id)| *id == checkpoint).map(|(seen, _)| seen)
+    }
+    /// Returns the next record of each partition, as stored in the task's snapshot.
+    pub fn positions(&self, checkpoint: CheckpointId) -> impl Iterator<Item = Root> {
+        self.snapshot_events(checkpoint).filter_map(|seen| match seen.observation {
+            Observation::Position { next, .. } => Some(next),
+            _ => None,
+        })
+    }
+    /// Returns the state reads up to a position, in order.
+    pub(crate) fn reads_until(&self, entries: u64) -> impl Iterator<Item = &StateRead> {
+        self.reads.iter().filter(move |look| look.entries <= entries)
+    }
+    /// Returns the channel state in the task's snapshot.
+    pub fn in_flight(&self, checkpoint: CheckpointId) -> impl Iterator<Item = ChannelState> {
+        self.snapshot_events(checkpoint).filter_map(|seen| match seen.observation {
+            Observation::InFlight { from, to, tuples, print, .. } => {
+                Some(ChannelState { from, to, tuples, fingerprint: print, witness: *seen })
+            }
+            _ => None,
+        })
+    }
+    /// Whether the task has no executions before its snapshot, no state reads and no channel state.
+    fn was_idle(&self, checkpoint: CheckpointId) -> bool {
+        let start = self.entries.start();
+        self.cut(checkpoint).is_none_or(|mark| mark.entries == start)
+            && self.reads.is_empty()
+            && self.in_flight(checkpoint).next().is_none()
+    }
+    /// Whether the coordinator has received the acknowledgement of the current attempt.
+    pub fn has_acked(&self, checkpoint: CheckpointId) -> bool {
+        self.snapshot_events(checkpoint).any(|seen| match seen.observation {
+            Observation::CheckpointAcked { attempt, .. } => Some(attempt) == self.attempt,
+            _ => false,
+        })
+    }
+
+    fn drop_checkpoints(&mut self, mut should_drop: impl FnMut(CheckpointId) -> bool) {
+        self.cuts.retain(|mark| !should_drop(mark.checkpoint));
+        self.snapshot_events.retain(|(_, id)| !should_drop(*id));
+    }
+}
+
+/// The histories of all tasks in the newest generation.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    generation: Generation,
+    pub spared: SparedHistory,
+    tasks: Vec<TaskHistory>,
+}
+
+impl History {
+    /// Creates empty histories for tasks `1..=tasks`.
+    pub fn new(tasks: u16) -> Self {
+        let tasks = vec![TaskHistory::default(); usize::from(tasks) + 1];
+        History { generation: Generation(0), spared: SparedHistory::default(), tasks }
+    }
+    /// The newest generation.
+    pub fn generation(&self) -> Generation {
+        self.generation
+    }
+    /// The generation of a task's newest attempt.
+    pub fn generation_of(&self, task: TaskId) -> Generation {
+        self.spared.generation_of(task, self.generation)
+    }
+    /// Whether the newest generation has spared the task with this number.
+    pub fn is_spared(&self, task: usize) -> bool {
+        self.generation_of(TaskId(task as u16)) != self.generation
+    }
+    /// Whether all tasks were idle between the last completed checkpoint and this one.
+    pub(crate) fn was_idle(&self, checkpoint: CheckpointId) -> bool {
+        self.tasks.iter().all(|task| task.was_idle(checkpoint))
+    }
+    /// Returns the history of a task, if the task exists.
+    pub fn task(&self, task: TaskId) -> Option<&TaskHistory> {
+        self.tasks.get(usize::from(task.0)).filter(|_| task.0 >= 1)
+    }
+
+    #[inline]
+    fn current_mut(&mut self, task: TaskId, generation: Generation) -> Option<&mut TaskHistory> {
+        if generation != self.generation && generation != self.generation_of(task) {
+            return None;
+        }
+        self.tasks.get_mut(usize::from(task.0))
+    }
+
+    /// Starts a new generation and discards the uncovered history of the tasks that restart.
+    pub fn on_granted(&mut self, generation: Generation) {
+        self.generation = generation;
+        for task in 0..self.tasks.len() {
+            if !self.is_spared(task) {
+                self.tasks[task] = TaskHistory::default();
+            } else if let Some(attempt) = &mut self.tasks[task].attempt {
+                // The task acknowledges checkpoints as a part of the new attempt.
+                attempt.0 += 1;
+            }
+        }
+    }
+
+    /// Records executions of one task. Returns false if the task has not been restored yet.
+    #[inline]
+    pub fn on_executed(&mut self, at: Instant, batch: &[Observation]) -> bool {
+        let Some(&Observation::Executed { task, generation, .. }) = batch.first() else {
+            return true;
+        };
+        let Some(history) = self.current_mut(task, generation) else { return true };
+        history.entries.extend(batch, |observation| {
+            let Observation::Executed { from, root, child, group, .. } = *observation else {
+                unreachable!("these are executions")
+            };
+            let group = group.map_or(NO_GROUP, |group| group.0);
+            ExecutionEntry { root, at, child, from, group, nondet_count: 0, unused_streams: 0 }
+        });
+        history.attempt.is_some()
+    }
+
+    /// Records each [`Observation::Ended`] of a batch, whose other observations are the task's last
+    /// `executions`.
+    pub fn on_ends(&mut self, batch: &[Observation], mut executions: usize) {
+        for observation in batch {
+            let Observation::Ended { task, generation, root, unused } = *observation else {
+                executions -= 1;
+                continue;
+            };
+            let Some(history) = self.current_mut(task, generation) else { return };
+            if let Some(entry) =
+                history.entries.nth_back_mut(executions).filter(|entry| entry.root == root)
+            {
+                entry.unused_streams = unused;
+                history.has_unused_streams = true;
+            }
+        }
+    }
+
+    /// Records the keyed or operator state in one task's snapshot.
+    pub fn on_snapshot_state(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
+        if let Some(
+            &Observation::GroupCut { task, generation, checkpoint, .. }
+            | &Observation::OperatorCut { task, generation, checkpoint, .. },
+        ) = batch.first()
+            && let Some(history) = self.current_mut(task, generation)
+        {
+            history.snapshot_events.extend(
+                batch.iter().map(|&observation| (Witness { at, node, observation }, checkpoint)),
+            );
+        }
+    }
+
+    /// Records any other observation about a task.
+    pub fn on_observation(&mut self, event: &Witness) {
+        match event.observation {
+            Observation::Ended { .. } => self.on_ends(&[event.observation], 0),
+            Observation::Answered { task, generation, word } => {
+                let Some(history) = self.current_mut(task, generation) else { return };
+                if let Some(entry) = history.entries.last_mut() {
+                    entry.nondet_count = entry.nondet_count.saturating_add(1);
+                    history.nondet_values.push(word);
+                }
+            }
+            Observation::Cut { task, generation, checkpoint } => {
+                let Some(history) = self.current_mut(task, generation) else { return };
+                let (entries, nondet_values) = (history.entries.end(), history.nondet_values.end());
+                history.cuts.push(CutPosition {
+                    checkpoint,
+                    entries,
+                    nondet_values,
+                    witness: *event,
+                });
+            }
+            Observation::Position { task, generation, checkpoint, .. }
+            | Observation::InFlight { task, generation, checkpoint, .. } => {
+                let Some(history) = self.current_mut(task, generation) else { return };
+                history.snapshot_events.push((*event, checkpoint));
+            }
+            Observation::Restored { task, generation, attempt, .. } => {
+                let Some(history) = self.current_mut(task, generation) else { return };
+                *history = TaskHistory {
+                    node: event.node,
+                    attempt: Some(attempt),
+                    ..TaskHistory::default()
+                };
+            }
+            Observation::CheckpointAcked { checkpoint, task, .. } => {
+                let Some(history) = self.tasks.get_mut(usize::from(task.0)) else { return };
+                history.snapshot_events.push((*event, checkpoint));
+            }
+            Observation::Queried { task, generation, hash, key, row, .. }
+            | Observation::RowSaved { task, generation, hash, key, row } => {
+                let Some(history) = self.current_mut(task, generation) else { return };
+                let entries = history.entries.end();
+                history.reads.push(StateRead { entries, hash, key, row, witness: *event });
+            }
+            Observation::CheckpointAborted { checkpoint, .. } => {
+                self.tasks.iter_mut().for_each(|task| task.drop_checkpoints(|id| id == checkpoint));
+            }
+            _ => {}
+        }
+    }
+
+    /// Drops the history that a completed checkpoint covers.
+    pub fn drop_covered(&mut self, checkpoint: CheckpointId) {
+        for task in &mut self.tasks {
+            if let Some(cut) = task.cut(checkpoint) {
+                task.entries.drop_to(cut.entries);
+                task.nondet_values.drop_to(cut.nondet_values);
+                task.reads.retain(|look| look.entries > cut.entries);
+            }
+            task.drop_checkpoints(|id| id <= checkpoint);
+        }
+    }
+
+    /// Reconstructs the observation of an execution.
+    pub fn witness(&self, task: TaskId, entry: &ExecutionEntry) -> Witness {
+        let observation = Observation::Executed {
+            task,
+            from: entry.from,
+            generation: self.generation,
+            root: entry.root,
+            child: entry.child,
+            group: entry.group(),
+        };
+        Witness { at: entry.at, node: self.tasks[usize::from(task.0)].node, observation }
+    }
+    /// Returns the observation of a task's snapshot.
+    pub fn cut_witness(&self, task: TaskId, checkpoint: CheckpointId) -> Option<Witness> {
+        Some(self.task(task)?.cut(checkpoint)?.witness)
+    }
+}

@@ -1,0 +1,750 @@
+//! Order-independence check for topologies that are declared commutative. Evaluates the records in
+//! a different order, with one task per component and plain keyed state. For speed, records move
+//! from component to component in blocks.
+//!
+//! If state must be independent of order, each completed checkpoint feeds its new records to the
+//! evaluator in reverse order. The whole log is evaluated, partition by partition, only if the
+//! state then differs or if outputs are compared too.
+//!
+//! With event time, each component processes all of its input in event-time order, and timers fire
+//! as if nothing had been out of order. Each tuple sees the watermark that it saw in the run, so
+//! tuples that were late in the run are late here too.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stormglass_api::component::{Bolt, ComponentError, Outcome, Spout};
+use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
+use stormglass_api::log::{InputLog, PartitionLog, RecordRange};
+use stormglass_api::time::{BEGINNING, END, TimeDomain, Timer};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
+use stormglass_api::value::{Value, fingerprint, push_row};
+use stormglass_verdict::checks::Skipped;
+use stormglass_verdict::finding::{Finding, OutputRow, StateRow, UserText};
+use stormglass_verdict::report::Findings;
+
+use super::dataflow::{ComponentRouting, Dataflow, KeyGroupAssigner, hash_fields};
+use super::event_time::set_timer;
+use super::grouping::{ExpectedTargets, GroupingRouter};
+use super::keyed_state::OracleTable;
+use super::results::SinkResults;
+use super::user_code::{
+    BoltTask, Execution, ExecutionHost, TaskInput, UserCode, key_fields, key_of,
+};
+
+/// Compares the final state and sink results of a run with an evaluation in a different order, as
+/// far as the topology declares them commutative. Call this when checkpoints cover the whole log.
+/// `reversed` has evaluated each epoch in reverse order.
+///
+/// # Errors
+/// Returns the reason if the comparison is not possible.
+pub fn compare(
+    dataflow: &Arc<Dataflow>,
+    log: &InputLog,
+    reversed: Option<&ReorderedEvaluator>,
+    state: &[Option<Arc<OracleTable>>],
+    results: &[SinkResults],
+    watermarks: &TupleWatermarks,
+    findings: &mut Findings,
+) -> Result<(), Skipped> {
+    let compares_outputs = dataflow.topology.has_commutative_outputs();
+    if compares_outputs && dataflow.has_timers() {
+        let tables = || state.iter().flatten();
+        if log.is_unbounded {
+            return Err(Skipped::Endless);
+        } else if tables().any(|table| !table.refired_timers.is_empty()) {
+            return Err(Skipped::Reopened);
+        } else if tables().any(|table| table.has_late_timer_input) {
+            // Idle sources did not hold back the watermark, so results depend on when they resumed.
+            return Err(Skipped::Overtaken);
+        }
+        let pass = ReorderedEvaluator::new(dataflow).like(results).by_event_time(log, watermarks);
+        pass.check_comparable()?;
+        pass.compare_results(results, |again| again.run_by_event_time(log), findings);
+        return Ok(());
+    }
+    let reversed_finding = reversed.and_then(|pass| pass.compare_state(state));
+    if !compares_outputs && reversed_finding.is_none() {
+        return reversed.map_or(Ok(()), ReorderedEvaluator::check_comparable);
+    }
+    let mut pass = ReorderedEvaluator::new(dataflow).like(results);
+    if compares_outputs {
+        pass.is_relevant.fill(true);
+    }
+    pass.run(log);
+    if compares_outputs && pass.is_valid() {
+        pass.compare_results(results, |again| again.run(log), findings);
+    }
+    let full_finding =
+        pass.compare_state(state).filter(|_| reversed.is_some() || pass.failure.is_some());
+    match full_finding.or(reversed_finding) {
+        Some(failure) => findings.report(dataflow.subject_of(failure.0), failure.1, []),
+        None => pass.check_comparable()?,
+    }
+    Ok(())
+}
+
+/// Returns the first pair of rows in which two tables differ.
+fn first_difference(
+    reordered: &OracleTable,
+    actual: &OracleTable,
+) -> Option<(Option<StateRow>, Option<StateRow>)> {
+    let (mut free, mut ordered) = (reordered.rows(), actual.rows());
+    loop {
+        let (a, b) = (free.next(), ordered.next());
+        if a == b {
+            a?;
+            continue;
+        }
+        let row = |(key, cells): (&[Value], &[Value])| StateRow {
+            key: key.to_vec(),
+            cells: cells.to_vec(),
+        };
+        return Some((a.map(row), b.map(row)));
+    }
+}
+
+/// A tuple in an inbox. The values are stored in the arena of the emitting component.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct QueuedTuple {
+    pub root: Root,
+    pub hash: i32,
+    pub(crate) arena_offset: u32,
+    pub(crate) arity: u16,
+    pub input: u16,
+    /// Event time; used only when evaluating in event-time order.
+    pub time: i64,
+}
+
+/// By component: the watermarks that tuples saw, for tuples that arrived after a watermark.
+pub type TupleWatermarks = Vec<Vec<TupleWatermark>>;
+
+/// The watermark of a bolt at the time when it executed a tuple.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TupleWatermark {
+    /// Fingerprint of the tuple's input and values. The root does not identify a tuple across
+    /// orders, because a join or a timer may emit it for a different record.
+    fingerprint: u64,
+    pub watermark: i64,
+    /// The watermark that the bolt had reached before a restart reset its event time.
+    lost_watermark: i64,
+    pub root: Root,
+}
+
+impl TupleWatermark {
+    pub fn new(
+        root: Root,
+        input: u16,
+        values: &[Value],
+        watermark: i64,
+        lost_watermark: i64,
+    ) -> TupleWatermark {
+        TupleWatermark {
+            fingerprint: TupleWatermark::fingerprint_of(input, values),
+            watermark,
+            lost_watermark,
+            root,
+        }
+    }
+
+    fn fingerprint_of(input: u16, values: &[Value]) -> u64 {
+        fingerprint(values).wrapping_add(input.into())
+    }
+
+    /// Returns the entry of a tuple that follows `earlier` equal tuples. `entries` must be sorted.
+    fn find(entries: &[TupleWatermark], tuple: u64, earlier: usize) -> Option<&TupleWatermark> {
+        let entry = entries.get(entries.partition_point(|met| met.fingerprint < tuple) + earlier);
+        entry.filter(|met| met.fingerprint == tuple)
+    }
+
+    /// Whether a tuple with this event time was on time only because a restart reset the watermark.
+    /// The timers that had fired by then may have removed state that it needs.
+    fn was_late_before_restart(&self, time: i64) -> bool {
+        self.watermark < self.lost_watermark && time <= self.lost_watermark
+    }
+}
+
+/// Evaluates a topology with one task per component, and holds the resulting state.
+#[derive(Clone, Debug)]
+pub struct ReorderedEvaluator {
+    pub dataflow: Arc<Dataflow>,
+    code: Vec<UserCode>,
+    tables: Vec<Option<Arc<OracleTable>>>,
+    /// By component: the queued input tuples.
+    inboxes: Vec<Vec<QueuedTuple>>,
+    /// By component: the values of its emitted tuples.
+    arenas: Vec<Vec<Value>>,
+    /// By component: whether its input affects the compared result. By default only keyed
+    /// components and their upstream components do.
+    is_relevant: Vec<bool>,
+    /// By component, then outlet.
+    routers: Vec<Vec<GroupingRouter>>,
+    /// By component: operator and broadcast state, or a spout's partition state. Not compared.
+    operator_state: Vec<Vec<Value>>,
+    /// By component: the outputs of a sink.
+    results: Vec<SinkResults>,
+    /// Output to capture as an example: its sink, its fingerprint, and its values once found.
+    example: Option<(usize, u64, Vec<Value>)>,
+    /// Whether user code read the clock or a random number, which makes the result incomparable.
+    used_nondet: bool,
+    /// A tuple would have been late, had a restart not reset the watermark.
+    missed_late_tuple: bool,
+    /// First error of user code. Evaluation stops there.
+    failure: Option<Failure>,
+    /// Sorted watermarks of the run, when evaluating in event-time order.
+    watermarks: Option<Arc<TupleWatermarks>>,
+}
+
+type Failure = (usize, Root, ComponentError);
+
+/// Evaluates one record on empty state. Returns the failing component and its error, if any.
+pub fn fails_alone(
+    dataflow: &Arc<Dataflow>,
+    log: &InputLog,
+    root: Root,
+) -> Option<(usize, ComponentError)> {
+    let log = log.partitions.get(usize::from(root.partition().0))?;
+    let record = log.read(root.offset()..log.len().min(root.offset() + 1)).next()?;
+    let mut pass = ReorderedEvaluator::new(dataflow);
+    pass.is_relevant.fill(true);
+    pass.run_block(root.partition(), &record);
+    pass.into_failure()
+}
+
+/// Evaluates the whole input, with state and timers. Returns the failing component and its error,
+/// if any.
+pub fn fails_on_input(dataflow: &Arc<Dataflow>, log: &InputLog) -> Option<(usize, ComponentError)> {
+    ReorderedEvaluator::new(dataflow)
+        .by_event_time(log, &vec![Vec::new(); dataflow.routing.len()])
+        .into_failure()
+}
+
+/// Returns, by partition, the event times of the tuples that a spout emits, in order.
+pub fn event_times(dataflow: &Arc<Dataflow>, log: &InputLog, spout: &Component) -> Vec<Vec<i64>> {
+    let partition_times = |(partition, log): (u16, &PartitionLog)| {
+        let mut pass = ReorderedEvaluator::new(dataflow);
+        pass.is_relevant.fill(true);
+        for records in log.read(0..log.len()) {
+            pass.run_component(spout, &[], Some((Partition(partition), &records)));
+        }
+        let fullest = pass.inboxes.iter().max_by_key(|inbox| inbox.len());
+        fullest.into_iter().flatten().map(|tuple| tuple.time).collect()
+    };
+    (0..=u16::MAX).zip(log.partitions.iter()).map(partition_times).collect()
+}
+
+impl ReorderedEvaluator {
+    pub fn new(dataflow: &Arc<Dataflow>) -> Self {
+        let routers = |component: &Component| {
+            let outlets = dataflow.routing[usize::from(component.id.0)].outlets.iter();
+            let (from, generation) = (component.first_task, Generation(0));
+            outlets
+                .map(|outlet| GroupingRouter::new(dataflow, outlet, from, generation, &|_| None))
+                .collect()
+        };
+        let assigner = KeyGroupAssigner::new(&dataflow.topology);
+        let table = |c: &Component| {
+            let table =
+                || OracleTable::new(assigner, c.cells.len()).with_timers(c.timing.timer_slot);
+            c.is_keyed().then(|| Arc::new(table()))
+        };
+        let components = dataflow.topology.components();
+        let keyed = components.iter().map(Component::is_keyed);
+        let mut is_relevant: Vec<bool> = keyed.collect();
+        for component in components.iter().filter(|component| component.is_keyed()) {
+            let upstream = &dataflow.routing[usize::from(component.id.0)].upstream;
+            is_relevant.iter_mut().zip(upstream).for_each(|(mine, above)| *mine |= above);
+        }
+        ReorderedEvaluator {
+            is_relevant,
+            dataflow: Arc::clone(dataflow),
+            code: components
+                .iter()
+                .map(|component| UserCode::new(component, component.first_task))
+                .collect(),
+            tables: components.iter().map(table).collect(),
+            inboxes: vec![Vec::new(); components.len()],
+            arenas: vec![Vec::new(); components.len()],
+            routers: components.iter().map(routers).collect(),
+            operator_state: components
+                .iter()
+                .map(|c| vec![Value::Null; c.operator_cells.len()])
+                .collect(),
+            results: vec![SinkResults::default(); components.len()],
+            example: None,
+            used_nondet: false,
+            missed_late_tuple: false,
+            failure: None,
+            watermarks: None,
+        }
+    }
+
+    /// Keeps only a checksum of a sink's outputs if the run has done so.
+    fn like(mut self, of_run: &[SinkResults]) -> Self {
+        for (own, of_run) in self.results.iter_mut().zip(of_run) {
+            own.outputs_checksum = of_run.outputs_checksum.map(|_| Default::default());
+        }
+        self
+    }
+
+    /// Runs all records in event-time order.
+    fn by_event_time(mut self, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
+        let mut watermarks = watermarks.clone();
+        watermarks.iter_mut().for_each(|times| times.sort_unstable());
+        self.is_relevant.fill(true);
+        self.watermarks = Some(Arc::new(watermarks));
+        self.run_by_event_time(log);
+        self
+    }
+
+    /// Whether user code was deterministic and has not failed.
+    fn is_valid(&self) -> bool {
+        !self.used_nondet && self.failure.is_none()
+    }
+
+    /// Returns the reason as an error if the result cannot be compared.
+    fn check_comparable(&self) -> Result<(), Skipped> {
+        match &self.failure {
+            _ if self.used_nondet => Err(Skipped::UsesClock),
+            _ if self.missed_late_tuple => Err(Skipped::EventTimeLost),
+            Some((.., error)) => Err(Skipped::FailsInOtherOrder { error: error.into() }),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the failing component and its error, unless user code was nondeterministic.
+    fn into_failure(self) -> Option<(usize, ComponentError)> {
+        let (component, _, error) = self.failure.filter(|_| !self.used_nondet)?;
+        Some((component, error))
+    }
+
+    /// Returns the first difference from the state of a run. Returns `None` if there is none or
+    /// user code was nondeterministic.
+    fn compare_state(&self, actual: &[Option<Arc<OracleTable>>]) -> Option<(ComponentId, Finding)> {
+        if self.used_nondet {
+            return None;
+        }
+        if let Some((component, root, error)) = &self.failure {
+            let (component, error) = (ComponentId(*component as u16), UserText::from(error));
+            return Some((component, Finding::FailsInOtherOrder { component, root: *root, error }));
+        }
+        let mut both = self.tables.iter().zip(actual).enumerate();
+        both.find_map(|(component, (reordered, actual))| {
+            let (mine, of_run) = (reordered.as_ref()?, actual.as_ref()?);
+            let (expected, found) =
+                if mine.equals(of_run) { None } else { first_difference(mine, of_run) }?;
+            let component = ComponentId(component as u16);
+            Some((component, Finding::OrderMatters { component, found, expected }))
+        })
+    }
+
+    /// Compares sink outputs with those of a run. Finding an example of a difference takes another
+    /// evaluation.
+    fn compare_results(
+        &self,
+        actual: &[SinkResults],
+        run: impl Fn(&mut ReorderedEvaluator),
+        findings: &mut Findings,
+    ) {
+        for (at, (reordered, of_run)) in self.results.iter().zip(actual).enumerate() {
+            findings.needs_tables |= reordered.outputs_checksum != of_run.outputs_checksum;
+            let outputs = reordered.missing_in(of_run).max(of_run.missing_in(reordered));
+            if outputs == 0 {
+                continue;
+            }
+            let mut second_pass = ReorderedEvaluator::new(&self.dataflow);
+            second_pass.is_relevant.fill(true);
+            second_pass.watermarks.clone_from(&self.watermarks);
+            second_pass.example =
+                reordered.first_missing_in(of_run).map(|output| (at, output, Vec::new()));
+            run(&mut second_pass);
+            let example = second_pass.example.map(|(.., values)| OutputRow(values));
+            let component = ComponentId(at as u16);
+            let finding = Finding::OutputsDependOnOrder { component, outputs, example };
+            findings.report(self.dataflow.subject_of(component), finding, []);
+        }
+    }
+
+    /// Evaluates all records, partition by partition.
+    fn run(&mut self, log: &InputLog) {
+        for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
+            log.read(0..log.len()).for_each(|records| self.run_block(partition, &records));
+        }
+    }
+
+    /// Evaluates all records in event-time order. Each component starts when it has all of its
+    /// input.
+    fn run_by_event_time(&mut self, log: &InputLog) {
+        let dataflow = Arc::clone(&self.dataflow);
+        for component in dataflow.topology.in_order() {
+            if component.inputs.is_empty() {
+                for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
+                    for records in log.read(0..log.len()) {
+                        self.run_component(component, &[], Some((partition, &records)));
+                    }
+                }
+            } else {
+                self.inboxes[usize::from(component.id.0)].sort_by_key(|tuple| tuple.time);
+                self.run_component(component, &[], None);
+            }
+        }
+    }
+
+    /// Evaluates consecutive records.
+    fn run_block(&mut self, partition: Partition, records: &RecordRange) {
+        let dataflow = Arc::clone(&self.dataflow);
+        self.arenas.iter_mut().for_each(Vec::clear);
+        for component in dataflow.topology.in_order() {
+            self.run_component(component, &[], Some((partition, records)));
+        }
+    }
+
+    /// Evaluates spout tuples that the oracle has already computed. `emitted` has their values by
+    /// component, and `fill_inbox` adds the tuples that a component receives from spouts.
+    pub(crate) fn run_emitted(
+        &mut self,
+        emitted: &[Vec<Value>],
+        mut fill_inbox: impl FnMut(&Component, &mut Vec<QueuedTuple>),
+    ) {
+        let dataflow = Arc::clone(&self.dataflow);
+        self.arenas.iter_mut().for_each(Vec::clear);
+        for component in
+            dataflow.topology.in_order().filter(|component| !component.inputs.is_empty())
+        {
+            let at = usize::from(component.id.0);
+            if self.is_relevant[at] {
+                fill_inbox(component, &mut self.inboxes[at]);
+                self.run_component(component, emitted, None);
+            }
+        }
+    }
+
+    /// Runs one component. A bolt or sink drains its inbox; a spout reads `records`.
+    fn run_component(
+        &mut self,
+        component: &Component,
+        spout_arenas: &[Vec<Value>],
+        records: Option<(Partition, &RecordRange)>,
+    ) {
+        let at = usize::from(component.id.0);
+        let mut inbox = std::mem::take(&mut self.inboxes[at]);
+        if !self.is_valid() {
+            return;
+        }
+        let ReorderedEvaluator {
+            dataflow,
+            code,
+            tables,
+            inboxes,
+            arenas,
+            is_relevant: matters,
+            routers: ways,
+            operator_state: own,
+            used_nondet: asked,
+            ..
+        } = self;
+        let watermarks = self.watermarks.as_ref();
+        let mut arena = std::mem::take(&mut arenas[at]);
+        let mut replay = BlockReplay {
+            component,
+            routing: &dataflow.routing[at],
+            has_relevant_subscriber: dataflow.routing[at]
+                .outlets
+                .iter()
+                .any(|outlet| matters[usize::from(outlet.to)]),
+            is_relevant: matters,
+            routers: &mut ways[at],
+            inboxes,
+            arena: &mut arena,
+            used_nondet: asked,
+            missed_late_tuple: &mut self.missed_late_tuple,
+            root: Root(0),
+            time: BEGINNING,
+            watermark: BEGINNING,
+            event_time_error: None,
+        };
+        let components = dataflow.topology.components().iter().enumerate();
+        let emitted = components.map(|(from, component)| match spout_arenas.get(from) {
+            Some(arena) if component.inputs.is_empty() => &arena[..],
+            _ => &arenas[from][..],
+        });
+        let emitted: Vec<&[Value]> = emitted.collect();
+        let outcome = match &mut code[at] {
+            UserCode::Spout(spout) => records.map_or(Ok(()), |(partition, records)| {
+                replay.run_spout(spout.as_mut(), &mut own[at], partition, records)
+            }),
+            UserCode::Bolt(bolt) => {
+                let table = tables[at].as_mut().map(Arc::make_mut);
+                let task = BoltTask { bolt: bolt.as_mut(), table, operator_state: &mut own[at] };
+                let tuple_watermarks = watermarks.as_ref().map(|all| &all[at][..]);
+                replay.run_bolt(task, &inbox, tuple_watermarks, &emitted, dataflow)
+            }
+            UserCode::Sink => {
+                let example = self.example.as_mut().filter(|(sink, ..)| *sink == at);
+                publish(component, &inbox, &emitted, &mut self.results[at], example);
+                Ok(())
+            }
+        };
+        inbox.clear();
+        (self.inboxes[at], self.arenas[at]) = (inbox, arena);
+        self.failure = outcome.err().map(|(root, error)| (at, root, error));
+    }
+}
+
+/// Adds the inputs of a sink to its results.
+fn publish(
+    sink: &Component,
+    inbox: &[QueuedTuple],
+    emitted: &[&[Value]],
+    results: &mut SinkResults,
+    mut example: Option<&mut (usize, u64, Vec<Value>)>,
+) {
+    let keyed = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
+    let mut key_buffer = Vec::new();
+    for &QueuedTuple { arena_offset: at, arity, input, .. } in inbox {
+        let input = &sink.inputs[usize::from(input)];
+        let values = &emitted[usize::from(input.from.0)][at as usize..][..usize::from(arity)];
+        let key = keyed.then(|| key_of(values, key_fields(&input.grouping), &mut key_buffer));
+        let entry = results.add(sink, key.map_or(0, fingerprint), fingerprint(values));
+        if let Some((.., found)) = example.as_deref_mut().filter(|example| Some(example.1) == entry)
+        {
+            *found = values.to_vec();
+        }
+    }
+}
+
+/// Context in which one component processes one block.
+struct BlockReplay<'a> {
+    component: &'a Component,
+    routing: &'a ComponentRouting,
+    is_relevant: &'a [bool],
+    has_relevant_subscriber: bool,
+    /// By outlet.
+    routers: &'a mut [GroupingRouter],
+    /// By component.
+    inboxes: &'a mut [Vec<QueuedTuple>],
+    arena: &'a mut Vec<Value>,
+    used_nondet: &'a mut bool,
+    missed_late_tuple: &'a mut bool,
+    /// Root of the tuple being executed.
+    root: Root,
+    /// Event time of the tuples being emitted.
+    time: i64,
+    watermark: i64,
+    /// The error of a spout that has emitted a tuple without an event time.
+    event_time_error: Option<ComponentError>,
+}
+
+impl BlockReplay<'_> {
+    fn run_spout(
+        &mut self,
+        spout: &mut dyn Spout,
+        partition_state: &mut Vec<Value>,
+        partition: Partition,
+        records: &RecordRange,
+    ) -> Result<(), (Root, ComponentError)> {
+        if !self.component.partitions.contains(&partition.0) {
+            return Ok(());
+        }
+        spout.read_ahead(self.component.position_of(Root::new(partition, 0)).partition(), records);
+        let at = usize::from(partition.0);
+        if self.component.has_partition_state && partition_state.len() <= at {
+            partition_state.resize(at + 1, Value::Null);
+        }
+        for (offset, record) in records.offsets().zip(&**records) {
+            self.root = Root::new(partition, offset);
+            let state = partition_state.get_mut(at..=at).unwrap_or_default();
+            let root = self.root;
+            let outcome = spout.next(record, &mut Execution::of_record(&mut *self, root, state));
+            let outcome = outcome.and(self.event_time_error.take().map_or(Ok(()), Err));
+            outcome.map_err(|error| (self.root, error))?;
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn run_bolt<'v>(
+        &mut self,
+        BoltTask { bolt, mut table, operator_state }: BoltTask<'_>,
+        inbox: &[QueuedTuple],
+        watermarks: Option<&[TupleWatermark]>,
+        emitted: &[&'v [Value]],
+        dataflow: &'v Dataflow,
+    ) -> Result<(), (Root, ComponentError)> {
+        let feeds = TaskInput::all(&dataflow.topology, self.component);
+        if let Some(table) = &table {
+            table.prefetch(inbox.len(), inbox.iter().map(|tuple| tuple.hash));
+        }
+        let mut occurrences: BTreeMap<u64, usize> = BTreeMap::new();
+        // With event time, a timer may fire between any two tuples, so runs have length 1.
+        for run in inbox.chunk_by(|a, b| a.input == b.input && watermarks.is_none()) {
+            let QueuedTuple { input, time, arena_offset: at, arity, .. } = run[0];
+            let feed = &feeds[usize::from(input)];
+            if let Some(met) = watermarks {
+                self.fire_timers(
+                    bolt,
+                    table.as_deref_mut(),
+                    operator_state,
+                    time.saturating_sub(1),
+                )?;
+                let values = &emitted[feed.from][at as usize..][..usize::from(arity)];
+                let tuple = TupleWatermark::fingerprint_of(input, values);
+                let count = occurrences.entry(tuple).or_default();
+                let entry = TupleWatermark::find(met, tuple, *count);
+                *self.missed_late_tuple |=
+                    entry.is_some_and(|met| met.was_late_before_restart(time));
+                let recorded = entry.map_or(BEGINNING, |met| met.watermark);
+                *count += 1;
+                (self.time, self.watermark) = (time, recorded.max(time.saturating_sub(1)));
+            }
+            let table = table.as_deref_mut().filter(|_| feed.is_keyed);
+            let outcome =
+                self.execute_tuples(bolt, run, feed, emitted[feed.from], table, operator_state);
+            outcome.map_err(|error| (self.root, error))?;
+        }
+        match watermarks {
+            Some(_) => self.fire_timers(bolt, table, operator_state, END),
+            None => Ok(()),
+        }
+    }
+
+    /// Executes tuples of one input, whose values are stored in `arena`.
+    #[inline(never)]
+    fn execute_tuples<'v>(
+        &mut self,
+        bolt: &mut dyn Bolt,
+        run: &[QueuedTuple],
+        feed: &TaskInput<'v>,
+        arena: &'v [Value],
+        mut table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
+    ) -> Outcome {
+        let (mut tuple, mut key_buffer) = (feed.tuple(Root(0), &[]), Vec::new());
+        for &QueuedTuple { root, hash, arena_offset: at, arity, .. } in run {
+            let values = &arena[at as usize..][..usize::from(arity)];
+            (self.root, tuple.root, tuple.values) = (root, root, values);
+            match &mut table {
+                None => Execution::new(&mut *self, None, operator_state).execute(bolt, &tuple)?,
+                Some(table) => table.with_row(
+                    hash,
+                    key_of(values, feed.key_fields, &mut key_buffer),
+                    |row| {
+                        (
+                            true,
+                            Execution::new(&mut *self, Some(row), operator_state)
+                                .execute(bolt, &tuple),
+                        )
+                    },
+                )?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Fires the event-time timers up to `until`.
+    #[inline(never)]
+    fn fire_timers(
+        &mut self,
+        bolt: &mut dyn Bolt,
+        mut table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
+        until: i64,
+    ) -> Result<(), (Root, ComponentError)> {
+        let slot = self.component.timing.timer_slot.unwrap_or_default();
+        let (domain, groups) =
+            (TimeDomain::Event, 0..table.as_ref().map_or(0, |table| table.group_count()));
+        while let Some(table) = table.as_deref_mut()
+            && let Some((at, hash, key)) = table.next_timer(domain, until, groups.clone())
+        {
+            (self.time, self.watermark) = (at, at);
+            let outcome = table.with_row(hash, &key, |mut row| {
+                row.update(slot.into(), &mut |cell| _ = set_timer(cell, (domain, at), false));
+                let mut execution = Execution::new(&mut *self, Some(row), operator_state);
+                (true, bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution))
+            });
+            outcome.map_err(|error| (self.root, error))?;
+        }
+        Ok(())
+    }
+}
+
+impl ExecutionHost for BlockReplay<'_> {
+    fn component(&self) -> &Component {
+        self.component
+    }
+    fn default_stream(&self) -> Option<u16> {
+        self.routing.default_stream
+    }
+    fn task(&self) -> TaskId {
+        self.component.first_task
+    }
+    fn next_nondet(&mut self) -> u64 {
+        *self.used_nondet = true;
+        0
+    }
+    fn watermark(&self) -> i64 {
+        self.watermark
+    }
+    #[inline(always)]
+    fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
+        if let Some(stream) = stream.filter(|_| self.has_relevant_subscriber) {
+            self.route(stream, direct, values);
+        }
+    }
+}
+
+impl BlockReplay<'_> {
+    #[inline(never)]
+    fn route(&mut self, stream: u16, direct: Option<TaskId>, values: &[Value]) {
+        let BlockReplay {
+            component,
+            routing: part,
+            is_relevant: matters,
+            routers: ways,
+            inboxes,
+            arena,
+            root,
+            time,
+            event_time_error: untimed,
+            ..
+        } = &mut *self;
+        if let Some((_, field, _)) =
+            component.timing.source.filter(|(source, ..)| source.0 == stream)
+        {
+            match &values[usize::from(field)] {
+                Value::Int(found) => *time = *found,
+                other => *untimed = Some(component.no_event_time(other)),
+            }
+        }
+        let (root, at, arity, time) = (*root, arena.len() as u32, values.len() as u16, *time);
+        let mut reached = false;
+        for (nth, outlet) in part.outlets.iter().enumerate() {
+            let to = usize::from(outlet.to);
+            if outlet.stream != stream || !matters[to] {
+                continue;
+            }
+            let (copies, hash) = match (&outlet.grouping, direct) {
+                (Grouping::Fields(fields), None) => (1, hash_fields(values, fields)),
+                (Grouping::All, None) => (outlet.tasks, 0),
+                (Grouping::Direct, Some(task)) => {
+                    (u16::from(task.0.wrapping_sub(outlet.first_task) < outlet.tasks), 0)
+                }
+                (Grouping::Custom(_), None) => {
+                    match ways[nth].route(outlet, component.first_task, values) {
+                        ExpectedTargets::Each(targets) => (targets.len() as u16, 0),
+                        ExpectedTargets::One(_) | ExpectedTargets::Reported => (1, 0),
+                    }
+                }
+                (Grouping::Direct, None) | (_, Some(_)) => (0, 0),
+                (_, None) => (1, 0),
+            };
+            let tuple =
+                QueuedTuple { root, hash, arena_offset: at, arity, input: outlet.input, time };
+            (0..copies).for_each(|_| inboxes[to].push(tuple));
+            reached |= copies > 0;
+        }
+        if reached {
+            push_row(arena, values);
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! Translates the scenario's settings into the engine's.
+
+use std::sync::Arc;
+
+use stormglass_api::ids::Partition;
+use stormglass_api::log::InputLog;
+use stormglass_api::state_table::Key;
+use stormglass_api::topology::Topology;
+use stormglass_api::value::Value;
+use stormglass_embedded::store::Redb;
+use stormglass_engine::clients::operator::ClientStep;
+use stormglass_engine::clients::query::QueryWorkload;
+use stormglass_format::plan::{Plan, PlannedOperation};
+use stormglass_format::scenario::{
+    self, Alignment, DetectorKind, Guarantee, KeyedStateSettings, Medium, Operation,
+    RecoveryMechanism, Role, Scenario, StateBackend,
+};
+use stormglass_protocol::cluster::regions::FailoverRegions;
+use stormglass_protocol::cluster::{
+    Backend, Cluster, ControlSettings, LoadSettings, RaftSettings, ReceiverSettings,
+    ReplacementSettings, StateSettings, StoreSettings, control,
+};
+use stormglass_protocol::message::ClientOperation;
+use stormglass_protocol::model::checkpoint::{BarrierMode, CheckpointKind};
+use stormglass_protocol::model::command::Command;
+use stormglass_protocol::model::input_files::InputFiles;
+use stormglass_protocol::raft::{self, ClockBound, ReplicaId};
+use stormglass_sim::node::{MachineId, NodeId};
+use stormglass_sim::sorted::{SortedMap, SortedSet};
+use stormglass_sim::time::Instant;
+use stormglass_verdict::layout::ClusterLayout;
+
+/// Number of heartbeat intervals that the phi-accrual detector keeps for each process.
+const PHI_WINDOW: u16 = 100;
+
+/// Builds the engine's cluster configuration.
+pub(super) fn cluster(
+    layout: &ClusterLayout,
+    scenario: &Scenario,
+    topology: &Arc<Topology>,
+    log: &InputLog,
+) -> Cluster {
+    let joining = scenario.joining_supervisors();
+    let supervisors = (1..).zip(layout.nodes(Role::Supervisor));
+    let initial = supervisors.filter(|(number, _)| !joining.contains(number));
+    Cluster {
+        topology: Arc::clone(topology),
+        partitions: log.partitions.len() as u16,
+        input: log.clone(),
+        input_files: input_files(scenario, log),
+        coordinators: layout.nodes(Role::Coordinator),
+        brokers: layout.nodes(Role::Broker),
+        sink: ReceiverSettings {
+            service: scenario.sink.service * scenario.effective_scale(),
+            ..scenario.sink
+        },
+        retention: None,
+        stores: layout.nodes(Role::Store),
+        zones: zones(layout, scenario),
+        services: layout.services_of(topology),
+        supervisors: initial.map(|(_, node)| node).collect(),
+        slots: layout.slots,
+        raft: raft(&scenario.raft),
+        control: control(&scenario.cluster),
+        origin: None,
+        checkpoint: scenario.checkpoint,
+        state: state(scenario),
+        barriers: barriers(&scenario.barriers),
+        store: StoreSettings { packet: scenario.simulated_packets().0, ..scenario.store },
+        flow: scenario.simulated_flow(),
+        wire: scenario.wire,
+        // A fixed key is enough, because the simulation has no eavesdropper.
+        wire_key: [0x5a; 32],
+        recovery: RecoveryMechanism::engine_config(scenario),
+        restart: scenario.restart_strategy,
+        regions: match (scenario.cluster.failover, scenario.recovery) {
+            (scenario::Failover::Region, RecoveryMechanism::Checkpoints) => {
+                FailoverRegions::pipelined(topology)
+            }
+            _ => FailoverRegions::default(),
+        },
+        directory: layout.directory().into(),
+        joins: layout.joins.clone(),
+    }
+}
+
+fn zones(layout: &ClusterLayout, scenario: &Scenario) -> SortedMap<MachineId, u16> {
+    let machines = layout.machines().chain(layout.shared_machines());
+    let machines = machines.filter(|_| scenario.cluster.zones > 1);
+    machines.filter_map(|machine| Some((machine, layout.rack_and_zone(machine)?.1))).collect()
+}
+
+fn input_files(scenario: &Scenario, log: &InputLog) -> InputFiles {
+    let is_in_files = |partition: Partition| {
+        let mut topics =
+            scenario.topic_places().filter(|place| place.partitions.contains(&partition.0));
+        topics.any(|topic| matches!(topic.medium, Some(Medium::LocalFiles | Medium::StoredFiles)))
+    };
+    InputFiles::new(log, is_in_files, scenario.cluster.stores, scenario.store.replication)
+}
+
+fn state(Scenario { state, topology, .. }: &Scenario) -> StateSettings {
+    let backend = match state.backend {
+        StateBackend::Memory => Backend::Memory,
+        StateBackend::File => Backend::File,
+        StateBackend::Log => Backend::Log,
+        // Vertices have no rows to verify, so only a restore needs a local store. Like RocksDB in
+        // Flink, a log keeps the last completed checkpoint while the next one is under way.
+        StateBackend::Embedded if !topology.vertices.is_empty() => {
+            if state.local_recovery {
+                Backend::Log
+            } else {
+                Backend::File
+            }
+        }
+        StateBackend::Embedded => Backend::Embedded(Arc::new(Redb)),
+        StateBackend::Remote => Backend::Remote,
+    };
+    let KeyedStateSettings { incremental, max_files, local_recovery, cache, in_flight, .. } =
+        *state;
+    StateSettings { backend, incremental, max_files, local_recovery, cache, in_flight }
+}
+
+const fn barriers(barriers: &scenario::BarrierSettings) -> BarrierMode {
+    match (barriers.mode, barriers.alignment) {
+        (Guarantee::AtLeastOnce | Guarantee::AtMostOnce, _) => BarrierMode::Tracked,
+        (Guarantee::ExactlyOnce, Alignment::Aligned) => BarrierMode::Aligned,
+        (Guarantee::ExactlyOnce, Alignment::Unaligned) => {
+            BarrierMode::Unaligned { timeout: barriers.aligned_timeout }
+        }
+    }
+}
+
+fn raft(raft: &scenario::ConsensusSettings) -> RaftSettings {
+    let bound = ClockBound { drift_ppm: raft.drift_bound.0 };
+    RaftSettings {
+        protocol: raft::ReplicaSettings {
+            election_timeout: (raft.election_timeout.min, raft.election_timeout.max),
+            heartbeat: raft.heartbeat,
+            append_bytes: raft.append.0 as u32,
+            inflight_bytes: raft.inflight.0 as u32,
+            chunk_bytes: raft.chunk.0 as u32,
+            lease: raft.lease.then_some(bound),
+        },
+        snapshot_after: raft.snapshot_after,
+    }
+}
+
+fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
+    let interval = cluster.heartbeat_interval;
+    ControlSettings {
+        heartbeat_interval: interval,
+        detector: match cluster.detector {
+            DetectorKind::Fixed => control::Detector::Fixed { timeout: cluster.heartbeat_timeout },
+            DetectorKind::Phi => control::Detector::Phi {
+                threshold_milli: (cluster.phi_threshold * 1e3 + 0.5) as u32,
+                window: PHI_WINDOW,
+                min_deviation: interval.scale(1, 10),
+                acceptable_pause: interval,
+                first_estimate: interval,
+            },
+        },
+        monitor_interval: cluster.monitor_interval,
+        restart_delay: cluster.restart_delay,
+        worker_start_timeout: cluster.worker_start_timeout,
+        deploy_timeout: cluster.deploy_timeout,
+        replacement: ReplacementSettings {
+            spares: cluster.spares,
+            heartbeat_failures: cluster.heartbeat_failures,
+            deploy_cpu: cluster.deploy_time,
+            first_deploy_cpu: cluster.load_time,
+            init_time: cluster.init_time,
+            tasks_stay: !cluster.spread_tasks,
+            restore_rate: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
+        },
+        scheduler: cluster.scheduler,
+        load: LoadSettings::DEFAULT,
+    }
+}
+
+/// Returns the time at which a supervisor first joins, if the plan has such an operation.
+pub(super) fn joins_at(plan: &Plan, supervisor: u32) -> Option<Instant> {
+    let joins = |planned: &&PlannedOperation| {
+        matches!(planned.operation, Operation::Join { .. })
+            && planned.operation.supervisor() == Some(supervisor)
+    };
+    plan.operations.iter().filter(joins).map(|planned| planned.at).min()
+}
+
+/// Maximum number of keys that query clients use if the scenario names none.
+const MAX_QUERY_KEYS: usize = 200;
+
+/// Builds the workload of query clients: the keys that the scenario names, or else texts of the
+/// first input records.
+pub(super) fn queries(
+    scenario: &Scenario,
+    topology: &Topology,
+    log: &InputLog,
+    until: Instant,
+) -> QueryWorkload {
+    let queries = scenario.queries.as_ref().expect("query clients are there to query");
+    let key = |text: &str| Vec::from([Value::from(text)]);
+    let mut keys: Vec<Key> = queries.keys.iter().map(|text| key(text)).collect();
+    if keys.is_empty() {
+        let records = log.partitions.iter().flat_map(|partition| partition.records());
+        let texts: SortedSet<_> =
+            records.take(1_000).map(|record| record.text.to_string()).collect();
+        keys.extend(texts.into_iter().take(MAX_QUERY_KEYS).map(|text| key(&text)));
+    }
+    let component = topology.find(&queries.component).expect("it was checked").id;
+    QueryWorkload { component, keys: keys.into(), pause: queries.pause, until }
+}
+
+/// Builds the operator's requests, in order.
+pub(super) fn script(
+    layout: &ClusterLayout,
+    topology: &Topology,
+    plan: &Plan,
+) -> Arc<[ClientStep]> {
+    let steps = plan.operations.iter().map(|planned| {
+        let supervisor = || -> NodeId {
+            let number = planned.operation.supervisor().expect("a scenario names it by number");
+            layout.node(Role::Supervisor, number).expect("a scenario names one of its own")
+        };
+        let asked = match &planned.operation {
+            Operation::Rebalance { workers, executors } => {
+                let executors = executors.iter().filter_map(|(component, executors)| {
+                    Some((topology.find(component)?.id, *executors))
+                });
+                let executors = executors.collect();
+                ClientOperation::Command(Command::Rebalance { workers: *workers, executors })
+            }
+            Operation::Leave { .. } => {
+                ClientOperation::Command(Command::Leave { supervisor: supervisor() })
+            }
+            Operation::Join { .. } => {
+                ClientOperation::Command(Command::Join { supervisor: supervisor() })
+            }
+            Operation::Transfer {} => ClientOperation::Transfer,
+            Operation::Deactivate {} => {
+                ClientOperation::Command(Command::Activate { active: false })
+            }
+            Operation::Activate {} => ClientOperation::Command(Command::Activate { active: true }),
+            Operation::Kill {} => ClientOperation::Command(Command::Kill),
+            Operation::Savepoint {} => ClientOperation::Savepoint(CheckpointKind::Savepoint),
+            Operation::StopWithSavepoint {} | Operation::Upgrade { .. } => {
+                ClientOperation::Savepoint(CheckpointKind::StopWithSavepoint)
+            }
+            Operation::Coordinators { voters, learners } => {
+                let id = |number: &u16| ReplicaId(number - 1);
+                let voters = voters.iter().map(id).collect();
+                ClientOperation::Membership { voters, learners: learners.iter().map(id).collect() }
+            }
+        };
+        ClientStep { at: planned.at, request: asked, timeout: planned.patience }
+    });
+    steps.collect()
+}

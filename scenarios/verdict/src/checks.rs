@@ -1,0 +1,221 @@
+//! The checks of a run: which of them ran, why the others did not, and warnings about the job.
+
+use stormglass_format::budget::Name;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::Names;
+
+use crate::finding::{UserText, named};
+
+/// A part of the verdict.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
+#[names(what = "a check", plural = "checks")]
+pub enum CheckKind {
+    /// Every record takes effect.
+    NoLoss,
+    /// No record takes effect twice.
+    NoDuplicate,
+    /// Saved state equals that of the oracle, which runs the same spouts and bolts.
+    State,
+    /// Published outputs equal those of the oracle.
+    Outputs,
+    /// State or outputs that the topology declares commutative are the same in another order.
+    AnyOrder,
+    /// The table of a sink equals the one that is computed from the whole input without bolts.
+    WholeInput,
+    /// The table also equals a naive evaluation of the query, which does not use the planner.
+    Definition,
+    /// The table of a sink equals the file of expected rows that the scenario names.
+    ExpectedRows,
+    /// The sinks of a job with child processes have the rows of the run without faults.
+    SameRows,
+    /// A service has in the end the rows that it has reported as visible.
+    FinalRows,
+    /// The copy of a database's tables equals the original tables.
+    View,
+    /// The invariants of coordinators, workers, brokers and stores.
+    Cluster,
+    /// The thresholds of the scenario.
+    Thresholds,
+}
+
+/// A check, and whether it ran. Failures of checks that ran are in the verdict.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckFacts {
+    pub check: CheckKind,
+    /// The sink, metric or submitted topology that was checked; `None` for the whole job.
+    pub subject: Option<String>,
+    /// The reason, if the check did not run.
+    pub skipped: Option<Skipped>,
+}
+
+named! {
+    /// The reason why a check did not run.
+    Skipped:
+    /// The guarantee of the scenario does not include the check.
+    NotClaimed { guarantee: Name } = "not-claimed": "{guarantee} does not promise it",
+    /// The recovery mechanism repeats or loses effects by design.
+    NoOracle = "no-oracle":
+        "the oracle needs exactly-once processing, which this kind of recovery does not give",
+    /// With changelogs, state is not observed.
+    StateNotObserved = "state-not-observed":
+        "state in changelogs is checked only through the outputs that it leads to",
+    /// The oracle for changelogs cannot repeat what the job did.
+    NotRepeated = "not-repeated":
+        "with changelogs the oracle cannot repeat timers, clocks, random numbers or custom \
+        groupings",
+    /// Only runs with exactly-once checkpoints are evaluated in another order.
+    NeedsCheckpoints = "needs-checkpoints": "it needs exactly-once checkpoints or micro-batches",
+    /// The oracle cannot know what to expect after a violation.
+    AfterViolation = "after-violation": "the oracle stopped at the first violation",
+    /// Faults destroyed checkpoints.
+    CheckpointsLost = "checkpoints-lost": "faults destroyed every checkpoint",
+    /// The job ended early, or did not finish.
+    Unfinished = "unfinished": "the job did not process its whole input",
+    /// The run ended with a panic or at a limit, before the final checks.
+    CutShort = "cut-short": "the run was cut short, and checked only up to there",
+    /// The verdict was decided without the check.
+    AlreadyDecided = "already-decided": "the run is broken or not judged",
+    /// The input is endless, so the final watermark never arrives.
+    Endless = "endless": "the input is endless, so some results still wait for event time",
+    /// Windows opened again after a restart.
+    Reopened = "reopened": "windows opened again, because event time began anew after a restart",
+    /// After a restart without event time, bolts cannot tell which records are late.
+    EventTimeLost = "event-time-lost":
+        "event time began anew after a restart (`checkpoint.event-time`), so late records may \
+        have passed unnoticed",
+    /// The watermark of a bolt overtook results of an upstream bolt.
+    Overtaken = "overtaken": "results of timers were late for the bolt after them",
+    /// User code asked for the time or for a random number.
+    UsesClock = "uses-clock": "a spout or bolt uses the clock or random numbers",
+    /// User code fails in the other order.
+    FailsInOtherOrder { error: UserText } = "fails-in-other-order":
+        "a spout or bolt fails in the other order: {error}",
+    /// A queue has dead letters, or the job lost a checkpoint whose records were acknowledged.
+    InputRemoved = "input-removed": "a queue has removed records that the job may not have read",
+    /// An upgrade has changed the job.
+    Upgraded = "upgraded": "two different jobs have each processed a part of the input",
+    /// Compaction removed records that may have been late.
+    Compacted = "compacted": "it is unknown which of the compacted records would have been late",
+    /// Effects were repeated or lost, as the guarantee allows.
+    EffectsRepeated { restarts: u64, replayed: u64 } = "effects-repeated":
+        "after {restarts:restart} and {replayed:replayed record} the guarantee allows other \
+        results",
+    /// The topology has no reference computation for this result.
+    NoReference = "no-reference":
+        "there is no `whole_input`, so a mistake in the job's own logic is not found",
+    /// The reference computation gave no result.
+    Abstained { reason: UserText } = "abstained": "{reason}",
+    /// The service has no `rows`, or was still recovering.
+    RowsNotListed = "rows-not-listed":
+        "the service lists no `rows`, so outputs that it drops after their commit are not found",
+    /// A fault may have destroyed rows of the service.
+    DiskDamaged = "disk-damaged": "a fault has damaged the disk of the service",
+    /// The table differs because of a hazard that the scenario allows.
+    HazardAllowed { hazard: Name, rows: u64 } = "hazard-allowed":
+        "the allowed hazard {hazard} made {rows:row} wrong",
+    /// The metric of a threshold was never measured.
+    NoSample = "no-sample": "the run has no sample of it",
+    /// A checker of the cluster could not reach a decision.
+    Undecided = "undecided": "the operations on a register have too many possible orders",
+}
+
+named! {
+    /// A condition that breaks no invariant, but that the author of a job probably did not intend.
+    Warning:
+    /// A sink has published nothing from an input with records.
+    NothingPublished { sink: Name, records: u64 } = "nothing-published":
+        "{sink} published nothing from {records:record}",
+    /// A remark on the child processes of a component.
+    Program { component: Name, note: UserText } = "program": "{component}: {note}",
+    /// The child of a spout has emitted all its tuples before the first fault.
+    SpoutRanDry { spout: Name, tuples: u64 } = "spout-ran-dry":
+        "{spout} had only {tuples:tuple}, all before the first fault: set `words.count` of its \
+         input to {tuples}, or raise `topology.storm.idle-calls` if it only pauses",
+    /// A sink differs from the run without faults, as `topology.storm.tolerate` allows.
+    RowsTolerated { sink: Name, lost: u64, changed: u64, repeated: u64, cause: Option<UserText> }
+        = "rows-tolerated":
+        "{sink} has {lost:row} lost, {changed} changed and {repeated} repeated against the run \
+         without faults{cause:: *|}",
+    /// One partition held back the watermark of a bolt while others advanced.
+    WatermarkStood { bolt: Name, time: Span, spout: Name, topic: Name,
+        partition: u16, newest: Option<Name>, idles: bool } = "watermark-stood":
+        "the watermark of {bolt} stood still for {time}, because {spout} read {newest:no event \
+        time after *|no event time} from partition {partition} of topic {topic}{idles:|; an idle \
+        timeout (`scan.watermark.idle-timeout`, `.idle_after(..)`) passes over a \
+        partition without records}",
+    /// At the end of an endless input, one partition holds back the watermark of a bolt.
+    WatermarkStands { bolt: Name, waiting: u64, spout: Name, topic: Name,
+        partition: u16, newest: Option<Name>, idles: bool } = "watermark-stands":
+        "the watermark of {bolt} stands still with {waiting:record} ahead of it, because {spout} \
+        read {newest:no event time after *|no event time} from partition {partition} of topic \
+        {topic}{idles:|; an idle timeout (`scan.watermark.idle-timeout`, \
+        `.idle_after(..)`) passes over a partition without records}",
+    /// A bolt looks up rows in a service that no component fills.
+    NothingToLookUp { bolt: Name, service: Name } = "nothing-to-look-up":
+        "{bolt} finds no row in {service}, because nothing writes there; name that service for an \
+        idempotent sink in `topology.services`, with a `recovery` whose sinks write to services",
+    /// No record has the field of a column, but one has its name in another case.
+    MiscasedColumn { table: Name, column: Name, field: Name, place: Name } = "miscased-column":
+        "column `{column}` of table {table} is always null, because {place} has `{field}` and \
+        names in JSON are case-sensitive; rename the column or the field",
+    /// `ignore-parse-errors` hides mistakes in the file of a table.
+    ParseErrorsIgnored { table: Name, dropped: u64, damaged: u64, error: UserText }
+        = "parse-errors-ignored":
+        "`ignore-parse-errors` of table {table} drops {dropped:record} and puts nulls into \
+        {damaged:record}; in the first, {error}",
+    /// The file of a table has values for a metadata column, which gets others.
+    MetadataIgnored { table: Name, column: Name, place: Name } = "metadata-ignored":
+        "metadata column `{column}` of table {table} does not get the values in {place}: a line \
+        sets only the timestamp and the headers of its record, with values of the column's type",
+    /// A setting of the receiver has no effect on this job.
+    SettingUnused { setting: Name, is_database: bool } = "setting-unused":
+        "`{setting}` has no effect, because {is_database:the receiver is a database|no sink writes \
+        to the receiver}",
+    /// A Kafka service has a setting for spouts or for sinks, and none of them uses it.
+    KafkaSettingUnused { setting: Name, is_for_spouts: bool } = "kafka-setting-unused":
+        "`{setting}` has no effect, because {is_for_spouts:no spout reads from|no sink writes to} \
+        that service",
+    /// The job that publishes the input has a setting that does not apply to such a job.
+    UpstreamSettingUnused { setting: Name, is_of_topic: bool } = "upstream-setting-unused":
+        "`{setting}` of the job that publishes the input has no effect, because \
+        {is_of_topic:its topic has `input.partitions` partitions and is never rewritten|the \
+        reader's scenario describes the cluster}",
+    /// A planted bug was switched on, and its code never ran.
+    BugNotReached { bug: Name } = "bug-not-reached":
+        "the planted bug {bug} was never reached, so this run says nothing about it",
+    /// An upgrade has lost or repeated the effects of records.
+    UpgradeDamage { effect: Name, component: Name, state: Name } = "upgrade-damage":
+        "{effect} after the upgrade: `{state}` of {component}",
+    /// A planted bug acted, and no invariant was broken.
+    BugNotNoticed { bug: Name, times: u64 } = "bug-not-noticed":
+        "the planted bug {bug} was reached {times:time}, and broke no invariant",
+}
+
+impl Warning {
+    /// Prefixes the warning's component with a submitted topology: `TOPOLOGY/COMPONENT`.
+    pub fn in_topology(mut self, topology: &str) -> Warning {
+        if let Warning::NothingPublished { sink: name, .. }
+        | Warning::NothingToLookUp { bolt: name, .. }
+        | Warning::ParseErrorsIgnored { table: name, .. }
+        | Warning::MetadataIgnored { table: name, .. }
+        | Warning::MiscasedColumn { table: name, .. }
+        | Warning::WatermarkStood { bolt: name, .. }
+        | Warning::WatermarkStands { bolt: name, .. } = &mut self
+        {
+            name.0.insert_str(0, &format!("{topology}/"));
+        }
+        self
+    }
+}
+
+impl CheckFacts {
+    /// Creates a check of the whole job.
+    pub fn new(check: CheckKind, result: Result<(), Skipped>) -> CheckFacts {
+        CheckFacts { check, subject: None, skipped: result.err() }
+    }
+    /// Restricts the check to one sink or metric.
+    #[must_use]
+    pub fn with_subject(self, subject: &str) -> CheckFacts {
+        CheckFacts { subject: Some(subject.to_string()), ..self }
+    }
+}

@@ -1,0 +1,89 @@
+//! The steps and tables that the oracles expect, kept in a traced run to explain a difference.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_api::ids::ComponentId;
+use stormglass_api::value::Value;
+use stormglass_protocol::observation::step::{StepKind, TaskStep};
+
+/// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
+pub const STEP_BUDGET: u64 = 160 << 20;
+
+/// Returns the approximate bytes of memory that a step takes in a trace.
+pub fn step_bytes(step: &TaskStep) -> u64 {
+    fn bytes(values: &[Value]) -> u64 {
+        let inner = |value: &Value| match value {
+            Value::List(items) => 40 + bytes(items),
+            other => other.size().saturating_sub(24),
+        };
+        values.iter().map(|value| 24 + inner(value)).sum()
+    }
+    let input = match &step.kind {
+        StepKind::Tuple { values, .. } => bytes(values),
+        StepKind::Snapshot { rows, .. } => {
+            rows.iter().flatten().map(|row| 80 + bytes(&row.1)).sum()
+        }
+        _ => 0,
+    };
+    let emitted: u64 = step.emitted.iter().map(|tuple| 100 + bytes(&tuple.1)).sum();
+    400 + input + emitted + bytes(&step.before) + bytes(&step.after)
+}
+
+/// The expectations of the checkers in a traced run.
+#[derive(Clone, Debug, Default)]
+pub struct Expectations {
+    /// The steps of the oracle of checkpoints: epoch by epoch, upstream components first.
+    pub steps: Vec<TaskStep>,
+    bytes: u64,
+    /// Expected outputs that a finding names by their fingerprints.
+    pub outputs: Vec<Vec<Value>>,
+    /// The expected tables of bolts.
+    pub stages: BTreeMap<ComponentId, Vec<Vec<Value>>>,
+    pub sinks: Vec<TableDifference>,
+}
+
+impl Expectations {
+    pub fn has_room(&self) -> bool {
+        self.bytes < STEP_BUDGET
+    }
+
+    pub fn add_step(&mut self, step: TaskStep) {
+        if self.has_room() {
+            self.bytes += step_bytes(&step);
+            self.steps.push(step);
+        }
+    }
+}
+
+/// The difference of a table from its reference. Each copy of a row is listed.
+#[derive(Clone, Debug)]
+pub struct TableDifference {
+    /// A sink, or a bolt whose changes add up to the table.
+    pub component: ComponentId,
+    pub missing: Vec<Vec<Value>>,
+    pub surplus: Vec<Vec<Value>>,
+    /// The rows of either list that both tables have, in different numbers.
+    pub miscounted: BTreeSet<Vec<Value>>,
+}
+
+impl TableDifference {
+    /// Creates a difference from the expected and the actual number of copies of each row.
+    pub fn new(
+        component: ComponentId,
+        rows: impl IntoIterator<Item = (Vec<Value>, [i64; 2])>,
+    ) -> Self {
+        let (mut missing, mut surplus) = (Vec::new(), Vec::new());
+        let mut miscounted = BTreeSet::new();
+        for (row, [expected, found]) in rows {
+            let by = found - expected;
+            miscounted.extend((by != 0 && expected > 0 && found > 0).then(|| row.clone()));
+            let side = if by < 0 { &mut missing } else { &mut surplus };
+            side.extend(std::iter::repeat_n(row, by.unsigned_abs() as usize));
+        }
+        TableDifference { component, missing, surplus, miscounted }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.missing.is_empty() && self.surplus.is_empty()
+    }
+}

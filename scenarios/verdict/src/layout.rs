@@ -1,0 +1,416 @@
+//! Layout of a cluster: its machines, and the addresses and names of its processes.
+
+use std::sync::Arc;
+
+use stormglass_api::topology::{ServiceBinding, Topology};
+use stormglass_format::scenario::{Medium, Role, Scenario, Target};
+use stormglass_protocol::cluster::joins::TopicJoins;
+use stormglass_sim::machine::Domain;
+use stormglass_sim::node::{MachineId, NodeId};
+use stormglass_sim::time::Span;
+
+/// Port of every process that its machine's init system starts. Workers use the following ports.
+const SERVICE_PORT: u16 = 1;
+
+/// Addresses of a scenario's processes. Machines are numbered in this order: coordinators, brokers,
+/// stores, the receiver, worker machines, clients, the operator, query clients, table nodes,
+/// named services and writers. Within a job, only supervisors and their workers share a machine.
+#[derive(Clone, Debug)]
+pub struct ClusterLayout {
+    /// Machine of the first coordinator.
+    pub first_machine: u16,
+    coordinators: u16,
+    brokers: u16,
+    stores: u16,
+    workers: u16,
+    pub slots: u16,
+    clients: u16,
+    /// 1 if the scenario has operations, otherwise 0.
+    operators: u16,
+    query_clients: u16,
+    table_nodes: u16,
+    /// Name and number of processes of each named service.
+    services: Arc<[(String, u16)]>,
+    /// Number of processes of all named services.
+    service_nodes: u16,
+    pub writers: u16,
+    racks: u16,
+    zones: u16,
+    /// Address of the first supervisor, if the workers share the machines of another topology.
+    shared_supervisor: Option<NodeId>,
+    /// `None` for the first job of a world.
+    guest: Option<Arc<Guest>>,
+    pub joins: TopicJoins,
+    /// Time for which records arrive in the topic of another job that this one reads.
+    pub topic_duration: Span,
+}
+
+/// The place of a job among the services of earlier jobs.
+#[derive(Debug)]
+struct Guest {
+    /// Port of its processes on the machines of shared services.
+    port: u16,
+    /// For each such process: the machine that is numbered for it and stays empty, and the machine
+    /// on which it runs.
+    hosts: Vec<(MachineId, MachineId)>,
+}
+
+impl ClusterLayout {
+    /// Creates the layout of a scenario whose random choices are drawn (`DrawScenario::drawn`).
+    ///
+    /// # Panics
+    /// If the number of coordinators is still a range.
+    pub fn new(scenario: &Scenario) -> Self {
+        let cluster = &scenario.cluster;
+        let coordinators = cluster.coordinators;
+        assert_eq!(coordinators.min, coordinators.max, "a seed has drawn the coordinators");
+        ClusterLayout {
+            first_machine: 0,
+            coordinators: coordinators.min,
+            brokers: cluster.brokers,
+            stores: cluster.stores,
+            workers: cluster.workers,
+            slots: cluster.slots,
+            clients: cluster.clients,
+            operators: u16::from(!scenario.operations.is_empty()),
+            query_clients: scenario.queries.as_ref().map_or(0, |queries| queries.clients),
+            table_nodes: cluster.table_nodes,
+            services: cluster
+                .services
+                .iter()
+                .map(|(name, service)| (name.clone(), service.nodes))
+                .collect(),
+            service_nodes: cluster.members(Role::Service) as u16,
+            writers: cluster.writers,
+            racks: cluster.racks,
+            zones: cluster.zones,
+            shared_supervisor: None,
+            guest: None,
+            joins: TopicJoins::default(),
+            topic_duration: Span::ZERO,
+        }
+    }
+
+    /// Shifts the layout for a world in which `machines` other machines come first.
+    #[must_use]
+    pub fn with_offset(self, machines: u16) -> Self {
+        ClusterLayout { first_machine: machines, ..self }
+    }
+
+    /// Returns the layouts of the jobs of one world.
+    pub fn of_jobs(jobs: &[(&Scenario, &Topology)]) -> Vec<ClusterLayout> {
+        let mut all = vec![ClusterLayout::new(jobs[0].0)];
+        for (scenario, topology) in &jobs[1..] {
+            let earlier: Vec<_> = all.iter().zip(jobs.iter().map(|job| job.1)).collect();
+            let machines = all[all.len() - 1].own_machines().end;
+            let layout = ClusterLayout::joining(scenario, topology, &earlier, machines);
+            all.push(layout);
+        }
+        all
+    }
+
+    /// Makes the job read its first topic from the brokers of another job.
+    pub fn read_topic(&mut self, publisher: ServiceBinding, brokers: Vec<NodeId>, duration: Span) {
+        self.joins.publisher = Some(publisher);
+        (self.joins.read_from, self.topic_duration) = (brokers, duration);
+    }
+
+    /// Whether a process belongs to this topology, or has a topic that it reads.
+    pub fn depends_on(&self, node: NodeId) -> bool {
+        self.contains(node) || self.joins.read_from.contains(&node)
+    }
+
+    /// Creates the layout of a job that joins the `earlier` jobs of a world, in which there are
+    /// `machines` machines.
+    ///
+    /// Its workers run on the machines of the first job, at the next free ports, unless it needs
+    /// more machines or has its input on their disks. A service runs on the machines of an earlier
+    /// service with the same name, kind and number of processes.
+    fn joining(
+        scenario: &Scenario,
+        topology: &Topology,
+        earlier: &[(&ClusterLayout, &Topology)],
+        machines: u16,
+    ) -> Self {
+        let mut layout = ClusterLayout::new(scenario).with_offset(machines);
+        let first = earlier[0].0;
+        if layout.workers <= first.workers && scenario.topic_in(Medium::LocalFiles).is_none() {
+            let machine = first.first_supervisor().machine;
+            let ends = earlier
+                .iter()
+                .map(|(cluster, _)| cluster.first_supervisor().port + cluster.slots + 1);
+            layout.shared_supervisor = ends.max().map(|port| NodeId { machine, port });
+        }
+        let mut hosts = Vec::new();
+        for service in topology.services() {
+            let own = layout.service_nodes(&service.name);
+            let equal = earlier.iter().filter(|(_, topology)| {
+                let mut all = topology.services().iter();
+                all.any(|other| other.name == service.name && other.kind == service.kind)
+            });
+            let mut places = equal.map(|(other, _)| other.service_nodes(&service.name));
+            let shared = places.find(|nodes| nodes.len() == own.len()).unwrap_or_default();
+            hosts.extend(own.iter().zip(shared).map(|(own, host)| (own.machine, host.machine)));
+        }
+        let port = SERVICE_PORT + earlier.len() as u16;
+        ClusterLayout { guest: Some(Arc::new(Guest { port, hosts })), ..layout }
+    }
+
+    /// Returns the directory for the files of this job on machines that it may share.
+    pub fn directory(&self) -> String {
+        self.guest.as_ref().map_or(String::new(), |guest| format!("topology-{}/", guest.port))
+    }
+
+    /// Returns the directory of the files of one process.
+    pub fn directory_of(&self, node: NodeId) -> String {
+        let may_share = self.worker_machines().contains(&node.machine.0)
+            || self.numbered(node.machine) != node.machine;
+        if may_share { self.directory() } else { String::new() }
+    }
+
+    /// Returns the machine that is numbered for this job's process on `machine`.
+    fn numbered(&self, machine: MachineId) -> MachineId {
+        let mut hosts = self.guest.iter().flat_map(|guest| &guest.hosts);
+        hosts.find(|(_, host)| *host == machine).map_or(machine, |(own, _)| *own)
+    }
+
+    /// Whether a process belongs to this topology.
+    pub fn contains(&self, node: NodeId) -> bool {
+        let first = self.first_supervisor();
+        if self.worker_machines().contains(&node.machine.0) {
+            return (first.port..=first.port + self.slots).contains(&node.port);
+        }
+        let own = self.numbered(node.machine);
+        self.own_machines().contains(&own.0)
+            && placed(self.guest.as_deref(), ClusterLayout::service(own)) == node
+    }
+
+    /// Whether a process belongs to one of the services, whose machines jobs can share.
+    pub fn is_service(&self, node: NodeId) -> bool {
+        let roles = [Role::Broker, Role::Receiver, Role::Table, Role::Service];
+        roles.into_iter().any(|role| self.iter_nodes(role).any(|member| member == node))
+    }
+
+    /// Returns the machines shared with an earlier topology, which [`ClusterLayout::machines`]
+    /// omits.
+    pub fn shared_machines(&self) -> impl Iterator<Item = MachineId> {
+        let workers = if self.shared_supervisor.is_some() { self.worker_machines() } else { 0..0 };
+        let hosts = self.guest.iter().flat_map(|guest| &guest.hosts);
+        workers.map(MachineId).chain(hosts.map(|(_, host)| *host))
+    }
+
+    /// Returns the machines on which the job runs, own and shared.
+    pub fn used_machines(&self) -> impl Iterator<Item = MachineId> {
+        let is_used = |machine: &MachineId| self.contains(ClusterLayout::service(*machine));
+        self.machines().filter(is_used).chain(self.shared_machines())
+    }
+
+    pub fn worker_machines(&self) -> std::ops::Range<u16> {
+        let first = self.first_supervisor().machine.0;
+        first..first + self.workers
+    }
+
+    /// Returns the machines in order, except those shared with another topology.
+    pub fn machines(&self) -> impl ExactSizeIterator<Item = MachineId> + use<> {
+        self.own_machines().map(MachineId)
+    }
+
+    const fn own_machines(&self) -> std::ops::Range<u16> {
+        self.first_machine..self.first_writer() + self.writers
+    }
+
+    const fn first_service(&self) -> u16 {
+        self.first_table() + self.table_nodes
+    }
+
+    const fn first_writer(&self) -> u16 {
+        self.first_service() + self.service_nodes
+    }
+
+    /// Returns the name and the machines of each named service.
+    fn service_machines(&self) -> impl Iterator<Item = (&str, std::ops::Range<u16>)> {
+        self.services.iter().scan(self.first_service(), |next, (name, nodes)| {
+            *next += nodes;
+            Some((name.as_str(), *next - nodes..*next))
+        })
+    }
+
+    /// Returns the processes of a named or a default service.
+    pub fn service_nodes(&self, name: &str) -> Vec<NodeId> {
+        if let Some(role) = Role::ALL.iter().find(|role| role.name() == name) {
+            return self.nodes(*role);
+        }
+        let machines =
+            self.service_machines().filter(|(service, _)| *service == name).flat_map(|(_, at)| at);
+        machines.map(|at| placed(self.guest.as_deref(), NodeId::new(at, SERVICE_PORT))).collect()
+    }
+
+    /// Returns the processes of each service of a topology.
+    pub fn services_of(&self, topology: &Topology) -> Vec<Vec<NodeId>> {
+        topology.services().iter().map(|service| self.service_nodes(&service.name)).collect()
+    }
+
+    /// Returns the machine of the first table node.
+    const fn first_table(&self) -> u16 {
+        self.first_client() + self.clients + self.operators + self.query_clients
+    }
+
+    /// Returns the first machine after the services. It runs the first supervisor, unless worker
+    /// machines are shared.
+    const fn first_worker(&self) -> u16 {
+        self.first_machine + self.coordinators + self.brokers + 1 + self.stores
+    }
+
+    /// Returns the machine of the first client.
+    const fn first_client(&self) -> u16 {
+        self.first_worker() + if self.shared_supervisor.is_some() { 0 } else { self.workers }
+    }
+
+    const fn first_supervisor(&self) -> NodeId {
+        match self.shared_supervisor {
+            Some(first) => first,
+            None => NodeId::new(self.first_worker(), SERVICE_PORT),
+        }
+    }
+
+    /// Returns the first process of a role, the number of its processes, and their number per
+    /// machine.
+    const fn members(&self, role: Role) -> (NodeId, u16, u16) {
+        let (worker, client) = (self.first_worker(), self.first_client());
+        let operator = client + self.clients;
+        let (first, members) = match role {
+            Role::Coordinator => (self.first_machine, self.coordinators),
+            Role::Broker => (self.first_machine + self.coordinators, self.brokers),
+            Role::Store => (worker - 1 - self.stores, self.stores),
+            Role::Receiver => (worker - 1, 1),
+            Role::Supervisor => return (self.first_supervisor(), self.workers, 1),
+            Role::Client => (client, self.clients),
+            Role::Operator => (operator, self.operators),
+            Role::QueryClient => (operator + self.operators, self.query_clients),
+            Role::Table => (self.first_table(), self.table_nodes),
+            Role::Service => (self.first_service(), self.service_nodes),
+            Role::Writer => (self.first_writer(), self.writers),
+            Role::Worker => {
+                let NodeId { machine, port } = self.first_supervisor();
+                let first = NodeId { machine, port: port + 1 };
+                return (first, self.workers * self.slots, self.slots);
+            }
+        };
+        (NodeId::new(first, SERVICE_PORT), members, 1)
+    }
+
+    /// Returns the `number`-th process of a role, counted from 1, if it exists.
+    pub fn node(&self, role: Role, number: u32) -> Option<NodeId> {
+        let number = u16::try_from(number).ok()?.checked_sub(1)?;
+        let (first, members, per_machine) = self.members(role);
+        (number < members)
+            .then(|| placed(self.guest.as_deref(), nth_node(first, number, per_machine)))
+    }
+
+    /// Returns the rack and the zone of a machine, both counted from 1. The machines of each role
+    /// are assigned to racks round-robin, and so are racks to zones, which spreads replicas as far
+    /// as possible. Returns `None` for machines of clients, operators and writers.
+    pub fn rack_and_zone(&self, machine: MachineId) -> Option<(u16, u16)> {
+        let (machine, broker) = (self.numbered(machine), self.first_machine + self.coordinators);
+        let (worker, table) = (self.first_worker(), self.first_table());
+        let is_external =
+            |at: u16| (self.first_client()..table).contains(&at) || at >= self.first_writer();
+        if is_external(machine.0) {
+            return None;
+        }
+        let firsts = [table, worker, worker - 1, broker + self.brokers, broker];
+        let service = self.service_machines().find(|(_, at)| at.contains(&machine.0));
+        let mut firsts = service.map(|(_, at)| at.start).into_iter().chain(firsts);
+        let first = match self.worker_machines().contains(&machine.0) {
+            true => self.first_supervisor().machine.0,
+            false => firsts.find(|first| *first <= machine.0).unwrap_or(self.first_machine),
+        };
+        let rack = (machine.0 - first) % self.racks;
+        Some((rack + 1, rack % self.zones + 1))
+    }
+
+    /// Returns the failure domain of a rack, counted from 1. Other clusters in the same world have
+    /// distinct racks.
+    pub const fn rack(&self, number: u16) -> Domain {
+        Domain::Rack(self.first_machine + number)
+    }
+
+    /// Returns the failure domain of a zone, counted from 1. Other clusters in the same world have
+    /// distinct zones.
+    pub const fn zone(&self, number: u16) -> Domain {
+        Domain::Zone(self.first_machine + number)
+    }
+
+    /// Returns the role of a process and its number within that role.
+    pub fn role_of(&self, node: NodeId) -> Option<(Role, u32)> {
+        Role::ALL.iter().find_map(|role| {
+            let (first, members, per_machine) = self.members(*role);
+            let is_node = |number| {
+                placed(self.guest.as_deref(), nth_node(first, number, per_machine)) == node
+            };
+            Some((*role, (0..members).position(is_node)? as u32 + 1))
+        })
+    }
+
+    /// Returns the display name of a process, such as `worker-2` or `store`.
+    pub fn name(&self, node: NodeId) -> String {
+        let machine = self.numbered(node.machine).0;
+        if let Some((name, at)) = self.service_machines().find(|(_, at)| at.contains(&machine)) {
+            let number = u32::from(machine - at.start + 1);
+            return Target::Service(name.into(), (at.len() > 1).then_some(number)).to_string();
+        }
+        match self.role_of(node) {
+            Some((Role::Store, _)) if self.stores == 1 => Role::Store.name().to_string(),
+            Some((Role::Broker, _)) if self.brokers == 1 => Role::Broker.name().to_string(),
+            Some((role, _)) if role.is_single() => role.name().to_string(),
+            Some((role, number)) => format!("{role}-{number}"),
+            None => node.to_string(),
+        }
+    }
+
+    /// Returns the machines of a role, each once.
+    pub fn machines_of(&self, role: Role) -> Vec<MachineId> {
+        let mut machines: Vec<_> = self.nodes(role).iter().map(|node| node.machine).collect();
+        machines.dedup();
+        machines
+    }
+
+    /// Returns the process that a machine's init system starts.
+    pub const fn service(machine: MachineId) -> NodeId {
+        NodeId { machine, port: SERVICE_PORT }
+    }
+
+    /// Returns all machines except `machine`.
+    pub fn other_machines(&self, machine: MachineId) -> Vec<MachineId> {
+        self.used_machines().filter(|other| *other != machine).collect()
+    }
+
+    /// Returns all processes of a role, ordered by number.
+    pub fn nodes(&self, role: Role) -> Vec<NodeId> {
+        self.iter_nodes(role).collect()
+    }
+
+    /// Iterates over the processes of a role, ordered by number.
+    pub fn iter_nodes(&self, role: Role) -> impl Iterator<Item = NodeId> + Clone + use<> {
+        let (first, members, per_machine) = self.members(role);
+        let guest = self.guest.clone();
+        (0..members).map(move |at| placed(guest.as_deref(), nth_node(first, at, per_machine)))
+    }
+
+    pub fn single(&self, role: Role) -> NodeId {
+        self.node(role, 1).expect("there is one of each service")
+    }
+}
+
+/// Returns the address of a process that has the address `own` unless its service is shared.
+fn placed(guest: Option<&Guest>, own: NodeId) -> NodeId {
+    let Some(Guest { port, hosts }) = guest else { return own };
+    let host = hosts.iter().find(|(machine, _)| *machine == own.machine);
+    host.map_or(own, |(_, machine)| NodeId { machine: *machine, port: *port })
+}
+
+/// Returns the process `number` positions after `first`, with `per_machine` processes on each
+/// machine.
+const fn nth_node(first: NodeId, number: u16, per_machine: u16) -> NodeId {
+    NodeId::new(first.machine.0 + number / per_machine, first.port + number % per_machine)
+}

@@ -1,0 +1,108 @@
+//! Collects the violations and the checks of a run.
+
+use std::ops::Deref;
+
+use stormglass_api::topology::Topology;
+use stormglass_format::budget::Name;
+use stormglass_format::scenario::Guarantee;
+use stormglass_sim::time::Instant;
+
+use crate::checks::{CheckFacts, CheckKind, Skipped};
+use crate::expectations::Expectations;
+use crate::finding::{Finding, Subject, Violation, Witness};
+
+/// The first violation of each invariant, in the order of discovery.
+#[derive(Clone, Debug, Default)]
+pub struct Findings {
+    /// Whether a checksum of results differs. Only the whole tables show the violation.
+    pub needs_tables: bool,
+    violations: Vec<Violation>,
+    /// Set in a traced run.
+    pub expected: Option<Box<Expectations>>,
+    /// The checks that ran and the checks that were skipped. Filled at the end of the run.
+    pub checks: Vec<CheckFacts>,
+    /// Time of the last observation.
+    pub now: Instant,
+}
+
+impl Findings {
+    /// Advances the time to an observation and wraps it for the checkers.
+    #[inline]
+    pub fn begin_event(&mut self, witness: Witness) -> CheckedEvent<'_> {
+        self.now = witness.at;
+        CheckedEvent { witness, findings: self }
+    }
+    /// Records the violation unless its invariant is already broken.
+    #[cold]
+    pub fn raise(&mut self, violation: Violation) {
+        let same_invariant = |known: &Violation| known.invariant() == violation.invariant();
+        if !self.violations.iter().any(same_invariant) {
+            self.violations.push(violation);
+        }
+    }
+    /// Reports a violation at the current time, with the observations that explain it.
+    #[cold]
+    pub fn report(
+        &mut self,
+        subject: Subject,
+        finding: Finding,
+        events: impl IntoIterator<Item = Witness>,
+    ) {
+        let events = events.into_iter().collect();
+        self.raise(Violation { subject, finding, at: self.now, events });
+    }
+    /// Records that a check ran, or why it was skipped.
+    pub fn record_check(&mut self, check: CheckKind, result: Result<(), Skipped>) {
+        self.checks.push(CheckFacts::new(check, result));
+    }
+    /// Records the loss and duplicate checks, as skipped if the guarantee does not require them.
+    pub fn record_guarantee_checks(&mut self, guarantee: Guarantee) {
+        let unless = |weaker| match guarantee == weaker {
+            true => Err(Skipped::NotClaimed { guarantee: Name(guarantee.name().to_string()) }),
+            false => Ok(()),
+        };
+        self.record_check(CheckKind::NoLoss, unless(Guarantee::AtMostOnce));
+        self.record_check(CheckKind::NoDuplicate, unless(Guarantee::AtLeastOnce));
+    }
+    /// Records the order-independence check, if the topology is declared commutative.
+    pub fn record_order_check(&mut self, topology: &Topology, result: Result<(), Skipped>) {
+        if topology.is_commutative() || topology.has_commutative_outputs() {
+            self.record_check(CheckKind::AnyOrder, result);
+        }
+    }
+    pub fn violations(&self) -> &[Violation] {
+        &self.violations
+    }
+}
+
+/// The observation being checked, with access to the findings for reporting a violation.
+#[derive(Debug)]
+pub struct CheckedEvent<'a> {
+    witness: Witness,
+    pub findings: &'a mut Findings,
+}
+
+impl Deref for CheckedEvent<'_> {
+    type Target = Witness;
+    fn deref(&self) -> &Witness {
+        &self.witness
+    }
+}
+
+impl CheckedEvent<'_> {
+    /// Reports a violation that this observation reveals. `before` lists related earlier
+    /// observations.
+    #[cold]
+    pub fn report(
+        &mut self,
+        subject: Subject,
+        finding: Finding,
+        before: impl IntoIterator<Item = Witness>,
+    ) {
+        let mut events: Vec<Witness> = before.into_iter().collect();
+        if events.last() != Some(&self.witness) {
+            events.push(self.witness);
+        }
+        self.findings.report(subject, finding, events);
+    }
+}
