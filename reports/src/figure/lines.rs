@@ -124,12 +124,11 @@ fn panel(axis: &GridAxis, data: &PanelData, all_panels: &[PanelData]) -> Panel {
     let mut layers = Vec::new();
     for (number, series) in data.series.iter().enumerate() {
         let look = SeriesStyle::nth(number);
-        let band = series
-            .points
-            .iter()
-            .map(|(x, summary)| (*x, stats(summary).1, stats(summary).2))
-            .collect();
-        layers.push(Layer::Band { points: band, look });
+        let band = series.points.iter().map(|(x, summary)| {
+            let (_, low, high) = stats(summary);
+            (*x, low, high)
+        });
+        layers.push(Layer::Band { points: band.collect(), look });
     }
     for (number, series) in data.series.iter().enumerate() {
         let points = series.points.iter().map(|(x, summary)| (*x, stats(summary).0)).collect();

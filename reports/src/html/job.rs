@@ -317,7 +317,7 @@ impl<'a> RowTables<'a> {
             .flat_map(|writer| writer.trace.steps())
             .filter(|(_, step)| step.late.is_some() && step.feeds.is_some());
         let partial = BTreeSet::from_iter(
-            steps.map(|(_, step)| (topology.component_of(step.task).name.as_str(), step.input.0)),
+            steps.map(|(_, step)| (topology.component_of(step.task).name.as_str(), step.root())),
         );
         let rows = late.iter().take(MAX_LISTED).map(|late| {
             let fate = match late.dropped {

@@ -198,7 +198,7 @@ impl<'a> LifeWriter<'a> {
     /// Describes the occasion of a step. `index` is its place in the trace, if it has one.
     fn occasion(&self, step: &TaskStep, index: Option<usize>) -> String {
         let (topology, lineage) = (&self.trace.topology, &self.finder.lineage);
-        let record = topology.record_name(step.input.0);
+        let record = topology.record_name(step.root());
         match &step.kind {
             StepKind::Read => {
                 let same_spout = |at: &usize| {
@@ -207,7 +207,7 @@ impl<'a> LifeWriter<'a> {
                     })
                 };
                 let is_again =
-                    lineage.readings(step.input.0).filter(same_spout).any(|at| Some(at) < index);
+                    lineage.readings(step.root()).filter(same_spout).any(|at| Some(at) < index);
                 format!("reads {record}{}", if is_again { " again" } else { "" })
             }
             StepKind::Tuple { from, stream, values } => {

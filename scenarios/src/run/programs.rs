@@ -117,14 +117,13 @@ fn verify(
     outcome: &RunOutcome,
     extent: impl Fn(&Component) -> SecondRun,
 ) -> Result<(), Verdict> {
-    setup.topology.externals().filter(|_| !setup.record.trusts_children).try_for_each(|component| {
-        outcome.children.verify(component, extent(component)).map_err(|why| {
-            Verdict::CouldNotJudge(Unjudged::undecided(Why::NotRepeatable {
-                component: component.id,
-                why: UserText(why),
-            }))
-        })
-    })
+    for component in setup.topology.externals().filter(|_| !setup.record.trusts_children) {
+        if let Err(why) = outcome.children.verify(component, extent(component)) {
+            let why = Why::NotRepeatable { component: component.id, why: UserText(why) };
+            return Err(Verdict::CouldNotJudge(Unjudged::undecided(why)));
+        }
+    }
+    Ok(())
 }
 
 /// Adds the checks and warnings of programs to an outcome, and changes its verdict if they fail.
@@ -136,11 +135,8 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
         return;
     }
     for component in setup.topology.externals() {
-        let notes = outcome
-            .children
-            .defects(component)
-            .into_iter()
-            .chain(outcome.children.unacked(component));
+        let defects = outcome.children.defects(component);
+        let notes = defects.into_iter().chain(outcome.children.unacked(component));
         outcome.warnings.extend(
             notes.map(|note| Warning::Program { component: name(component), note: UserText(note) }),
         );
@@ -149,8 +145,8 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
         // The records only carry the tuples, and one record can carry several in turn.
         let records: u64 =
             spout.partitions.clone().map(|at| setup.log.partitions[usize::from(at)].len()).sum();
-        outcome.flow.records =
-            outcome.flow.records.saturating_sub(records) + outcome.children.taken(spout).0;
+        let (tuples, _) = outcome.children.taken(spout);
+        outcome.flow.records = outcome.flow.records.saturating_sub(records) + tuples;
         outcome.duplicates.outputs = 0;
     }
     let is_disturbed = setup.has_faults()
@@ -164,20 +160,22 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
 }
 
 fn is_stuck(outcome: &RunOutcome) -> bool {
-    outcome
-        .violations()
-        .first()
-        .is_some_and(|violation| violation.invariant() == Invariant::Progress)
+    outcome.violations().first().map(Violation::invariant) == Some(Invariant::Progress)
 }
 
+/// Judges a run without faults and rebalances, which has nothing to be compared with.
 fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
     if outcome.program_failure().is_some() {
         return Ok(());
     }
-    let is_odd =
+    let is_suspicious =
         outcome.verdict != Verdict::Holds || outcome.published.values().all(|rows| *rows == 0);
     verify(setup, outcome, |component| {
-        if is_odd && !component.inputs.is_empty() { SecondRun::Patient } else { SecondRun::Brief }
+        if is_suspicious && !component.inputs.is_empty() {
+            SecondRun::Patient
+        } else {
+            SecondRun::Brief
+        }
     })?;
     let mut bolts = setup.topology.externals().filter(|_| is_stuck(outcome));
     match bolts.find_map(|bolt| Some((bolt.id, UserText(outcome.children.unacked(bolt)?)))) {
@@ -188,19 +186,18 @@ fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
     }
 }
 
+fn violation(culprit: &Component, finding: Finding, at: Instant) -> Violation {
+    Violation { subject: Subject::Component(name(culprit)), finding, at, events: Vec::new() }
+}
+
+/// Judges a run with faults or rebalances by the same job without them.
 fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<(), Verdict> {
-    let Setup { scenario, topology, .. } = &*cluster.setup;
-    let (setup, at, checkers) = (&*cluster.setup, outcome.ended, &cluster.world.watcher().checkers);
-    let violation = |component: &Component, finding| Violation {
-        subject: Subject::Component(name(component)),
-        finding,
-        at,
-        events: Vec::new(),
-    };
+    let (setup, topology) = (&*cluster.setup, &cluster.setup.topology);
     let failure = outcome
         .program_failure()
         .map(|(component, error, output)| (component, error.clone(), output.clone()));
-    let is_complete = outcome.verdict == Verdict::Holds && checkers.is_complete();
+    let is_complete =
+        outcome.verdict == Verdict::Holds && cluster.world.watcher().checkers.is_complete();
     let check = outcome.checks.len();
     let why = if outcome.verdict == Verdict::Holds && !is_complete {
         Skipped::Unfinished
@@ -217,98 +214,97 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
     }
     if let Some((component, error, output)) = failure {
         verify(setup, outcome, |_| SecondRun::Whole)?;
-        let violations = vec![violation(
-            topology.component(component),
-            Finding::ProgramFailed { component, error, output },
-        )];
+        let finding = Finding::ProgramFailed { component, error, output };
+        let violations = vec![violation(topology.component(component), finding, outcome.ended)];
         return Err(Verdict::Broken { violations });
     }
     let first_fault = outcome.faults.iter().filter_map(|fault| fault.at).min();
     for spout in topology.spouts().filter(|spout| spout.is_external) {
-        let (tuples, at) = fault_free.children.taken(spout);
-        outcome.warnings.extend(
-            (Some(at) < first_fault).then(|| Warning::SpoutRanDry { spout: name(spout), tuples }),
-        );
+        let (tuples, last_taken) = fault_free.children.taken(spout);
+        if first_fault.is_some_and(|fault| last_taken < fault) {
+            outcome.warnings.push(Warning::SpoutRanDry { spout: name(spout), tuples });
+        }
     }
+    if !is_complete {
+        return Ok(());
+    }
+    let violations = compare_rows(cluster, &fault_free, outcome)?;
+    outcome.checks[check] = CheckFacts::new(CheckKind::SameRows, Ok(()));
+    if violations.is_empty() { Ok(()) } else { Err(Verdict::Broken { violations }) }
+}
+
+/// Compares the rows of each sink with those of the run without faults. Damage that the scenario
+/// tolerates is a warning. Damage that other delays alone cause leaves the run not judged.
+fn compare_rows(
+    cluster: &SimulatedCluster,
+    fault_free: &RunOutcome,
+    outcome: &mut RunOutcome,
+) -> Result<Vec<Violation>, Verdict> {
+    let setup = &*cluster.setup;
+    let Setup { scenario, topology, .. } = setup;
     let may_lose = (scenario.guarantee == Guarantee::AtMostOnce).then_some(RowDamage::Lost);
     let tolerated = &[&scenario.topology.storm.tolerate, may_lose.as_slice()].concat();
-    let (mut violations, mut control, mut all_repeated) = (Vec::new(), None, 0);
-    for (index, (found, expected)) in
-        cluster.rows().iter().zip(&fault_free.rows).enumerate().filter(|_| is_complete)
-    {
-        let (damage, sink) = (
-            Damage::between(expected, found),
-            topology.find(&found.sink).expect("rows belong to sinks"),
-        );
+    let (mut violations, mut other_delays, mut all_repeated) = (Vec::new(), None, 0);
+    for (index, (found, expected)) in cluster.rows().iter().zip(&fault_free.rows).enumerate() {
+        let damage = Damage::between(expected, found);
         if !damage.exceeds(&[]) {
             continue;
         }
+        let sink = topology.find(&found.sink).expect("rows belong to sinks");
         let emitter = topology.component(sink.inputs[0].from);
-        let causes = checkers.dataflow.upstream(sink).filter_map(|component| {
-            Some((
-                outcome.children.cause(
-                    &fault_free.children,
-                    component,
-                    damage.lost + damage.changed > 0,
-                )?,
-                component,
-            ))
-        });
-        let mut causes: Vec<_> = causes.collect();
-        causes.sort_by_key(|((rank, _), _)| *rank);
-        // A spout that begins again also rebuilds the memory that was lost with it.
-        causes.truncate(if damage.exceeds(&[RowDamage::Repeated]) { 1 } else { 2 });
-        let texts =
-            causes.iter().map(|((_, text), component)| format!("`{}` {text}", component.name));
-        let cause = texts.reduce(|first, second| format!("{first}; {second}")).map(UserText);
-        let culprit = causes.first().map(|(_, component)| *component);
+        let (culprit, cause) = find_cause(cluster, sink, &damage, outcome, fault_free).unzip();
         all_repeated += damage.repeated;
-        let is_broken = damage.exceeds(tolerated);
+        let is_tolerated = !damage.exceeds(tolerated);
         let Damage { lost, changed, repeated, example: [missing, extra] } = damage;
-        if !is_broken {
-            outcome.warnings.push(Warning::RowsTolerated {
-                sink: name(sink),
-                lost,
-                changed,
-                repeated,
-                cause,
-            });
+        if is_tolerated {
+            let sink = name(sink);
+            outcome.warnings.push(Warning::RowsTolerated { sink, lost, changed, repeated, cause });
             continue;
         }
-        if control.is_none() && !setup.record.trusts_children {
+        if other_delays.is_none() && !setup.record.trusts_children {
             verify(setup, outcome, |_| SecondRun::Whole)?;
-            control =
-                Some(run_without_faults(setup, Some(Fork { at: Instant::ZERO, n: 1 }), outcome));
+            let fork = Fork { at: Instant::ZERO, n: 1 };
+            other_delays = Some(run_without_faults(setup, Some(fork), outcome));
         }
-        if let Some(control) = &control
-            && control.verdict == Verdict::Holds
-            && Damage::between(expected, &control.rows[index]).exceeds(tolerated)
+        if let Some(other) = &other_delays
+            && other.verdict == Verdict::Holds
+            && Damage::between(expected, &other.rows[index]).exceeds(tolerated)
         {
-            let owner =
-                if scenario.topology.components.contains_key(&*sink.name) { sink } else { emitter };
-            let why = Why::TimingDecides {
-                sink: name(sink),
-                key: Name(format!("topology.components.{}.key", owner.name)),
-            };
+            let is_declared = scenario.topology.components.contains_key(&*sink.name);
+            let owner = if is_declared { sink } else { emitter };
+            let key = Name(format!("topology.components.{}.key", owner.name));
+            let why = Why::TimingDecides { sink: name(sink), key };
             outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
             continue;
         }
-        violations.push(violation(
-            culprit.unwrap_or(emitter),
-            Finding::RowsDamaged {
-                sink: name(sink),
-                lost,
-                changed,
-                repeated,
-                missing,
-                extra,
-                cause,
-            },
-        ));
+        let sink = name(sink);
+        let finding = Finding::RowsDamaged { sink, lost, changed, repeated, missing, extra, cause };
+        violations.push(violation(culprit.unwrap_or(emitter), finding, outcome.ended));
     }
-    if is_complete {
-        outcome.duplicates.outputs = outcome.duplicates.outputs.max(all_repeated);
-        outcome.checks[check] = CheckFacts::new(CheckKind::SameRows, Ok(()));
+    outcome.duplicates.outputs = outcome.duplicates.outputs.max(all_repeated);
+    Ok(violations)
+}
+
+/// Returns the program that has most likely damaged the rows of a sink, and how.
+fn find_cause<'a>(
+    cluster: &'a SimulatedCluster,
+    sink: &'a Component,
+    damage: &Damage,
+    outcome: &RunOutcome,
+    fault_free: &RunOutcome,
+) -> Option<(&'a Component, UserText)> {
+    let only_repeats = !damage.exceeds(&[RowDamage::Repeated]);
+    let mut causes = Vec::new();
+    for component in cluster.world.watcher().checkers.dataflow.upstream(sink) {
+        let cause = outcome.children.cause(&fault_free.children, component, !only_repeats);
+        causes.extend(
+            cause.map(|(rank, text)| (rank, component, format!("`{}` {text}", component.name))),
+        );
     }
-    if violations.is_empty() { Ok(()) } else { Err(Verdict::Broken { violations }) }
+    causes.sort_by_key(|(rank, ..)| *rank);
+    // A spout that begins again also rebuilds the memory that was lost with it.
+    causes.truncate(if only_repeats { 2 } else { 1 });
+    let &(_, culprit, _) = causes.first()?;
+    let texts = Vec::from_iter(causes.into_iter().map(|(.., text)| text));
+    Some((culprit, UserText(texts.join("; "))))
 }

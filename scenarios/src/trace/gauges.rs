@@ -82,22 +82,18 @@ impl GaugeSampler {
             return;
         }
         let mut components = self.totals.clone();
-        (1..=topology.tasks())
-            .map(TaskId)
-            .for_each(|task| components[index(task)].busy += busy(task));
+        for task in (1..=topology.tasks()).map(TaskId) {
+            components[index(task)].busy += busy(task);
+        }
+        let last_sent =
+            |task: TaskId| self.sent[usize::from(task.0)].map(|(_, watermark)| watermark);
         for worker in workers {
-            let sources = worker
-                .source_times()
-                .map(|(task, _)| (task, self.sent[usize::from(task.0)].map(|entry| entry.1), 0));
+            let sources = worker.source_times().map(|(task, _)| (task, last_sent(task), 0));
             for (task, watermark, bytes) in worker.bolt_gauges().chain(sources) {
                 let gauge = &mut components[index(task)];
                 gauge.state_bytes += bytes;
-                gauge.watermark = gauge
-                    .watermark
-                    .into_iter()
-                    .chain(watermark)
-                    .filter(|time| *time > BEGINNING)
-                    .min();
+                let times = gauge.watermark.into_iter().chain(watermark);
+                gauge.watermark = times.filter(|time| *time > BEGINNING).min();
             }
         }
         self.samples.push(GaugeSample { at: now, components });

@@ -156,9 +156,9 @@ impl<'a> Lineage<'a> {
                 TraceEvent::Step(step, parent) => all.add_step(index, step, *parent),
                 TraceEvent::Error(_) => all.children.entry(index - 1).or_default().push(index),
                 TraceEvent::Observed(observation) => {
-                    Concern::of(observation)
-                        .into_iter()
-                        .for_each(|concern| all.observed.entry(concern).or_default().push(index));
+                    if let Some(concern) = Concern::of(observation) {
+                        all.observed.entry(concern).or_default().push(index);
+                    }
                 }
             }
         }
@@ -167,20 +167,22 @@ impl<'a> Lineage<'a> {
 
     fn add_step(&mut self, index: usize, step: &'a TaskStep, parent: Option<usize>) {
         let component = self.component(step);
-        let read = (step.kind == StepKind::Read).then_some(step.input.0);
-        for root in step.held.iter().map(|held| held.0).chain(read) {
+        let read = (step.kind == StepKind::Read).then_some(step.root());
+        for root in step.held_roots().chain(read) {
             self.by_record.entry(root).or_default().push(index);
         }
         if step.is_held {
-            self.holding.entry((step.task, step.input.0)).or_default().push(index);
+            self.holding.entry((step.task, step.root())).or_default().push(index);
         }
         if !component.is_keyed() && step.changes_state() {
             self.by_task.entry(step.task).or_default().push(index, step);
         }
-        parent.into_iter().for_each(|parent| self.children.entry(parent).or_default().push(index));
-        step.key
-            .iter()
-            .for_each(|key| self.by_key.entry((component.id, key)).or_default().push(index, step));
+        if let Some(parent) = parent {
+            self.children.entry(parent).or_default().push(index);
+        }
+        if let Some(key) = &step.key {
+            self.by_key.entry((component.id, key)).or_default().push(index, step);
+        }
         if let (ComponentKind::Sink(_), StepKind::Tuple { from, stream, values }) =
             (&component.kind, &step.kind)
         {
@@ -236,36 +238,34 @@ impl<'a> Lineage<'a> {
             && self.trace.full_at.is_none()
             && self.trace.step(index).is_some_and(|step| {
                 let mut readers = self.trace.topology.subscribers(self.component(step).id);
-                readers.any(|(_, input)| step.emitted.iter().any(|tuple| tuple.0 == input.stream))
+                readers.any(|(_, input)| {
+                    step.emitted.iter().any(|(stream, _)| *stream == input.stream)
+                })
             })
     }
 
     /// Returns the records that were dropped for another reason than lateness.
     pub fn dropped(&self) -> BTreeMap<Root, DropReason> {
-        let (mut dropped, mut previous) = (BTreeMap::new(), None::<Root>);
+        let mut dropped = BTreeMap::new();
+        let mut previous = None::<Root>;
         for root in self.by_record.keys().copied() {
-            if let Some(previous) = previous
-                .replace(root)
-                .filter(|last| last.partition() == root.partition() && self.trace.full_at.is_none())
+            if let Some(previous) = previous.replace(root)
+                && previous.partition() == root.partition()
+                && self.trace.full_at.is_none()
             {
-                dropped.extend(
-                    (previous.0 + 1..root.0).map(|number| (Root(number), DropReason::Skipped)),
-                );
+                let between = (previous.0 + 1..root.0).map(Root);
+                dropped.extend(between.map(|skipped| (skipped, DropReason::Skipped)));
             }
-            if self
-                .readings(root)
-                .filter_map(|at| self.trace.step(at))
-                .all(|step| step.emitted.is_empty())
-            {
+            let mut readings = self.readings(root).filter_map(|at| self.trace.step(at));
+            if readings.all(|step| step.emitted.is_empty()) {
                 dropped.insert(root, DropReason::NothingEmitted);
             } else if self.readings(root).all(|at| self.is_cut_off(at)) {
                 dropped.insert(root, DropReason::CutOff);
             }
         }
         for entry in &self.trace.entries {
-            if let TraceEvent::Observed(Observation::Queue(QueueBrokerEvent::Died {
-                root, ..
-            })) = entry.event
+            if let TraceEvent::Observed(Observation::Queue(event)) = entry.event
+                && let QueueBrokerEvent::Died { root, .. } = event
             {
                 dropped.insert(root, DropReason::DeadLetter);
             }
@@ -276,9 +276,8 @@ impl<'a> Lineage<'a> {
     /// Whether readers have seen the output of a sink's step.
     pub fn became_visible(&self, index: usize) -> bool {
         use Observation::{Appended, Published, Upserted};
-        let (Some(step), mut entries) = (self.trace.step(index), BTreeSet::new()) else {
-            return false;
-        };
+        let Some(step) = self.trace.step(index) else { return false };
+        let mut entries = BTreeSet::new();
         self.add_output(index, step, &mut entries);
         entries.iter().any(|at| match self.trace.entries[*at].event {
             TraceEvent::Observed(
@@ -391,21 +390,18 @@ impl<'a> Lineage<'a> {
             let is_followed = |root| self.readings(root).any(|at| found.contains(&at));
             let is_own = |at: &&usize| {
                 self.trace.step(**at).is_none_or(|child| {
-                    step.held.iter().all(|held| held.0 != child.input.0)
-                        || is_followed(child.input.0)
+                    step.held_roots().all(|root| root != child.root()) || is_followed(child.root())
                 })
             };
             open.extend(listed(&self.children, &index).iter().filter(is_own));
             let Some(history) = self.history(index) else { continue };
             for later in history.results_of(self.trace, index) {
                 let results = listed(&self.children, &later);
-                let own = Vec::from_iter(
-                    results
-                        .iter()
-                        .take(MAX_RESULTS)
-                        .filter(|at| history.is_in(self.trace, index, later, **at)),
-                );
-                found.extend((results.is_empty() || !own.is_empty()).then_some(later));
+                let includes_tuple = |at: &&usize| history.is_in(self.trace, index, later, **at);
+                let own = Vec::from_iter(results.iter().take(MAX_RESULTS).filter(includes_tuple));
+                if results.is_empty() || !own.is_empty() {
+                    found.insert(later);
+                }
                 open.extend(own);
             }
         }
@@ -420,30 +416,24 @@ impl<'a> Lineage<'a> {
         let mut open = BinaryHeap::from_iter(results.iter().map(|at| (true, *at)));
         while let Some((is_result, start)) = open.pop() {
             let path = Vec::from_iter(self.path_to(start));
-            let origin = path
-                .last()
-                .and_then(|at| self.trace.step(*at))
-                .filter(|step| step.kind == StepKind::Read);
-            let is_known = origin.is_some_and(|step| records.contains(&step.input.0));
+            let first = path.last().and_then(|at| self.trace.step(*at));
+            let record = first.filter(|step| step.kind == StepKind::Read).map(TaskStep::root);
+            let is_known = record.is_some_and(|root| records.contains(&root));
             if !is_known && (records.len() >= max_records || found.len() >= MAX_VISITS) {
                 return (found, true);
             }
-            records.extend(origin.map(|step| step.input.0));
+            records.extend(record);
             let mut result = None;
             for index in path {
-                let mut stored =
-                    Vec::from_iter(self.held_before(index, start).filter(|at| !found.contains(at)));
+                let mut stored = self.held_before(index, start);
+                stored.retain(|at| !found.contains(at));
                 if found.insert(index)
                     && (is_result || index != start)
                     && let Some(history) = self.history(index)
                 {
                     // A replay can repeat each tuple.
-                    stored.extend(history.tuples_behind(
-                        self.trace,
-                        index,
-                        result,
-                        4 * max_records,
-                    ));
+                    let limit = 4 * max_records;
+                    stored.extend(history.tuples_behind(self.trace, index, result, limit));
                 }
                 open.extend(stored.into_iter().map(|at| (false, at)));
                 result = Some(index);
@@ -453,15 +443,16 @@ impl<'a> Lineage<'a> {
     }
 
     /// Returns the steps whose held tuples a step uses; only the anchor of `result`, if it has one.
-    fn held_before(&self, index: usize, result: usize) -> impl Iterator<Item = usize> {
-        let root = self.trace.step(result).map(|step| step.input.0);
-        self.trace.step(index).into_iter().flat_map(move |step| {
-            let is_anchored = step.held.iter().any(|held| Some(held.0) == root);
-            let held = step.held.iter().filter(move |held| !is_anchored || Some(held.0) == root);
-            held.filter_map(move |held| {
-                listed(&self.holding, &(step.task, held.0)).iter().copied().rfind(|at| *at < index)
-            })
-        })
+    fn held_before(&self, index: usize, result: usize) -> Vec<usize> {
+        let Some(step) = self.trace.step(index) else { return Vec::new() };
+        let mut roots = Vec::from_iter(step.held_roots());
+        if let Some(anchor) = self.trace.step(result).map(TaskStep::root)
+            && roots.contains(&anchor)
+        {
+            roots.retain(|root| *root == anchor);
+        }
+        let holding = roots.into_iter().map(|root| listed(&self.holding, &(step.task, root)));
+        holding.filter_map(|steps| steps.iter().copied().rfind(|at| *at < index)).collect()
     }
 
     /// Adds the steps for the other tuples that `steps` send to the keys among them.
@@ -476,21 +467,20 @@ impl<'a> Lineage<'a> {
     /// Returns the records that some of `steps` read.
     pub fn records_of(&self, steps: &BTreeSet<usize>) -> BTreeSet<Root> {
         let steps = steps.iter().filter_map(|at| self.trace.step(*at));
-        steps.filter(|step| step.kind == StepKind::Read).map(|step| step.input.0).collect()
+        steps.filter(|step| step.kind == StepKind::Read).map(TaskStep::root).collect()
     }
 
     /// Adds the observations about `records` and about the steps among `entries`: deliveries,
     /// acknowledgements, the checkpoints that cover them, and the fate of their outputs.
     pub fn add_observations(&self, records: &BTreeSet<Root>, entries: &mut BTreeSet<usize>) {
-        for (index, step) in
-            entries.clone().into_iter().filter_map(|at| Some((at, self.trace.step(at)?)))
-        {
+        for index in entries.clone() {
+            let Some(step) = self.trace.step(index) else { continue };
             let is_sink = matches!(self.component(step).kind, ComponentKind::Sink(_));
             if is_sink {
                 self.add_output(index, step, entries);
             }
             if step.kind == StepKind::Read {
-                self.add_offsets(step.input.0, index, entries);
+                self.add_offsets(step.root(), index, entries);
             }
             if is_sink || step.changes_state() {
                 self.add_saves(index, step, entries);
@@ -512,28 +502,21 @@ impl<'a> Lineage<'a> {
         entries: &mut BTreeSet<usize>,
     ) -> bool {
         let ends = || self.observations_after(Concern::Checkpoint(checkpoint), index);
-        entries.extend(ends().map(|end| end.0));
-        ends().any(|end| matches!(end.1, Observation::CheckpointCompleted { .. }))
+        entries.extend(ends().map(|(at, _)| at));
+        ends().any(|(_, end)| matches!(end, Observation::CheckpointCompleted { .. }))
     }
 
+    /// Adds the offsets past a record that are saved after a step, up to the first that lasts.
     fn add_offsets(&self, root: Root, index: usize, entries: &mut BTreeSet<usize>) {
-        let spout = self
-            .trace
-            .step(index)
-            .filter(|step| step.input.0 == root)
-            .map(|step| self.component(step).id);
-        let is_other = |component| spout.is_some_and(|own| own != component);
+        let reading = self.trace.step(index).filter(|step| step.root() == root);
+        let is_reader = |spout| reading.is_none_or(|step| self.component(step).id == spout);
         let is_past = |(_, observation): &(usize, Observation)| match *observation {
-            Observation::Position { task, .. }
-                if is_other(self.trace.topology.component_of(task).id) =>
-            {
-                false
+            Observation::Position { task, next, .. } => {
+                next > root && is_reader(self.trace.topology.component_of(task).id)
             }
-            Observation::Acking(AckingEvent::Kept { component, .. }) if is_other(component) => {
-                false
+            Observation::Acking(AckingEvent::Kept { component, next }) => {
+                next > root && is_reader(component)
             }
-            Observation::Position { next, .. }
-            | Observation::Acking(AckingEvent::Kept { next, .. }) => next > root,
             Observation::Input(
                 InputEvent::Truncated { start, .. }
                 | InputEvent::Trimmed { start, .. }
@@ -545,10 +528,9 @@ impl<'a> Lineage<'a> {
             self.observations_after(Concern::Offsets(root.partition()), index).filter(is_past)
         {
             entries.insert(at);
-            match observation {
-                Observation::Position { checkpoint, .. }
-                    if !self.add_checkpoint(checkpoint, at, entries) => {}
-                _ => break,
+            let Observation::Position { checkpoint, .. } = observation else { break };
+            if self.add_checkpoint(checkpoint, at, entries) {
+                break;
             }
         }
     }
@@ -579,9 +561,11 @@ impl<'a> Lineage<'a> {
         }
     }
 
+    /// Adds what became of the output of a sink's step: its write, its transaction and its row.
     fn add_output(&self, index: usize, step: &TaskStep, entries: &mut BTreeSet<usize>) {
         use Observation as O;
-        let (task, (root, child), mut is_open) = (step.task, step.input, true);
+        let TaskStep { task, input: (root, child), .. } = *step;
+        let mut is_open = true;
         for (at, observation) in self.observations_after(Concern::Output(task, root, child), index)
         {
             let O::Staged { generation, checkpoint, .. } = observation else {
@@ -598,12 +582,8 @@ impl<'a> Lineage<'a> {
         }
         if let Some(key) = &step.key {
             let events = self.observations_after(Concern::Key(fingerprint(key)), index);
-            entries.extend(
-                events
-                    .filter(|event| !matches!(event.1, O::RowKept { .. }))
-                    .take(MAX_KEY_EVENTS)
-                    .map(|event| event.0),
-            );
+            let changes = events.filter(|(_, event)| !matches!(event, O::RowKept { .. }));
+            entries.extend(changes.take(MAX_KEY_EVENTS).map(|(at, _)| at));
         }
     }
 }

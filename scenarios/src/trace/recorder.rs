@@ -129,7 +129,7 @@ impl TraceRecorder {
             return;
         }
         self.bytes += step_bytes(step);
-        self.roots.extend(step.held.iter().map(|(root, _)| *root).chain([step.input.0]));
+        self.roots.extend(step.held_roots().chain([step.root()]));
         for (_, values) in &step.emitted {
             let emissions = self.emitters.entry(self.tuple(step.task, step, values)).or_default();
             if emissions.generation != step.generation {
@@ -144,14 +144,14 @@ impl TraceRecorder {
     /// Identifies a tuple of `from`. A bolt that holds tuples can emit for any record.
     fn tuple(&self, from: TaskId, step: &TaskStep, values: &[Value]) -> (TaskId, Root, u64) {
         let root =
-            if self.trace.topology.component_of(from).manual_ack { Root(0) } else { step.input.0 };
+            if self.trace.topology.component_of(from).manual_ack { Root(0) } else { step.root() };
         (from, root, fingerprint(values))
     }
 
     /// Remembers the record of a tuple whose earlier steps are not kept, for a step in focus.
     fn remember(&mut self, step: &TaskStep, is_in_focus: bool) {
         let is_tuple = matches!(step.kind, StepKind::Tuple { .. });
-        self.trace.missed.extend((is_tuple && is_in_focus).then_some(step.input.0));
+        self.trace.missed.extend((is_tuple && is_in_focus).then_some(step.root()));
         let component = self.trace.topology.component_of(step.task);
         let Some(key) = step.key.as_deref().filter(|_| component.is_keyed()).map(fingerprint)
         else {
@@ -168,7 +168,7 @@ impl TraceRecorder {
             let last_timer = step.feeds.as_ref().map_or(i64::MAX, |times| *times.end());
             let records = self.recent.entry(place(last_timer)).or_default();
             records.drain(..records.len().saturating_sub(RECENT_RECORDS - 1));
-            records.push(step.input.0);
+            records.push(step.root());
         }
     }
 
@@ -182,7 +182,7 @@ impl TraceRecorder {
         // The first value of a tuple can be the kind of a change.
         let is_wanted = |values: &[Value]| focus.values.contains(&fingerprint(values));
         let is_named = has_parent_in_focus
-            || step.kind == StepKind::Read && focus.records.contains(&step.input.0)
+            || step.kind == StepKind::Read && focus.records.contains(&step.root())
             || focus.has_key_of(topology, step)
             || values.any(|values| is_wanted(values) || values.get(1..).is_some_and(is_wanted));
         let Some(key) = step.key.clone().map(|key| (topology.component_of(step.task).id, key))

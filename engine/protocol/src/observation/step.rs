@@ -86,6 +86,16 @@ pub enum HeldUse {
 }
 
 impl TaskStep {
+    /// The record from which the input of the step stems.
+    pub const fn root(&self) -> Root {
+        self.input.0
+    }
+
+    /// The records of the held tuples that the step uses.
+    pub fn held_roots(&self) -> impl Iterator<Item = Root> {
+        self.held.iter().map(|(root, _)| *root)
+    }
+
     /// Creates a step without state and effects.
     pub fn new(task: TaskId, generation: Generation, input: (Root, Child), kind: StepKind) -> Self {
         let (key, before, after, emitted, feeds, late, looked_up, held) = Default::default();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use stormglass_api::ids::{Partition, Root};
+use stormglass_api::topology::Component;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::trace::key_text;
@@ -83,6 +84,15 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
     Ok(result)
 }
 
+/// Returns the spout with this name, or else that of the SQL table with this topic.
+fn reader_of<'a>(setup: &'a Setup, name: &str) -> Option<&'a Component> {
+    let spout = |name: &str| setup.topology.spouts().find(|spout| spout.name == name);
+    spout(name).or_else(|| {
+        let mut tables = setup.scenario.origin.script()?.script().sources();
+        spout(&tables.find(|table| table.option("topic") == Some(name))?.name)
+    })
+}
+
 /// Parses `TOPIC:PARTITION:OFFSET`, or a record as reports name it: `orders/p0@17`. The topic can
 /// be left out if there is only one, and a spout's name stands for its topic.
 fn parse_record(setup: &Setup, text: &str) -> Result<Root, Diagnostic> {
@@ -102,19 +112,10 @@ fn parse_record(setup: &Setup, text: &str) -> Result<Root, Diagnostic> {
             format!("write TOPIC:PARTITION:OFFSET, such as {example}"),
         ));
     };
-    let mut tables =
-        setup.scenario.origin.script().into_iter().flat_map(|origin| origin.script().sources());
-    let table = tables
-        .find(|table| table.option("topic") == Some(topic))
-        .map_or(topic, |table| &table.name);
-    let spout = [topic, table]
-        .into_iter()
-        .find_map(|name| topology.spouts().find(|spout| spout.name == name));
-    let own = Vec::from_iter(all.filter(|partition| {
-        spout.map_or(topology.topic_of(*partition).0 == topic, |spout| {
-            spout.partitions.contains(&partition.0)
-        })
-    }));
+    let own = match reader_of(setup, topic) {
+        Some(spout) => Vec::from_iter(all.filter(|at| spout.partitions.contains(&at.0))),
+        None => Vec::from_iter(all.filter(|at| topology.topic_of(*at).0 == topic)),
+    };
     match own.get(number) {
         Some(partition) => Ok(Root::new(*partition, offset)),
         None if own.is_empty() => {

@@ -53,8 +53,8 @@ pub(crate) fn paired(table: &TableDifference) -> Vec<[Option<&Vec<Value>>; 2]> {
         let equal = |at: &usize| Vec::from_iter(row.iter().zip(surplus[*at]).map(|(a, b)| a == b));
         let score = |at: &usize| (equal(at).into_iter().filter(|is| *is).count(), equal(at));
         let best = (0..surplus.len().min(MAX_CANDIDATES)).rev().max_by_key(score);
-        let best = best
-            .filter(|at| score(at).0 > 0 || (table.missing.len(), table.surplus.len()) == (1, 1));
+        let is_only_pair = table.missing.len() == 1 && table.surplus.len() == 1;
+        let best = best.filter(|at| is_only_pair || equal(at).contains(&true));
         pairs.push([Some(row), best.and_then(|at| surplus.remove(at))]);
     }
     pairs.extend(surplus.into_iter().map(|row| [None, Some(row)]));
@@ -71,14 +71,10 @@ impl LifeWriter<'_> {
         if let Some(divergence) = &self.trace.divergence {
             all.extend(self.divergence(divergence));
         } else if let Some(sink) = sinks.first() {
-            let mut first = bolts.first().map_or_else(
-                || Difference { pairs: Vec::new(), ..self.table(sink) },
-                |bolt| self.table(bolt),
-            );
-            first.sentence = self.first_wrong(bolts.first().unwrap_or(sink));
-            if bolts.first().is_some_and(|bolt| {
-                (&bolt.missing, &bolt.surplus) == (&sink.missing, &sink.surplus)
-            }) {
+            let wrong = bolts.first().unwrap_or(sink);
+            let mut first = Difference { sentence: self.first_wrong(wrong), ..self.table(wrong) };
+            // The rows of the sink are shown already.
+            if (&wrong.missing, &wrong.surplus) == (&sink.missing, &sink.surplus) {
                 first.pairs.clear();
             }
             all.push(first);
@@ -86,35 +82,37 @@ impl LifeWriter<'_> {
         all
     }
 
-    /// Names the components that can have made a table wrong: its own, and those before it that
-    /// were not compared with a table.
-    fn first_wrong(&self, table: &TableDifference) -> String {
-        let (wrong, lineage) = (table.component, &self.finder.lineage);
+    /// Returns the bolts before a wrong table that were not compared with a table, last first.
+    fn uncompared_before(&self, table: &TableDifference) -> Vec<&str> {
+        let (topology, lineage) = (&self.trace.topology, &self.finder.lineage);
         // Of the inputs of a sink, only those count that have sent a wrong row.
-        let writes = table.surplus.iter().flat_map(|row| lineage.writes_of(wrong, row));
-        let senders = writes.filter_map(|at| self.trace.step(lineage.path_to(at).nth(1)?));
-        let senders = BTreeSet::from_iter(
-            senders.map(|sender| self.trace.topology.component_of(sender.task).id),
-        );
-        let topology = &self.trace.topology;
-        let (mut open, mut unknown) = (vec![wrong], Vec::new());
+        let writes = table.surplus.iter().flat_map(|row| lineage.writes_of(table.component, row));
+        let sent = writes.filter_map(|at| self.trace.step(lineage.path_to(at).nth(1)?));
+        let senders = BTreeSet::from_iter(sent.map(|step| topology.component_of(step.task).id));
+        let (mut open, mut found) = (vec![table.component], Vec::new());
         while let Some(id) = open.pop() {
-            for from in
-                topology.component(id).inputs.iter().map(|input| topology.component(input.from))
-            {
+            for input in &topology.component(id).inputs {
+                let from = topology.component(input.from);
+                let is_bolt = !from.inputs.is_empty();
                 let is_compared = self.trace.tables.iter().any(|table| table.component == from.id);
-                let is_sender = id != wrong || senders.is_empty() || senders.contains(&from.id);
-                if is_sender
-                    && !is_compared
-                    && !from.inputs.is_empty()
-                    && !unknown.contains(&from.name.as_str())
-                {
-                    unknown.push(&from.name);
+                let is_sender =
+                    id != table.component || senders.is_empty() || senders.contains(&from.id);
+                if is_bolt && is_sender && !is_compared && !found.contains(&from.name.as_str()) {
+                    found.push(&from.name);
                     open.push(from.id);
                 }
             }
         }
+        found
+    }
+
+    /// Names the components that can have made a table wrong: its own, and uncompared ones.
+    fn first_wrong(&self, table: &TableDifference) -> String {
+        let (wrong, unknown) = (table.component, self.uncompared_before(table));
         let (name, others) = (self.names.component(wrong), unknown.join(", "));
+        let has_no_origin = |row: &Vec<Value>| {
+            self.trace.full_at.is_none() && self.finder.of_wrong_row(wrong, row).events.is_empty()
+        };
         match (self.names.is_sink(wrong), unknown.len()) {
             (false, 0) => format!("{name} is the first component whose output differs."),
             (false, _) => format!(
@@ -122,11 +120,7 @@ impl LifeWriter<'_> {
                  before it: {others}."
             ),
             (true, _)
-                if table.surplus.is_empty()
-                    && table.missing.first().is_some_and(|row| {
-                        self.finder.of_wrong_row(wrong, row).events.is_empty()
-                    })
-                    && self.trace.full_at.is_none() =>
+                if table.surplus.is_empty() && table.missing.first().is_some_and(has_no_origin) =>
             {
                 "No source has emitted the values of the first missing row.".to_string()
             }
@@ -140,14 +134,12 @@ impl LifeWriter<'_> {
     fn columns(&self, component: ComponentId, row: &[Value]) -> Vec<String> {
         let name = self.names.component(component);
         // The inputs of a sink can have different fields.
-        let rows = self.outcome.rows.iter().filter(|rows| rows.sink == name);
-        let own = rows
-            .clone()
-            .flat_map(|sink| &sink.changes)
-            .find(|change| *change.row.values == *row)
-            .map(|change| &*change.row.fields);
-        let sink =
-            own.or_else(|| rows.map(|row| &*row.fields).find(|fields| fields.len() == row.len()));
+        let mut tables = self.outcome.rows.iter().filter(|rows| rows.sink == name);
+        let mut published = tables.clone().flat_map(|rows| &rows.changes).map(|change| &change.row);
+        let sink = match published.find(|other| *other.values == *row) {
+            Some(same) => Some(&*same.fields),
+            None => tables.find(|rows| rows.fields.len() == row.len()).map(|rows| &*rows.fields),
+        };
         let label = |at: usize| match sink {
             Some(fields) => Some(fields[at].name.as_str()),
             None => Some(self.trace.topology.whole_input()?.label(name, at + 1, &Value::Null)?.0),
@@ -157,11 +149,8 @@ impl LifeWriter<'_> {
 
     fn table(&self, table: &TableDifference) -> Difference {
         let row = |row: &Vec<Value>| {
-            let cells = self
-                .columns(table.component, row)
-                .into_iter()
-                .zip(row)
-                .filter(|column| column.0 != HIDDEN_FIELD);
+            let cells = self.columns(table.component, row).into_iter().zip(row);
+            let cells = cells.filter(|(name, _)| name != HIDDEN_FIELD);
             let cell = |(name, value): (String, _)| {
                 format!("{name}{}{}", if name.is_empty() { "" } else { "=" }, self.value(value))
             };
@@ -186,14 +175,16 @@ impl LifeWriter<'_> {
         Difference { component, sentence, pairs: pairs.collect() }
     }
 
+    /// Describes the cells in which two states differ, once for each state.
     fn states(&self, step: &TaskStep, states: [&[Value]; 2]) -> [String; 2] {
-        let cells = states.map(|state| self.cells(step, state));
-        let differing = Vec::from_iter((0..cells[0].len()).filter(|at| {
-            let [one, other] = states.map(|state| state.get(*at).unwrap_or(&Value::Null));
+        let differs = |at: usize| {
+            let [one, other] = states.map(|state| state.get(at).unwrap_or(&Value::Null));
             one != other
-        }));
-        cells.map(|cells| {
-            Vec::from_iter(differing.iter().map(|at| format!("{}: {}", cells[*at].0, cells[*at].1)))
+        };
+        states.map(|state| {
+            let cells = self.cells(step, state).into_iter().enumerate();
+            let differing = cells.filter(|(at, _)| differs(*at));
+            Vec::from_iter(differing.map(|(_, (name, value))| format!("{name}: {value}")))
                 .join("; ")
         })
     }
@@ -231,31 +222,28 @@ impl LifeWriter<'_> {
                 format!("{when}, it leaves {} different:", state_of(step.key.as_deref())),
                 self.states(step, [&right.after, &step.after]),
             ),
-            (Some(_), _) => (
-                "It takes a step at another point of its input:".to_string(),
-                [expected?, step].map(|step| {
-                    format!(
-                        "{}, after {}",
-                        self.step(step, None),
-                        self.trace.topology.record_name(step.input.0)
-                    )
-                }),
-            ),
-            (None, _) => {
-                let previous = divergence
-                    .previous
-                    .filter(|_| found.is_none())
-                    .and_then(|at| Some(self.occasion(self.trace.step(at)?, Some(at))));
-                let text = previous
-                    .map_or("It takes another step than it should:".to_string(), |previous| {
-                        format!("It omits a step after it {previous}:")
-                    });
+            (Some(right), _) => {
+                let describe = |step: &TaskStep| {
+                    let record = self.trace.topology.record_name(step.root());
+                    format!("{}, after {record}", self.step(step, None))
+                };
                 (
-                    text,
-                    [expected, found].map(|step| {
-                        step.map_or("nothing".to_string(), |step| self.step(step, None))
-                    }),
+                    "It takes a step at another point of its input:".to_string(),
+                    [right, step].map(describe),
                 )
+            }
+            (None, _) => {
+                let previous = divergence.previous.and_then(|at| Some((at, self.trace.step(at)?)));
+                let text = match (previous, found) {
+                    (Some((at, previous)), None) => {
+                        format!("It omits a step after it {}:", self.occasion(previous, Some(at)))
+                    }
+                    _ => "It takes another step than it should:".to_string(),
+                };
+                let describe = |step: Option<&TaskStep>| {
+                    step.map_or("nothing".to_string(), |step| self.step(step, None))
+                };
+                (text, [expected, found].map(describe))
             }
         };
         Some(Difference {

@@ -540,6 +540,16 @@ impl AckingChecker {
         self.dataflow.readers(component, partition).map(committed).min().unwrap_or(0)
     }
 
+    /// Whether a record has had no effect on a component, or not all that are required.
+    fn lacks_effect(&self, component: ComponentId, root: Root) -> bool {
+        let effects = &self.effects[usize::from(component.0)];
+        let has_any = effects.applied.iter().any(|done| done.children(root).next().is_some());
+        let is_exempt =
+            || effects.exempt.0[usize::from(root.partition().0)].contains(root.offset());
+        let is_missing = |child| !effects.applied.iter().any(|done| done.contains(root, child));
+        !has_any && !is_exempt() || self.required.at_component(component, root).any(is_missing)
+    }
+
     /// Checks that the records before a newly committed offset have taken effect.
     fn on_offset_committed(
         &mut self,
@@ -558,19 +568,9 @@ impl AckingChecker {
             return;
         }
         for (component, from) in before {
-            let effects = &self.effects[usize::from(component.0)];
             let newly_committed = from..self.min_committed_offset(component, partition);
-            let missing =
-                newly_committed.map(|offset| Root::new(partition, offset)).find(|&root| {
-                    let has_no_effect =
-                        !effects.applied.iter().any(|done| done.children(root).next().is_some());
-                    let is_missing =
-                        |child| !effects.applied.iter().any(|done| done.contains(root, child));
-                    has_no_effect
-                        && !effects.exempt.0[usize::from(partition.0)].contains(root.offset())
-                        || self.required.at_component(component, root).any(is_missing)
-                });
-            if let Some(root) = missing {
+            let mut records = newly_committed.map(|offset| Root::new(partition, offset));
+            if let Some(root) = records.find(|root| self.lacks_effect(component, *root)) {
                 let subject = dataflow.subject_of(component);
                 event.report(subject, Finding::PassedEarly { root, component }, []);
             }

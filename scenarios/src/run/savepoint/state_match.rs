@@ -39,17 +39,12 @@ pub(crate) fn compare(
         let claimed = counterpart(new, saved).map_or(Vec::new(), state_names);
         for state in state_names(saved).into_iter().filter(|name| !claimed.contains(name)) {
             let reason = format!("the new job does not claim state `{state}`");
-            add(
-                saved,
-                state,
-                match ignores_unclaimed {
-                    true => (UpgradeEffect::Lost, reason),
-                    false => (
-                        UpgradeEffect::RefusedAtSubmission,
-                        reason + "; with `ignore-unclaimed-state` it is lost",
-                    ),
-                },
-            );
+            if ignores_unclaimed {
+                add(saved, state, (UpgradeEffect::Lost, reason));
+            } else {
+                let reason = reason + "; with `ignore-unclaimed-state` it is lost";
+                add(saved, state, (UpgradeEffect::RefusedAtSubmission, reason));
+            }
         }
     }
     // By component: a new spout whose records it has already processed in the old job.
@@ -69,17 +64,7 @@ pub(crate) fn compare(
             (UpgradeEffect::CountedTwice, reason + unless)
         });
         if is_spout {
-            let (effect, reason) = match saved {
-                Some(saved) if saved.has_partition_state != component.has_partition_state => {
-                    (UpgradeEffect::RefusedAtTaskStart, "only one version has state per partition")
-                }
-                Some(_) => (UpgradeEffect::Kept, ""),
-                None if was_read => {
-                    (UpgradeEffect::Replayed, "reads its topic again from the start")
-                }
-                None => (UpgradeEffect::New, "reads its topic from the start"),
-            };
-            add(component, OFFSETS, (effect, reason.to_string()));
+            add(component, OFFSETS, offsets_effect(saved, component, was_read));
         }
         if let (ComponentKind::Sink(_), Some(_), Some(twice)) = (&component.kind, saved, &twice) {
             add(component, "outputs", twice.clone());
@@ -91,12 +76,11 @@ pub(crate) fn compare(
                 add(component, cell.name, (UpgradeEffect::New, "starts empty".to_string()));
                 continue;
             };
-            let mismatch = Mapping::new(&[*cell], &[StateSchema::of(stored)]).err();
-            let refusal = mismatch
-                .map(|error| (UpgradeEffect::RefusedAtTaskStart, error.to_string()))
-                .or_else(|| {
-                    keyed_refusal(old, saved, new, component).filter(|_| cell.kind.is_keyed())
-                });
+            let refusal = match Mapping::new(&[*cell], &[StateSchema::of(stored)]) {
+                Err(error) => Some((UpgradeEffect::RefusedAtTaskStart, error.to_string())),
+                Ok(_) if cell.kind.is_keyed() => keyed_refusal(old, saved, new, component),
+                Ok(_) => None,
+            };
             let restored = match stored.version == cell.version {
                 true => (UpgradeEffect::Kept, String::new()),
                 false => (
@@ -169,4 +153,21 @@ fn state_names(component: &Component) -> Vec<&'static str> {
         .map(|cell| cell.name)
         .chain(component.inputs.is_empty().then_some(OFFSETS))
         .collect()
+}
+
+/// Returns the effect on the offsets of a spout. `was_read` is set if the old job read its topic.
+fn offsets_effect(
+    saved: Option<&Component>,
+    spout: &Component,
+    was_read: bool,
+) -> (UpgradeEffect, String) {
+    let (effect, reason) = match saved {
+        Some(saved) if saved.has_partition_state != spout.has_partition_state => {
+            (UpgradeEffect::RefusedAtTaskStart, "only one version has state per partition")
+        }
+        Some(_) => (UpgradeEffect::Kept, ""),
+        None if was_read => (UpgradeEffect::Replayed, "reads its topic again from the start"),
+        None => (UpgradeEffect::New, "reads its topic from the start"),
+    };
+    (effect, reason.to_string())
 }

@@ -1,5 +1,6 @@
 //! Describes any job by `topology.vertices`, so that it can run for any time at any scale.
 
+use std::collections::btree_map::Entry;
 use stormglass_api::ids::ComponentId;
 use stormglass_api::topology::{Component, ComponentKind, Grouping};
 use stormglass_format::problem::Diagnostic;
@@ -43,27 +44,22 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
     let round = |value: f64| format!("{value:.3e}").parse().unwrap_or(value);
     for key in CLUSTER_KEYS.split(' ') {
         if let Some(value) = scenario.origin.document().and_then(|tree| tree.find(key)) {
-            let own = value
-                .entries()
-                .iter()
-                .filter(|entry| !["table-nodes", "writers"].contains(&entry.key.as_str()));
-            keys.set(
-                key,
-                if key == "cluster" {
-                    TreeNode::table(own.cloned().collect())
-                } else {
-                    value.clone()
-                },
-            );
+            let mut value = value.clone();
+            if key == "cluster" {
+                let entries = value.entries().iter();
+                let own = entries
+                    .filter(|entry| !["table-nodes", "writers"].contains(&entry.key.as_str()));
+                value = TreeNode::table(own.cloned().collect());
+            }
+            keys.set(key, value);
         }
     }
     keys.set("topology.name", topology.name());
     keys.set("topology.max-parallelism", u64::from(topology.max_parallelism()));
     let mut spouts: Vec<&Component> = topology.spouts().collect();
     spouts.sort_by_key(|spout| spout.name != "input");
-    for (number, Component { id, name, parallelism, partitions, .. }) in
-        spouts.into_iter().enumerate()
-    {
+    for (number, spout) in spouts.into_iter().enumerate() {
+        let Component { id, name, parallelism, partitions, .. } = spout;
         let topic = if number == 0 { keys.at("input") } else { keys.at("topics").child(name) };
         topic.set("rate", format!("{}/h", libm::round(rate(*id) * 3_600.0).max(1.0)));
         topic.set("partitions", partitions.len().min((*parallelism).into()) as u64);
@@ -79,59 +75,53 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
         };
         let mut sent = 0.0;
         for input in component.inputs.iter().filter(|input| !topology.is_watermark_input(input)) {
-            let exchange = match input.grouping {
-                Grouping::Fields(_)
-                | Grouping::PartialKey(_)
-                | Grouping::Range { .. }
-                | Grouping::Direct
-                | Grouping::Custom(_) => Exchange::Hash,
-                Grouping::All => Exchange::Broadcast,
-                Grouping::Global => Exchange::Global,
-                Grouping::Forward => Exchange::Forward,
-                _ => Exchange::Rebalance,
-            };
-            vertex.inputs.entry(topology.component(input.from).name.to_string()).or_insert_with(
-                || {
-                    sent += rate(input.from)
-                        * if exchange == Exchange::Broadcast { tasks.into() } else { 1.0 };
-                    exchange
-                },
-            );
+            let sender = topology.component(input.from).name.to_string();
+            if let Entry::Vacant(entry) = vertex.inputs.entry(sender) {
+                let exchange = *entry.insert(exchange_of(&input.grouping));
+                let copies = if exchange == Exchange::Broadcast { tasks.into() } else { 1.0 };
+                sent += rate(input.from) * copies;
+            }
         }
         if sent > 0.0 {
             vertex.intake = round(rate(id) / sent);
         }
         if vertex.inputs.values().any(|input| *input == Exchange::Hash) {
             let busiest = facts(id).by_task.iter().map(|task| task.executed).max().unwrap_or(0);
-            vertex.skew =
-                round((busiest * u64::from(tasks)) as f64 / facts(id).all.executed.max(1) as f64)
-                    .max(1.0);
+            let all = facts(id).all.executed.max(1);
+            vertex.skew = round((busiest * u64::from(tasks)) as f64 / all as f64).max(1.0);
         }
         match component.kind {
             ComponentKind::Sink(delivery) => vertex.sink = Some(delivery),
             ComponentKind::Bolt(_) => {
                 let sizes = completed.clone().map(|checkpoint| {
-                    checkpoint
-                        .parts
-                        .iter()
-                        .filter(|part| topology.component_of(part.task).id == id)
-                        .map(|part| part.bytes)
-                        .sum()
+                    let parts = checkpoint.parts.iter();
+                    let own = parts.filter(|part| topology.component_of(part.task).id == id);
+                    own.map(|part| part.bytes).sum()
                 });
                 vertex.state = Size(sizes.max().unwrap_or(0));
                 // At worst, each record changes another key.
                 let weight =
                     component.cells.iter().filter_map(|cell| cell.weight).max().map(u64::from);
-                vertex.changes = scenario
-                    .state
-                    .bytes_per_key
-                    .map(|bytes| bytes.0)
-                    .or(weight)
-                    .map(|bytes| Bandwidth((bytes as f64 * rate(id)) as u64));
+                let per_key = scenario.state.bytes_per_key.map(|size| size.0).or(weight);
+                vertex.changes = per_key.map(|bytes| Bandwidth((bytes as f64 * rate(id)) as u64));
             }
             ComponentKind::Spout(_) => {}
         }
         *keys.at("topology.vertices").child(&component.name) = vertex.write();
     }
     Scenario::from_tree(keys, &format!("the vertices of {}", scenario.origin.source()), &[])
+}
+
+fn exchange_of(grouping: &Grouping) -> Exchange {
+    match grouping {
+        Grouping::Fields(_)
+        | Grouping::PartialKey(_)
+        | Grouping::Range { .. }
+        | Grouping::Direct
+        | Grouping::Custom(_) => Exchange::Hash,
+        Grouping::All => Exchange::Broadcast,
+        Grouping::Global => Exchange::Global,
+        Grouping::Forward => Exchange::Forward,
+        _ => Exchange::Rebalance,
+    }
 }

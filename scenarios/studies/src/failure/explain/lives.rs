@@ -502,7 +502,7 @@ impl<'a> LifeFinder<'a> {
         if found.is_none() {
             // The step is missing, so go on to the last watermark that its record caused.
             let is_watermark = |other: &TaskStep| {
-                (other.generation, other.input.0) == (step.generation, step.input.0)
+                (other.generation, other.root()) == (step.generation, step.root())
                     && matches!(other.kind, K::Mark(_))
             };
             last = last.max(latest_steps(trace, usize::MAX, is_watermark).next().unwrap_or(0));
