@@ -102,9 +102,7 @@ pub(crate) struct RunObserver {
     /// Checks the values that aggregating sinks add, if there are such sinks.
     pub(crate) sums: Option<SumValidator>,
     pub(crate) children: ChildJournal,
-    /// Observers of the other jobs. Each receives the observations of the processes in its
-    /// layout.
-    pub(crate) submitted: Vec<(ClusterLayout, RunObserver)>,
+    pub(crate) submitted: Vec<SubmittedObserver>,
 }
 
 /// A fault that waits for its trigger.
@@ -152,6 +150,13 @@ pub(crate) struct FiredFault {
     pub(crate) context: TriggerContext,
     /// Number of that observation, from 1; 0 for a timed fault.
     pub(crate) observation: u64,
+}
+
+/// The observer of another job. It receives the observations of the processes in `layout`.
+#[derive(Clone, Debug)]
+pub(crate) struct SubmittedObserver {
+    pub(crate) layout: ClusterLayout,
+    pub(crate) observer: RunObserver,
 }
 
 impl RunObserver {
@@ -280,7 +285,7 @@ impl RunObserver {
         self.submitted
             .iter_mut()
             .find(|(places, _)| places.contains(node))
-            .map(|(_, observer)| observer)
+            .map(|other| &mut other.observer)
     }
 
     /// Returns the current phase of each protocol.

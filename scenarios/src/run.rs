@@ -322,7 +322,7 @@ impl Run {
 
     fn is_over(&self) -> bool {
         let observer = self.observer();
-        let mut all = observer.submitted.iter().map(|(_, other)| other).chain([observer]);
+        let mut all = observer.submitted.iter().map(|other| &other.observer).chain([observer]);
         let fail_fast = self.first.cluster.setup.fail_fast;
         fail_fast && all.any(|observer| !observer.checkers.violations().is_empty())
             || self.is_input_broken()

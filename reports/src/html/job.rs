@@ -78,8 +78,8 @@ struct LivesJson {
 
 impl JobData {
     pub(super) fn new(report: &Report<'_>, tables: &RowTables<'_>) -> JobData {
-        let (topology, samples) =
-            (report.topology, report.outcome.trace.as_ref().map_or(&[][..], |trace| &trace.gauges));
+        let topology = report.topology;
+        let samples = report.outcome.trace.as_ref().map_or(&[][..], |trace| &trace.gauges);
         let mut edges = Vec::new();
         for (to, reader) in topology.in_order().enumerate() {
             for (from, writer) in topology.in_order().enumerate() {
@@ -107,18 +107,15 @@ impl JobData {
 fn edge_label(topology: &Topology, input: &Input) -> String {
     let from = topology.component(input.from);
     let stream = &from.streams[usize::from(input.stream.0)];
+    let oracle = topology.whole_input();
     let field = |at: &u16| {
-        let label = topology
-            .whole_input()
-            .and_then(|oracle| oracle.label(&from.name, (*at).into(), &Value::Null));
-        label.map_or(stream.fields.0[usize::from(*at)].as_str(), |label| label.0)
+        let label = oracle.and_then(|oracle| oracle.label(&from.name, (*at).into(), &Value::Null));
+        label.map_or(stream.fields.0[usize::from(*at)].as_str(), |(name, _)| name)
     };
-    let grouping = match Vec::from_iter(
-        input.key.iter().map(field).filter(|name| !["", HIDDEN_FIELD].contains(name)),
-    ) {
-        fields if fields.is_empty() => input.grouping.to_string(),
-        fields => format!("by {}", fields.join(", ")),
-    };
+    let mut key = Vec::from_iter(input.key.iter().map(field));
+    key.retain(|name| !name.is_empty() && *name != HIDDEN_FIELD);
+    let grouping =
+        if key.is_empty() { input.grouping.to_string() } else { format!("by {}", key.join(", ")) };
     if from.default_stream == Some(input.stream) {
         grouping
     } else {
@@ -193,9 +190,9 @@ impl<'a> RowTables<'a> {
     fn add_lives(&mut self, find: impl FnOnce(&LifeFinder<'_>) -> Lives) -> Option<u64> {
         let writer = self.writer?;
         let lives = find(&writer.finder);
-        let lines = lives.events.iter().map(|event| {
-            *self.known.entry(event.1).or_insert_with(|| {
-                self.json.lines.push(writer.line(*event));
+        let lines = lives.events.iter().map(|&(at, event)| {
+            *self.known.entry(event).or_insert_with(|| {
+                self.json.lines.push(writer.line((at, event)));
                 self.json.lines.len() - 1
             })
         });
@@ -224,21 +221,19 @@ impl<'a> RowTables<'a> {
 
     fn wrong_rows(&mut self, table: &TableDifference) -> Option<Section> {
         let name = self.report.topology.component(table.component).name.as_str();
-        let (sink, pairs, mut rows) = (
-            self.report.outcome.rows.iter().find(|rows| rows.sink == name)?,
-            paired(table),
-            Vec::new(),
-        );
+        let sink = self.report.outcome.rows.iter().find(|rows| rows.sink == name)?;
+        let (pairs, mut rows) = (paired(table), Vec::new());
         for [expected, actual] in pairs.iter().take(MAX_LISTED) {
             let sides = [
                 (expected, actual, ["missing", "expected"], "green"),
                 (actual, expected, ["surplus", "actual"], "red"),
             ];
-            for (values, other, labels, class) in sides {
+            for (values, other, [alone, in_pair], class) in sides {
                 let Some(values) = values else { continue };
                 let differs = |at| other.is_some_and(|other| other.get(at) != values.get(at));
                 let mut row = TableRow::default();
-                row.cells.push(TableCell::new(labels[usize::from(other.is_some())], class));
+                row.cells
+                    .push(TableCell::new(if other.is_some() { in_pair } else { alone }, class));
                 row.cells.extend(values.iter().enumerate().map(|(at, value)| {
                     TableCell::new(cell_text(value), if differs(at) { "differs" } else { "" })
                 }));
@@ -247,40 +242,29 @@ impl<'a> RowTables<'a> {
             }
         }
         let note = format!("{}; click one for its records", listed(pairs.len(), MAX_LISTED, "row"));
-        let section = Section::new(
-            &format!("wrong-{}", table.component.0),
-            &format!("Wrong rows of {name}"),
-            &note,
-        );
-        Some(
-            section.with_rows(
-                &Vec::from_iter([("", Left)].into_iter().chain(field_columns(sink))),
-                rows,
-            ),
-        )
+        let (id, title) = (format!("wrong-{}", table.component.0), format!("Wrong rows of {name}"));
+        let columns = Vec::from_iter([("", Left)].into_iter().chain(field_columns(sink)));
+        Some(Section::new(&id, &title, &note).with_rows(&columns, rows))
     }
 
     fn sink(&mut self, number: usize, sink: &SinkRows) -> Section {
-        let (changes, own) =
-            (&sink.changes[sink.inherited..], self.report.topology.find(&sink.sink));
+        let changes = &sink.changes[sink.inherited..];
+        // The sinks of other jobs are not in this topology, and have no lives.
+        let own = self.report.topology.find(&sink.sink);
         let has_kinds = changes.iter().any(|change| change.kind != RowKind::Insert);
-        let rows =
-            Vec::from_iter(changes.iter().take(MAX_SINK_ROWS).enumerate().map(|(at, change)| {
-                let values = sink
-                    .fields
-                    .iter()
-                    .map(|field| change.row.get(&field.name).map(cell_text).unwrap_or_default());
-                let kind = has_kinds.then(|| change.kind.name().to_string());
-                let mut row = TableRow::from_iter(
-                    [words::instant(change.at)].into_iter().chain(kind).chain(values),
-                );
-                if let Some(own) = own.filter(|_| at < TRACED_ROWS) {
-                    let copy =
-                        changes[..at].iter().filter(|earlier| earlier.row == change.row).count();
-                    self.link(&mut row, |finder| finder.of_change(own.id, change, copy));
-                }
-                row
-            }));
+        let mut rows = Vec::new();
+        for (at, change) in changes.iter().take(MAX_SINK_ROWS).enumerate() {
+            let mut cells = vec![words::instant(change.at)];
+            cells.extend(has_kinds.then(|| change.kind.name().to_string()));
+            let values = sink.fields.iter().map(|field| change.row.get(&field.name));
+            cells.extend(values.map(|value| value.map(cell_text).unwrap_or_default()));
+            let mut row = TableRow::from_iter(cells);
+            if let Some(own) = own.filter(|_| at < TRACED_ROWS) {
+                let copy = changes[..at].iter().filter(|earlier| earlier.row == change.row).count();
+                self.link(&mut row, |finder| finder.of_change(own.id, change, copy));
+            }
+            rows.push(row);
+        }
         let mut note =
             listed(changes.len(), MAX_SINK_ROWS, if has_kinds { "change" } else { "row" });
         if own.is_some() && self.writer.is_some() {
@@ -300,10 +284,8 @@ impl<'a> RowTables<'a> {
     }
 
     fn record_row(&mut self, root: Root, cells: impl IntoIterator<Item = String>) -> TableRow {
-        let (name, text) = (
-            self.report.topology.record_name(root),
-            self.writer.map(|writer| writer.record_text(root)),
-        );
+        let name = self.report.topology.record_name(root);
+        let text = self.writer.map(|writer| writer.record_text(root));
         let mut row = TableRow::from_iter([name].into_iter().chain(cells).chain(text));
         self.link(&mut row, |finder| finder.of_records([root].into()));
         row
@@ -327,15 +309,8 @@ impl<'a> RowTables<'a> {
                 true => "dropped",
                 false => "processed",
             };
-            self.record_row(
-                late.root,
-                [
-                    late.component.clone(),
-                    fate.to_string(),
-                    event_time(late.time),
-                    event_time(late.watermark),
-                ],
-            )
+            let [time, watermark] = [late.time, late.watermark].map(event_time);
+            self.record_row(late.root, [late.component.clone(), fate.to_string(), time, watermark])
         });
         let columns =
             ["record", "component", "treatment", "time, or end of window", "watermark", "text"]

@@ -230,7 +230,7 @@ pub(super) fn of_upstream(upstream: &Upstream) -> Vec<Warning> {
     if partitions.is_some_and(|count| count != upstream.topic.partitions) {
         warnings.push(warning(format!("services.{}.partitions", service.name), true));
     }
-    if service.kind == KafkaSettings::KIND && sets_rewrite_after(scenario) {
+    if kafka.is_some() && sets_rewrite_after(scenario) {
         warnings.push(warning("sink.rewrite-after".to_string(), true));
     }
     warnings

@@ -18,7 +18,7 @@ use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 
 use super::failover::{
-    FailoverStudy, MAX_LOAD, NoRecovery, Outages, SteadyState, TriedSettings, bottleneck, span,
+    FailoverStudy, MAX_LOAD, NoRecovery, Outages, SteadyState, TriedSettings, peak_load, span,
     with_fault,
 };
 use super::sweep::useful_work::FormulaParameters;
@@ -68,7 +68,7 @@ pub enum Lever {
     Restarts,
     Incremental,
     LocalRecovery,
-    /// A timeout of the longest pause and two heartbeats, of which one may be lost.
+    /// Faster failure detection. The timeout still allows the longest pause and one lost heartbeat.
     Heartbeats,
     Unaligned,
     /// Tasks and workers grow by a factor, and a spare worker is added or not.
@@ -104,16 +104,19 @@ impl TriedSettings {
         self.scenario.checkpoint.interval.as_secs_f64()
     }
 
-    /// Returns the worst recovery time, the latency, and the duration of a checkpoint. Unknown ones
-    /// are infinite.
-    pub fn times(&self) -> [f64; 3] {
-        let steady =
-            |time: fn(&SteadyState) -> f64| self.steady.as_ref().map_or(f64::INFINITY, time);
-        [
-            self.worst.map_or(f64::INFINITY, |worst| worst.recovery),
-            steady(|steady| steady.latency),
-            steady(|steady| steady.checkpoint),
-        ]
+    /// Infinite if it is unknown.
+    pub fn worst_recovery(&self) -> f64 {
+        self.worst.map_or(f64::INFINITY, |worst| worst.recovery)
+    }
+
+    /// Infinite if it is unknown.
+    pub fn latency(&self) -> f64 {
+        self.steady.as_ref().map_or(f64::INFINITY, |steady| steady.latency)
+    }
+
+    /// Infinite if it is unknown.
+    pub fn checkpoint_time(&self) -> f64 {
+        self.steady.as_ref().map_or(f64::INFINITY, |steady| steady.checkpoint)
     }
 
     /// Returns the age that a transaction can reach before a restarted job commits it.
@@ -146,8 +149,7 @@ impl Goals {
     /// Returns the recovery time and the latency as multiples of their limits. Without a limit
     /// that is 0, and without a result it is infinite.
     pub fn ratios(&self, candidate: &TriedSettings) -> [f64; 2] {
-        let [recovery, latency, _] = candidate.times();
-        [(recovery, self.max_recovery), (latency, self.max_latency)]
+        [(candidate.worst_recovery(), self.max_recovery), (candidate.latency(), self.max_latency)]
             .map(|(time, limit)| time / limit.map_or(f64::MAX, Span::as_secs_f64))
     }
 
@@ -156,6 +158,7 @@ impl Goals {
         self.miss(candidate) <= 1.0
     }
 
+    /// Returns the larger of the two ratios: above 1, a goal is missed.
     fn miss(&self, candidate: &TriedSettings) -> f64 {
         self.ratios(candidate).into_iter().fold(0.0, f64::max)
     }
@@ -220,13 +223,10 @@ impl Lever {
                     Override::new("cluster.workers", u64::from(workers)),
                 ];
                 // A spare worker helps only if the failure is detected before a new one is there.
-                settings.extend(
-                    Lever::Heartbeats
-                        .settings(scenario, goals)
-                        .filter(|_| has_spare)
-                        .into_iter()
-                        .flatten(),
-                );
+                if has_spare {
+                    settings
+                        .extend(Lever::Heartbeats.settings(scenario, goals).unwrap_or_default());
+                }
                 for (name, flow) in scenario.vertex_flows().into_iter().filter(|_| factor > 1.0) {
                     let limit = topology.vertices[name].max_tasks.or(topology.max_parallelism);
                     let tasks =
@@ -277,10 +277,9 @@ impl Adviser<'_> {
     fn at_interval(&self, scenario: &Scenario, interval: f64) -> Result<TriedSettings, Diagnostic> {
         let mut settings = vec![Override::new("checkpoint.interval", span(interval))];
         let pause = span(interval / 2.0);
-        settings.extend(
-            (scenario.checkpoint.min_pause > pause)
-                .then(|| Override::new("checkpoint.min-pause", pause)),
-        );
+        if scenario.checkpoint.min_pause > pause {
+            settings.push(Override::new("checkpoint.min-pause", pause));
+        }
         self.probe(scenario.set_all(&settings)?)
     }
 
@@ -321,20 +320,27 @@ impl Adviser<'_> {
             if goals.are_met(&next) {
                 next = self.study.complete(next)?;
             }
-            let ([recovery, _, checkpoint], [slow, late]) = (next.times(), goals.ratios(&next));
+            let (recovery, [recovery_ratio, latency_ratio]) =
+                (next.worst_recovery(), goals.ratios(&next));
             // A second less saves at most the time to repeat it, and to wait for a commit.
-            let gain = 1.0 / (1.0 - bottleneck(scenario).1);
-            let needed = if slow > 1.0 { (recovery - recovery / slow) / gain } else { 0.0 };
-            limit = (interval - needed / 2.0).max(interval / 4.0);
+            let gain = 1.0 / (1.0 - peak_load(scenario));
+            let excess =
+                if recovery_ratio > 1.0 { recovery - recovery / recovery_ratio } else { 0.0 };
+            let shortening = excess / gain;
+            limit = (interval - shortening / 2.0).max(interval / 4.0);
+            let is_hopeless =
+                latency_ratio <= 1.0 && shortening > interval && interval * gain < recovery / 5.0;
             let is_last = goals.are_met(&next)
-                || next.worst.is_err_and(|why| why != NoRecovery::Broken)
-                || interval <= checkpoint
-                || late <= 1.0 && needed > interval && interval * gain < recovery / 5.0;
-            nearest = nearest
-                .filter(|nearest| {
-                    !goals.are_met(&next) && goals.miss(nearest) * 0.98 <= goals.miss(&next)
-                })
-                .or(Some(next));
+                || is_hopeless
+                || interval <= next.checkpoint_time()
+                || next.worst.is_err_and(|why| why != NoRecovery::Broken);
+            // A shorter interval must be at least 2 % nearer to the goals.
+            let keeps_nearest = nearest
+                .as_ref()
+                .is_some_and(|nearest| goals.miss(nearest) * 0.98 <= goals.miss(&next));
+            if goals.are_met(&next) || !keeps_nearest {
+                nearest = Some(next);
+            }
             if is_last {
                 break;
             }
@@ -344,20 +350,18 @@ impl Adviser<'_> {
 
     /// Returns the changes of machines that leave time to catch up, fewest machines first.
     fn clusters(&self, scenario: &Scenario) -> Result<Vec<(Lever, Scenario)>, Diagnostic> {
-        let levers = GROWTH
-            .iter()
-            .flat_map(|factor| [false, true].map(|spare| Lever::Machines(*factor, spare)));
-        let all = levers.filter_map(|lever| {
-            Some(
-                scenario
-                    .set_all(&lever.settings(scenario, &self.goals)?)
-                    .map(|changed| (lever, changed)),
-            )
-        });
-        let mut all = all.collect::<Result<Vec<_>, _>>()?;
-        all.retain(|(_, changed)| bottleneck(changed).1 <= MAX_LOAD);
+        let mut all = Vec::new();
+        for factor in GROWTH {
+            for has_spare in [false, true] {
+                let lever = Lever::Machines(factor, has_spare);
+                if let Some(settings) = lever.settings(scenario, &self.goals) {
+                    all.push((lever, scenario.set_all(&settings)?));
+                }
+            }
+        }
+        all.retain(|(_, changed)| peak_load(changed) <= MAX_LOAD);
         all.sort_by_key(|(_, changed)| changed.cluster.workers);
-        all.dedup_by(|a, b| a.1 == b.1);
+        all.dedup_by(|(_, a), (_, b)| a == b);
         Ok(all)
     }
 
@@ -369,12 +373,10 @@ impl Adviser<'_> {
         let (goals, mut tried) = (&self.goals, Vec::new());
         let today = self.study.complete(self.probe(scenario.clone())?)?;
         let mut start = scenario.clone();
-        if today.worst.is_err() && bottleneck(scenario).1 > MAX_LOAD {
+        if today.worst.is_err() && peak_load(scenario) > MAX_LOAD {
             // A job that barely keeps up would need hours after each failure.
-            let roomy = self
-                .clusters(scenario)?
-                .into_iter()
-                .find(|(_, changed)| bottleneck(changed).1 <= 0.8);
+            let roomy =
+                self.clusters(scenario)?.into_iter().find(|(_, changed)| peak_load(changed) <= 0.8);
             start = roomy.map_or(start, |(_, changed)| changed);
         }
         if today.steady.is_err() {
@@ -382,34 +384,7 @@ impl Adviser<'_> {
         }
         let reference =
             self.study.complete(self.at_interval(&start, self.longest_interval(&today))?)?;
-        let mut current = reference.clone();
-        for lever in [
-            Lever::Restarts,
-            Lever::Incremental,
-            Lever::LocalRecovery,
-            Lever::Heartbeats,
-            Lever::Unaligned,
-        ] {
-            let gives_up =
-                [current.worst.err(), today.worst.err()].contains(&Some(NoRecovery::GivesUp));
-            let has_fixed_delay = matches!(
-                scenario.restart_strategy,
-                Some(RestartStrategy::FixedDelay { .. } | RestartStrategy::FailureRate { .. })
-            );
-            let applies = lever != Lever::Restarts || gives_up || has_fixed_delay;
-            let Some(settings) = lever.settings(&current.scenario, goals).filter(|_| applies)
-            else {
-                continue;
-            };
-            let result = self.study.complete(self.probe(current.scenario.set_all(&settings)?)?)?;
-            let cluster = &current.scenario.cluster;
-            let is_hasty = cluster.heartbeat_timeout < goals.pause + cluster.heartbeat_interval;
-            let is_needed =
-                lever == Lever::Restarts && gives_up || lever == Lever::Heartbeats && is_hasty;
-            let is_kept = is_needed || self.helps(&current, &result);
-            current = if is_kept { result.clone() } else { current };
-            tried.push(TriedLever { lever, result, is_kept });
-        }
+        let current = self.try_levers(&today, reference.clone(), &mut tried)?;
         let longest = self.longest_interval(&current);
         let mut advised = match goals.are_met(&current) && current.interval() == longest {
             true => current.clone(),
@@ -418,8 +393,8 @@ impl Adviser<'_> {
         if !goals.are_met(&advised) {
             advised = self.add_machines(&advised, longest, &mut tried)?.unwrap_or(advised);
         }
-        if let Some(settings) =
-            Lever::Bandwidth.settings(&advised.scenario, goals).filter(|_| !goals.are_met(&advised))
+        if !goals.are_met(&advised)
+            && let Some(settings) = Lever::Bandwidth.settings(&advised.scenario, goals)
         {
             let result =
                 self.best_interval(&advised.scenario.set_all(&settings)?, advised.interval())?;
@@ -435,26 +410,60 @@ impl Adviser<'_> {
         })
     }
 
+    /// Tries each change that needs no machine in turn. Returns the settings with all that help.
+    fn try_levers(
+        &self,
+        today: &TriedSettings,
+        mut current: TriedSettings,
+        tried: &mut Vec<TriedLever>,
+    ) -> Result<TriedSettings, Diagnostic> {
+        let goals = &self.goals;
+        for lever in [
+            Lever::Restarts,
+            Lever::Incremental,
+            Lever::LocalRecovery,
+            Lever::Heartbeats,
+            Lever::Unaligned,
+        ] {
+            let gives_up =
+                [current.worst.err(), today.worst.err()].contains(&Some(NoRecovery::GivesUp));
+            let has_fixed_delay = matches!(
+                today.scenario.restart_strategy,
+                Some(RestartStrategy::FixedDelay { .. } | RestartStrategy::FailureRate { .. })
+            );
+            let applies = lever != Lever::Restarts || gives_up || has_fixed_delay;
+            let Some(settings) = lever.settings(&current.scenario, goals).filter(|_| applies)
+            else {
+                continue;
+            };
+            let result = self.study.complete(self.probe(current.scenario.set_all(&settings)?)?)?;
+            let cluster = &current.scenario.cluster;
+            let is_hasty = cluster.heartbeat_timeout < goals.pause + cluster.heartbeat_interval;
+            let is_needed =
+                lever == Lever::Restarts && gives_up || lever == Lever::Heartbeats && is_hasty;
+            let is_kept = is_needed || self.helps(&current, &result);
+            if is_kept {
+                current = result.clone();
+            }
+            tried.push(TriedLever { lever, result, is_kept });
+        }
+        Ok(current)
+    }
+
     /// Whether a change shortens one of the times by enough, and harms no goal. While a goal is
     /// missed, a smaller step towards it counts, too.
     fn helps(&self, before: &TriedSettings, after: &TriedSettings) -> bool {
         let times = |settings: &TriedSettings| {
-            let ([_, latency, checkpoint], mean) =
-                (settings.times(), |time: fn(Outages) -> f64| {
-                    settings.outages.map_or(f64::INFINITY, time)
-                });
+            let recovery = settings.outages.map_or(f64::INFINITY, |outages| outages.mean);
+            let downtime = settings.outages.map_or(f64::INFINITY, |outages| outages.resumed);
             // The duration of a checkpoint matters only as a share of the interval.
-            [
-                mean(|outages| outages.mean),
-                mean(|outages| outages.resumed),
-                latency + 1.0,
-                checkpoint + settings.interval() / 4.0,
-            ]
+            let checkpoint = settings.checkpoint_time() + settings.interval() / 4.0;
+            [recovery, downtime, settings.latency() + 1.0, checkpoint]
         };
-        let pairs = || times(before).into_iter().zip(times(after));
+        let (old @ [old_recovery, ..], new @ [new_recovery, ..]) = (times(before), times(after));
         let share = if self.goals.are_met(before) { WORTHWHILE } else { 0.95 };
-        pairs().any(|(old, new)| new < old * share)
-            && times(after)[0] * WORTHWHILE <= times(before)[0]
+        old.into_iter().zip(new).any(|(old, new)| new < old * share)
+            && new_recovery * WORTHWHILE <= old_recovery
             && self.goals.miss(after) <= self.goals.miss(before).max(1.0) * 1.02
     }
 
@@ -465,6 +474,7 @@ impl Adviser<'_> {
         longest: f64,
         tried: &mut Vec<TriedLever>,
     ) -> Result<Option<TriedSettings>, Diagnostic> {
+        // The last miss without a spare worker, and with one.
         let mut previous = [self.goals.miss(nearest), f64::INFINITY];
         let clusters = self.clusters(&nearest.scenario)?.into_iter();
         for (lever, scenario) in clusters.filter(|(lever, _)| *lever != Lever::Machines(1.0, false))
@@ -473,10 +483,8 @@ impl Adviser<'_> {
             let mut result = self.probe(scenario.clone())?;
             let miss = self.goals.miss(&result);
             if miss <= 1.2 {
-                result = self.best_interval(
-                    &scenario,
-                    if miss <= 1.0 { longest } else { nearest.interval() },
-                )?;
+                let start = if miss <= 1.0 { longest } else { nearest.interval() };
+                result = self.best_interval(&scenario, start)?;
             }
             let is_kept = self.goals.are_met(&result);
             tried.push(TriedLever { lever, result: result.clone(), is_kept });
@@ -517,10 +525,8 @@ impl Adviser<'_> {
         &self,
         Advice { today, advised, .. }: &Advice,
     ) -> Result<Vec<TriedSettings>, Diagnostic> {
-        let (from, to) = (
-            (advised.interval() / 4.0).min(today.interval()),
-            (advised.interval() * 3.0).max(today.interval()),
-        );
+        let from = (advised.interval() / 4.0).min(today.interval());
+        let to = (advised.interval() * 3.0).max(today.interval());
         let to = to.min(self.goals.transaction_timeout.as_secs_f64() * 0.9).max(from);
         let intervals = (0..5).map(|step| from * libm::pow(to / from, f64::from(step) / 4.0));
         let others =

@@ -4,6 +4,7 @@
 //! the age of the last checkpoint and of the last heartbeat, so the failure is tried at moments
 //! that are spread over both intervals. Times are in seconds.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -141,7 +142,12 @@ pub fn span(seconds: f64) -> Span {
 /// Returns the vertex with the busiest task, and the share of the time for which that has work.
 pub fn bottleneck(scenario: &Scenario) -> (&str, f64) {
     let loads = scenario.vertex_flows().into_iter().map(|(name, flow)| (name, flow.load));
-    loads.max_by(|a, b| a.1.total_cmp(&b.1)).unwrap_or_default()
+    loads.max_by(|(_, a), (_, b)| a.total_cmp(b)).unwrap_or_default()
+}
+
+/// Returns the share of the time for which the busiest task has work.
+pub fn peak_load(scenario: &Scenario) -> f64 {
+    bottleneck(scenario).1
 }
 
 /// Returns the settings with which generated words arrive in all topics for this time.
@@ -183,6 +189,52 @@ fn median(values: impl Iterator<Item = f64>) -> f64 {
     values[(values.len() - 1) / 2]
 }
 
+impl SteadyState {
+    /// Returns a generous estimate of the recovery time.
+    fn estimate_recovery(&self) -> f64 {
+        let Scenario { cluster, topology, .. } = &self.scenario;
+        let (flows, load) = (self.scenario.vertex_flows(), peak_load(&self.scenario));
+        let per_task = topology
+            .vertices
+            .iter()
+            .map(|(name, vertex)| vertex.state.0 / u64::from(flows[name.as_str()].tasks));
+        let largest = per_task.max().unwrap_or(0);
+        let restore =
+            cluster.restore_bandwidth.map_or(0.0, |speed| largest as f64 / speed.0 as f64);
+        let restart = cluster.heartbeat_timeout + cluster.restart_delay + cluster.init_time;
+        let downtime = restart.as_secs_f64() + restore.max(self.first_checkpoint);
+        let cycle = self.period + self.checkpoint;
+        1.3 * (downtime + load * cycle) / (1.0 - load) + 2.0 * cycle
+    }
+}
+
+impl Outages {
+    /// `latest` is the failure just before a checkpoint completes. It is no part of the means.
+    fn summarize(all: &[Outage], latest: Outage, load: f64) -> Outages {
+        let mean = |time: fn(&Outage) -> f64| all.iter().map(time).sum::<f64>() / MOMENTS as f64;
+        let median = median(all.iter().map(|outage| outage.recovery));
+        let lowest = |cost: &dyn Fn(&Outage) -> f64| {
+            let lower = |best, next: &Outage| if cost(next) < cost(&best) { *next } else { best };
+            all.iter().fold(latest, lower)
+        };
+        // The oldest checkpoint can coincide with the slowest detection.
+        let worst = lowest(&|outage| -outage.recovery);
+        let slowest = lowest(&|outage| -outage.scheduled);
+        let delay = slowest.scheduled - worst.scheduled;
+        Outages {
+            resumed: mean(|outage| outage.resumed),
+            mean: mean(|outage| outage.recovery),
+            typical: lowest(&|outage| (outage.recovery - median).abs()),
+            worst: Outage {
+                scheduled: slowest.scheduled,
+                resumed: worst.resumed + delay,
+                recovery: worst.recovery + delay / (1.0 - load),
+                ..worst
+            },
+        }
+    }
+}
+
 impl FailoverStudy<'_> {
     pub(super) fn setup(&self, scenario: &Scenario) -> Result<Setup, Diagnostic> {
         Setup::new(&Arc::new(scenario.clone()), self.registry, &catalog::file, 0)
@@ -194,9 +246,10 @@ impl FailoverStudy<'_> {
     /// If the scenario is invalid.
     pub fn probe(&self, scenario: Scenario) -> Result<TriedSettings, Diagnostic> {
         let steady = self.steady_state(&scenario)?;
-        let worst = steady
-            .as_ref()
-            .map_or_else(|why| Ok(Err(*why)), |steady| self.outage(steady, steady.latest_at))?;
+        let worst = match &steady {
+            Ok(steady) => self.outage(steady, steady.latest_at)?,
+            Err(why) => Err(*why),
+        };
         Ok(TriedSettings { scenario, steady, worst, outages: None })
     }
 
@@ -220,9 +273,8 @@ impl FailoverStudy<'_> {
 
     /// Runs the job without faults.
     fn steady_state(&self, scenario: &Scenario) -> Result<Measurement<SteadyState>, Diagnostic> {
-        let mut seconds = (6.0
-            * scenario.checkpoint.interval.max(scenario.checkpoint.min_pause).as_secs_f64())
-        .max(120.0);
+        let interval = scenario.checkpoint.interval.max(scenario.checkpoint.min_pause);
+        let mut seconds = (6.0 * interval.as_secs_f64()).max(120.0);
         for _ in 0..ATTEMPTS {
             let scenario = with_fault(scenario, seconds, None)?;
             let setup = self.setup(&scenario)?.recording(|record| record.history = true);
@@ -230,40 +282,37 @@ impl FailoverStudy<'_> {
                 |sink| matches!(sink.kind, ComponentKind::Sink(how) if how.is_transactional()),
             );
             let RunOutcome { recording, components, .. } = setup.run();
-            let completed = recording
-                .iter()
-                .flat_map(|recording| &recording.checkpoints)
-                .filter_map(|checkpoint| match checkpoint.end? {
-                    (at, CheckpointEnd::Completed { .. }) => {
-                        Some([checkpoint.triggered, at].map(Instant::as_secs_f64))
-                    }
-                    _ => None,
-                });
-            let mut completed: Vec<[f64; 2]> = completed.collect();
-            let Some(&[first_trigger, first_end]) = completed.first() else { break };
-            completed.retain(|[trigger, _]| *trigger < seconds);
+            let mut completed = Vec::new();
+            for checkpoint in recording.iter().flat_map(|recording| &recording.checkpoints) {
+                if let Some((end, CheckpointEnd::Completed { .. })) = checkpoint.end {
+                    completed.push(checkpoint.triggered.as_secs_f64()..end.as_secs_f64());
+                }
+            }
+            let Some(first) = completed.first().cloned() else { break };
+            completed.retain(|checkpoint| checkpoint.start < seconds);
             if completed.len() < 5 {
-                seconds = (2.0 * seconds).max(seconds + 5.0 * (first_end - first_trigger));
+                seconds = (2.0 * seconds).max(seconds + 5.0 * (first.end - first.start));
                 continue;
             }
             // The first checkpoint is a full one, and can delay the second.
-            let pairs = || completed[1..].windows(2);
-            let period = median(pairs().map(|two| two[1][0] - two[0][0]));
-            let commit = pairs().map(|two| two[1][1] - two[0][0]).fold(0.0, f64::max);
+            let later = &completed[1..];
+            let pairs = || later.iter().zip(&later[1..]);
+            let period = median(pairs().map(|(last, next)| next.start - last.start));
+            let commit = pairs().map(|(last, next)| next.end - last.start).fold(0.0, f64::max);
             // Outputs count as on time if those near them were as late without the failure.
             let next = (3..completed.len())
-                .find(|at| completed[at - 2][0] > first_end + 10.0)
+                .find(|at| completed[at - 2].start > first.end + 10.0)
                 .unwrap_or(completed.len() - 1);
-            let [trigger, end] = completed[next];
+            let Range { start: trigger, end } = completed[next];
             return Ok(Ok(SteadyState {
-                checkpoint: median(completed[1..].iter().map(|[trigger, end]| end - trigger)),
+                checkpoint: median(later.iter().map(|times| times.end - times.start)),
                 period,
                 latency: if is_transactional { commit } else { self.transit_time(&scenario)? },
                 is_transactional,
                 components,
                 scenario,
-                first_checkpoint: first_end - first_trigger,
-                settled_at: completed[next - 1][1],
+                first_checkpoint: first.end - first.start,
+                settled_at: completed[next - 1].end,
                 // Runs at another scale complete it a little earlier or later.
                 latest_at: end - (period / 25.0).max(((end - trigger) / 2.0).min(2.0)),
             }));
@@ -323,54 +372,17 @@ impl FailoverStudy<'_> {
             all.push(outage);
             Next::Continue
         })?;
-        Ok(all.into_iter().collect::<Measurement<Vec<Outage>>>().map(|all| {
-            let mean_of =
-                |value: fn(&Outage) -> f64| all.iter().map(value).sum::<f64>() / MOMENTS as f64;
-            let mean = mean_of(|outage| outage.recovery);
-            let median = median(all.iter().map(|outage| outage.recovery));
-            let lowest = |cost: &dyn Fn(&Outage) -> f64| {
-                all.iter().fold(
-                    latest,
-                    |best, outage| if cost(outage) < cost(&best) { *outage } else { best },
-                )
-            };
-            // The oldest checkpoint can coincide with the slowest detection.
-            let (worst, slowest) =
-                (lowest(&|outage| -outage.recovery), lowest(&|outage| -outage.scheduled));
-            let delay = slowest.scheduled - worst.scheduled;
-            Outages {
-                resumed: mean_of(|outage| outage.resumed),
-                mean,
-                typical: lowest(&|outage| (outage.recovery - median).abs()),
-                worst: Outage {
-                    scheduled: slowest.scheduled,
-                    resumed: worst.resumed + delay,
-                    recovery: worst.recovery + delay / (1.0 - bottleneck(&steady.scenario).1),
-                    ..worst
-                },
-            }
-        }))
+        let all: Measurement<Vec<Outage>> = all.into_iter().collect();
+        Ok(all.map(|all| Outages::summarize(&all, latest, peak_load(&steady.scenario))))
     }
 
+    /// Simulates the loss of a worker at a time, with an input that outlasts the recovery.
     fn outage(&self, steady: &SteadyState, at: f64) -> Result<Measurement<Outage>, Diagnostic> {
-        let (scenario, load) = (&steady.scenario, bottleneck(&steady.scenario).1);
-        if load > MAX_LOAD {
+        let scenario = &steady.scenario;
+        if peak_load(scenario) > MAX_LOAD {
             return Ok(Err(NoRecovery::Overloaded));
         }
-        let (cluster, flows) = (&scenario.cluster, scenario.vertex_flows());
-        let states = scenario
-            .topology
-            .vertices
-            .iter()
-            .map(|(name, vertex)| vertex.state.0 / u64::from(flows[name.as_str()].tasks));
-        let restore = cluster
-            .restore_bandwidth
-            .map_or(0.0, |speed| states.max().unwrap_or(0) as f64 / speed.0 as f64);
-        let downtime = (cluster.heartbeat_timeout + cluster.restart_delay + cluster.init_time)
-            .as_secs_f64()
-            + restore.max(steady.first_checkpoint);
-        let cycle = steady.period + steady.checkpoint;
-        let mut allowed = 1.3 * (downtime + load * cycle) / (1.0 - load) + 2.0 * cycle;
+        let mut allowed = steady.estimate_recovery();
         for _ in 0..ATTEMPTS {
             let input = 60.0 * libm::ceil((at + allowed.min(MAX_SECS)) / 60.0);
             let setup = self.setup(&self.scenario_of(scenario, at, input)?)?;

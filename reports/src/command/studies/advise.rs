@@ -13,7 +13,7 @@ use stormglass_format::scenario::{ActionKind, Override, RecoveryMechanism, Scena
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_studies::advise::{Adviser, Goals, measure_vertices};
-use stormglass_studies::failover::{FailoverStudy, TriedSettings, WorkerLoss, bottleneck};
+use stormglass_studies::failover::{FailoverStudy, TriedSettings, WorkerLoss, peak_load};
 use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;
@@ -202,7 +202,7 @@ fn to_json(page: &AdvicePage<'_>) -> String {
             "heartbeat_timeout": settings.scenario.cluster.heartbeat_timeout.as_secs_f64(),
             "workers": settings.scenario.cluster.workers,
             "spares": settings.scenario.cluster.spares,
-            "load": bottleneck(&settings.scenario).1,
+            "load": peak_load(&settings.scenario),
             "steady": settings.steady.as_ref().ok(),
             "recovery": settings.outages.map_or(json!({ "worst": settings.worst.ok() }), |all| json!(all)),
             "no_recovery": settings.worst.err(),

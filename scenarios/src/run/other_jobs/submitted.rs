@@ -21,10 +21,11 @@ use stormglass_format::budget::Name;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::FindingTopology;
 
-use crate::outcome::rows::SinkRows;
+use crate::observer::SubmittedObserver;
 use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
-use crate::run::cluster::{JobRole, SimulatedCluster};
+use crate::outcome::rows::SinkRows;
 use crate::run::conclusion;
+use crate::run::cluster::{JobRole, SimulatedCluster};
 use crate::run::faults::FaultState;
 use crate::run::topology_run::TopologyRun;
 
@@ -47,7 +48,8 @@ impl SubmittedRuns {
     pub(crate) fn add(&mut self, first: &mut SimulatedCluster, at: Instant, run: TopologyRun) {
         let SimulatedCluster { setup, layout, world, .. } = &run.cluster;
         crate::run::boot::add_machines(&layout, &setup.scenario, setup.plan.seed, &mut first.world);
-        first.world.watcher_mut().submitted.push((layout.clone(), world.watcher().clone()));
+        let (layout, observer) = (layout.clone(), world.watcher().clone());
+        first.world.watcher_mut().submitted.push(SubmittedObserver { layout, observer });
         self.0.push(SubmittedRun {
             at,
             has_begun: false,
@@ -105,7 +107,7 @@ impl SubmittedRuns {
     pub(crate) fn inject_fired(&mut self, first: &mut SimulatedCluster) -> bool {
         let mut has_fired = false;
         for (index, other) in self.0.iter_mut().enumerate() {
-            if !first.world.watcher().submitted[index].1.fired.is_empty() {
+            if !first.world.watcher().submitted[index].observer.fired.is_empty() {
                 has_fired |= other.with_world(first, index, TopologyRun::inject_fired);
             }
         }
@@ -118,22 +120,28 @@ impl SubmittedRuns {
         if self.0.is_empty() {
             return;
         }
-        let mut injected = vec![of_first];
-        let others = self.0.iter_mut();
-        injected.extend(others.map(|job| std::mem::take(&mut job.run.cluster.unshared_faults)));
         let observer = first.cluster.world.watcher_mut();
-        for (job, faults) in injected.iter().enumerate() {
-            for (at, fault) in faults {
-                if job != 0 {
-                    observer.on_fault(*at, fault);
+        for (at, fault) in &of_first {
+            observer.submitted.iter_mut().for_each(|other| other.observer.on_fault(*at, fault));
+        }
+        for (owner, job) in self.0.iter_mut().enumerate() {
+            for (at, fault) in std::mem::take(&mut job.run.cluster.unshared_faults) {
+                observer.on_fault(at, &fault);
+                for (index, other) in observer.submitted.iter_mut().enumerate() {
+                    if index != owner {
+                        other.observer.on_fault(at, &fault);
+                    }
                 }
-                let others = (1..).zip(&mut observer.submitted).filter(|(other, _)| *other != job);
-                others.for_each(|(_, (_, other))| other.on_fault(*at, fault));
             }
         }
+        self.share_fault_states(first);
+    }
+
+    /// Tells each job which faults of the others are active, and when the last one heals.
+    fn share_fault_states(&mut self, first: &mut TopologyRun) {
         let observer = first.cluster.world.watcher();
         let observers =
-            [observer].into_iter().chain(observer.submitted.iter().map(|entry| &entry.1));
+            [observer].into_iter().chain(observer.submitted.iter().map(|other| &other.observer));
         let runs = || [&*first].into_iter().chain(self.0.iter().map(|other| &other.run));
         let own: Vec<Vec<FaultState>> = runs()
             .zip(observers)
@@ -145,7 +153,7 @@ impl SubmittedRuns {
         first.faults.follow(others_than(0), &first.cluster.setup.plan, &mut observer.checkers);
         first.faults.healed_at = healed_at;
         for (index, SubmittedRun { run, .. }) in self.0.iter_mut().enumerate() {
-            let checkers = &mut observer.submitted[index].1.checkers;
+            let checkers = &mut observer.submitted[index].observer.checkers;
             run.faults.follow(others_than(index + 1), &run.cluster.setup.plan, checkers);
             run.faults.healed_at = healed_at;
         }
@@ -181,7 +189,7 @@ impl SubmittedRuns {
     /// Handles the checkpoint events that the observers have queued.
     pub(crate) fn drain_storage_events(&mut self, first: &mut SimulatedCluster) {
         for (index, other) in self.0.iter_mut().enumerate() {
-            if !first.world.watcher().submitted[index].1.storage_events.is_empty() {
+            if !first.world.watcher().submitted[index].observer.storage_events.is_empty() {
                 other.with_world(first, index, TopologyRun::drain_storage_events);
             }
         }
@@ -202,7 +210,9 @@ impl SubmittedRuns {
 
     /// Merges the violations so far into the outcome of a run that ends without final checks.
     pub(crate) fn merge_violations(&self, first: &SimulatedCluster, outcome: &mut RunOutcome) {
-        for (other, (_, observer)) in self.0.iter().zip(&first.world.watcher().submitted) {
+        for (other, SubmittedObserver { observer, .. }) in
+            self.0.iter().zip(&first.world.watcher().submitted)
+        {
             let violations = observer.checkers.violations().to_vec();
             if !violations.is_empty() {
                 other.merge_verdict(Verdict::Broken { violations }, outcome);
@@ -237,17 +247,13 @@ impl SubmittedRun {
         act: impl FnOnce(&mut TopologyRun) -> T,
     ) -> T {
         let (world, run) = (&mut first.world, &mut self.run);
-        std::mem::swap(
-            &mut world.watcher_mut().submitted[index].1,
-            run.cluster.world.watcher_mut(),
-        );
+        let observer = &mut world.watcher_mut().submitted[index].observer;
+        std::mem::swap(observer, run.cluster.world.watcher_mut());
         world.swap(&mut run.cluster.world);
         let done = catch_unwind(AssertUnwindSafe(|| act(run)));
         world.swap(&mut run.cluster.world);
-        std::mem::swap(
-            &mut world.watcher_mut().submitted[index].1,
-            run.cluster.world.watcher_mut(),
-        );
+        let observer = &mut world.watcher_mut().submitted[index].observer;
+        std::mem::swap(observer, run.cluster.world.watcher_mut());
         done.unwrap_or_else(|panic| resume_unwind(panic))
     }
 

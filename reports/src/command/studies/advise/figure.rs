@@ -34,7 +34,8 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
             label: "goal".into(),
         }));
         for (number, settings) in [(1, today), (2, advised)] {
-            let y = series[0].1(settings);
+            let (_, value) = series[0];
+            let y = value(settings);
             layers.extend(y.is_finite().then(|| Layer::Marks {
                 points: vec![(settings.interval(), y, y, y)],
                 look: SeriesStyle::nth(number),
@@ -52,7 +53,7 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
         Panel { title: String::new(), x, y, layers }
     };
     let recovery: [Series; 2] = [
-        ("worst", |settings| settings.times()[0]),
+        ("worst", TriedSettings::worst_recovery),
         ("mean", |settings| settings.outages.map_or(f64::INFINITY, |all| all.mean)),
     ];
     Plot {
@@ -64,7 +65,7 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
         ],
         panels: vec![
             panel("recovery time", &recovery, page.goals.max_recovery),
-            panel("latency", &[("", |settings| settings.times()[1])], page.goals.max_latency),
+            panel("latency", &[("", TriedSettings::latency)], page.goals.max_latency),
         ],
         columns: 2,
         notes: vec![format!("Stormglass {}.", env!("CARGO_PKG_VERSION"))],

@@ -55,15 +55,15 @@ pub struct JobNumbers {
 
 /// Checks that each `(argument, value, example)` is above 0.
 pub(super) fn require_positive(values: &[(&str, u64, &str)]) -> Result<(), Diagnostic> {
-    let zero = values.iter().find(|(_, value, _)| *value == 0);
-    zero.map_or(Ok(()), |(argument, _, example)| {
-        Err(Diagnostic::new(argument, "must be greater than 0")
-            .help(format!("write e.g. {example}")))
-    })
+    match values.iter().find(|(_, value, _)| *value == 0) {
+        Some((argument, _, example)) => Err(Diagnostic::new(argument, "must be greater than 0")
+            .help(format!("write e.g. {example}"))),
+        None => Ok(()),
+    }
 }
 
 impl JobNumbers {
-    /// Returns the job as the text of a scenario.
+    /// Returns the settings of a scenario with a source and one keyed vertex.
     pub(super) fn scenario(&self) -> Result<TreeNode, Diagnostic> {
         let &JobNumbers {
             state: Some(state),

@@ -8,7 +8,9 @@ use stormglass_format::scenario::{Alignment, StateBackend};
 use stormglass_format::vertices::CHANGED_BYTES;
 use stormglass_sim::time::Span;
 use stormglass_studies::advise::{Advice, Goals, Lever, PAUSES};
-use stormglass_studies::failover::{MOMENTS, NoRecovery, TriedSettings, WorkerLoss, bottleneck};
+use stormglass_studies::failover::{
+    MOMENTS, NoRecovery, TriedSettings, WorkerLoss, bottleneck, peak_load,
+};
 use stormglass_studies::sweep::grid::Unit;
 
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
@@ -143,18 +145,18 @@ impl AdvicePage<'_> {
             format!("{} + {}", working(settings), settings.scenario.cluster.spares)
         });
         row("load of the busiest task", None, &|settings| {
-            quantity(bottleneck(&settings.scenario).1, Unit::Share)
+            quantity(peak_load(&settings.scenario), Unit::Share)
         });
-        row("checkpoint duration", None, &|settings| format_duration(settings.times()[2]));
+        row("checkpoint duration", None, &|settings| format_duration(settings.checkpoint_time()));
         row("latency", self.goals.max_latency, &|settings| {
-            known(Some(settings.times()[1]).filter(|_| bottleneck(&settings.scenario).1 < 1.0))
+            known(Some(settings.latency()).filter(|_| peak_load(&settings.scenario) < 1.0))
         });
         row("downtime, mean", None, &|settings| known(settings.outages.map(|all| all.resumed)));
         row("recovery time, median", None, &|settings| {
             known(settings.outages.map(|all| all.typical.recovery))
         });
         row("recovery time, worst", self.goals.max_recovery, &|settings| {
-            format_duration(settings.times()[0])
+            format_duration(settings.worst_recovery())
         });
         row("time lost per day", None, &|settings| known(settings.lost_per_day(self.goals.mtbf)));
         table
@@ -167,11 +169,14 @@ impl AdvicePage<'_> {
             &[&[("tried in turn", Align::Left)], &numbers[..], &[("", Align::Left)]].concat(),
         );
         let mut row = |label: String, settings: &TriedSettings, is_kept: bool| {
-            let times =
-                [settings.interval()].into_iter().chain(settings.times()).map(format_duration);
-            table.row(
-                [label].into_iter().chain(times).chain([if is_kept { "kept" } else { "" }.into()]),
-            );
+            table.row([
+                label,
+                format_duration(settings.interval()),
+                format_duration(settings.worst_recovery()),
+                format_duration(settings.latency()),
+                format_duration(settings.checkpoint_time()),
+                if is_kept { "kept" } else { "" }.into(),
+            ]);
         };
         row(machines(&self.advice.reference), &self.advice.reference, false);
         self.advice.tried.iter().for_each(|trial| {
@@ -182,8 +187,10 @@ impl AdvicePage<'_> {
 
     /// Says which numbers have to change, if the goals are missed.
     fn remedies(&self) -> Option<String> {
-        let nearest =
-            Some(&self.advice.advised).filter(|settings| !self.goals.are_met(settings))?;
+        let nearest = &self.advice.advised;
+        if self.goals.are_met(nearest) {
+            return None;
+        }
         let (vertex, load) = bottleneck(&nearest.scenario);
         let worst = match nearest.worst {
             Ok(worst) => worst,
@@ -208,35 +215,29 @@ impl AdvicePage<'_> {
                 );
             }
         };
-        let ([slow, late], [recovery, latency, checkpoint]) =
-            (self.goals.ratios(nearest), nearest.times().map(format_duration));
+        let [is_slow, is_late] = self.goals.ratios(nearest).map(|ratio| ratio > 1.0);
+        let [recovery, latency, checkpoint] =
+            [worst.recovery, nearest.latency(), nearest.checkpoint_time()].map(format_duration);
         let [waiting, restore, catch_up] =
             [worst.scheduled, worst.resumed - worst.scheduled, worst.recovery - worst.resumed]
                 .map(format_duration);
-        let is_enough = self
-            .advice
-            .tried
-            .iter()
+        let trials = || self.advice.tried.iter();
+        let is_enough = trials()
             .any(|trial| trial.lever == Lever::Bandwidth && self.goals.are_met(&trial.result));
-        let larger = self
-            .advice
-            .tried
-            .iter()
-            .filter(|trial| {
-                matches!(trial.lever, Lever::Machines(..))
-                    && slow > 1.0
-                    && trial.result.times()[0] < worst.recovery
-            })
-            .min_by(|a, b| a.result.times()[0].total_cmp(&b.result.times()[0]));
+        let larger = trials()
+            .filter(|trial| matches!(trial.lever, Lever::Machines(..)))
+            .map(|trial| &trial.result)
+            .filter(|larger| is_slow && larger.worst_recovery() < worst.recovery)
+            .min_by(|a, b| a.worst_recovery().total_cmp(&b.worst_recovery()));
         let sentences = [
-            (slow > 1.0).then(|| {
+            is_slow.then(|| {
                 format!(
                     "Raise --max-recovery above {recovery}, or shorten a part of it: {waiting} \
                      until there is a new worker (--pause, a spare one), {restore} to start and \
                      restore (state, bandwidth), {catch_up} to catch up (load)."
                 )
             }),
-            (late > 1.0).then(|| match nearest.transaction_age() {
+            is_late.then(|| match nearest.transaction_age() {
                 Some(_) => format!(
                     "Raise --max-latency above {latency}, or publish without transactions: a \
                      checkpoint alone takes {checkpoint}."
@@ -246,12 +247,9 @@ impl AdvicePage<'_> {
                      so this is time in buffers (`flow.flush`) and tasks."
                 ),
             }),
-            larger.map(|trial| {
-                format!(
-                    "With {}, the worst recovery takes {}.",
-                    machines(&trial.result),
-                    format_duration(trial.result.times()[0])
-                )
+            larger.map(|larger| {
+                let recovery = format_duration(larger.worst_recovery());
+                format!("With {}, the worst recovery takes {recovery}.", machines(larger))
             }),
             is_enough.then(|| "Twice the bandwidth would meet the goals.".to_string()),
         ];
@@ -378,6 +376,7 @@ impl AdvicePage<'_> {
     pub(super) fn config_lines(&self) -> String {
         let Advice { today, advised, .. } = self.advice;
         let old = flink_options(&today.scenario);
+        // The first option is the interval, which is always shown.
         let changed = flink_options(&advised.scenario)
             .into_iter()
             .filter(|option| !old[1..].contains(option));
@@ -404,6 +403,7 @@ impl AdvicePage<'_> {
     }
 }
 
+/// Returns the number of slots that are not spare.
 fn working(candidate: &TriedSettings) -> u64 {
     let cluster = &candidate.scenario.cluster;
     u64::from(cluster.workers) * u64::from(cluster.slots) - u64::from(cluster.spares)
@@ -415,9 +415,10 @@ fn tasks(candidate: &TriedSettings) -> u16 {
 }
 
 fn machines(settings: &TriedSettings) -> String {
-    let spares = Some(settings.scenario.cluster.spares)
-        .filter(|spares| *spares > 0)
-        .map_or(String::new(), |spares| format!(" + {spares} spare"));
+    let spares = match settings.scenario.cluster.spares {
+        0 => String::new(),
+        count => format!(" + {count} spare"),
+    };
     format!("parallelism {} on {}{spares}", tasks(settings), plural(working(settings), "worker"))
 }
 
