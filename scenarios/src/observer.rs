@@ -284,7 +284,7 @@ impl RunObserver {
         }
         self.submitted
             .iter_mut()
-            .find(|(places, _)| places.contains(node))
+            .find(|other| other.layout.contains(node))
             .map(|other| &mut other.observer)
     }
 

@@ -74,10 +74,11 @@ fn result_types(file: &Path) -> Result<BTreeMap<String, String>, Diagnostic> {
         programs: Programs::Allowed,
     });
     let types = python.result_types().map_err(|why| Diagnostic::new(&name, why))?;
-    Some(types).filter(|all| !all.is_empty()).ok_or_else(|| {
-        Diagnostic::new(&name, "no function has a known type of result")
-            .help("write `def f(x) -> str:`, or `@udf(result_type='STRING')`")
-    })
+    if types.is_empty() {
+        return Err(Diagnostic::new(&name, "no function has a known type of result")
+            .help("write `def f(x) -> str:`, or `@udf(result_type='STRING')`"));
+    }
+    Ok(types)
 }
 
 impl ScriptArgs {
@@ -124,7 +125,7 @@ impl ScriptArgs {
             add("--env-filter", Override::new(files::flux::ENV_FILTER, true));
         }
         for (table, file) in &self.inputs {
-            if self.inputs.iter().any(|other| other.0 == *table && other.1 != *file) {
+            if self.inputs.iter().any(|(name, other)| name == table && other != file) {
                 let problem = Diagnostic::new("--input", format!("`{table}` has two files"));
                 return Err(problem.help("put its records into one file"));
             }

@@ -93,12 +93,12 @@ impl WholeInputCheck {
                 Ok(Some(Finding::CheckPanicked { check, message, seed: end.seed }))
             });
             let result = found.map(|found| {
-                let subject = || self.dataflow.subject_of(sink.id);
-                found.into_iter().for_each(|finding| findings.report(subject(), finding, []));
+                if let Some(finding) = found {
+                    findings.report(self.dataflow.subject_of(sink.id), finding, []);
+                }
             });
-            findings
-                .checks
-                .push(CheckFacts::new(CheckKind::WholeInput, result).with_subject(&sink.name));
+            let check = CheckFacts::new(CheckKind::WholeInput, result);
+            findings.checks.push(check.with_subject(&sink.name));
         }
     }
 
@@ -131,21 +131,14 @@ impl WholeInputCheck {
             evaluated.map_or(&visible, |evaluated| &evaluated.results[usize::from(sink.id.0)]);
         let input = self.partitions(recovery, late);
         let late: Vec<&LateTuple> = late.iter().map(|late| &late.1).collect();
-        let in_order = self
-            .dataflow
-            .topology
-            .spouts()
-            .all(|spout| spout.source.kind != SourceKind::SharedQueue);
+        let mut spouts = self.dataflow.topology.spouts();
+        let in_order = spouts.all(|spout| spout.source.kind != SourceKind::SharedQueue);
         let run = WholeRun { sink: &sink.name, input: &input, in_order, late: &late };
         let abstained = |why| Skipped::Abstained { reason: UserText(why) };
-        let defined = reference.by_definition(&run);
-        let mut record = |result| {
-            findings
-                .checks
-                .push(CheckFacts::new(CheckKind::Definition, result).with_subject(&sink.name))
-        };
-        let defined = defined.and_then(|rows| {
-            record(rows.as_ref().map(drop).map_err(|why| abstained(why.clone())));
+        let defined = reference.by_definition(&run).and_then(|rows| {
+            let result = rows.as_ref().map(drop).map_err(|why| abstained(why.clone()));
+            let check = CheckFacts::new(CheckKind::Definition, result);
+            findings.checks.push(check.with_subject(&sink.name));
             rows.ok()
         });
         if let Some(checksum) = found.rows_checksum {

@@ -76,7 +76,7 @@ impl FaultInjector {
         }
     }
 
-    /// Returns the effects of the first `own` faults. `observer` is that of this job.
+    /// Returns the effects of the first `own` faults. `observer` watches this job.
     pub(super) fn own_states(&self, own: usize, observer: &RunObserver) -> Vec<FaultState> {
         let mut states = self.states[..own].to_vec();
         for (number, state) in (0u32..).zip(&mut states) {

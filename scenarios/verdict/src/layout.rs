@@ -318,12 +318,16 @@ impl ClusterLayout {
         if is_external(machine.0) {
             return None;
         }
-        let firsts = [table, worker, worker - 1, broker + self.brokers, broker];
+        // Find the first machine of the same service or role.
         let service = self.service_machines().find(|(_, at)| at.contains(&machine.0));
-        let mut firsts = service.map(|(_, at)| at.start).into_iter().chain(firsts);
-        let first = match self.worker_machines().contains(&machine.0) {
-            true => self.first_supervisor().machine.0,
-            false => firsts.find(|first| *first <= machine.0).unwrap_or(self.first_machine),
+        let role_starts = [table, worker, worker - 1, broker + self.brokers, broker];
+        let first = match service {
+            _ if self.worker_machines().contains(&machine.0) => self.first_supervisor().machine.0,
+            Some((_, machines)) => machines.start,
+            None => role_starts
+                .into_iter()
+                .find(|start| *start <= machine.0)
+                .unwrap_or(self.first_machine),
         };
         let rack = (machine.0 - first) % self.racks;
         Some((rack + 1, rack % self.zones + 1))

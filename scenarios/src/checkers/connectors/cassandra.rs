@@ -26,8 +26,8 @@ use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use super::lookups::TablePromises;
 use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
+use super::lookups::TablePromises;
 
 /// Checker of conditional writes, counters and batches.
 #[derive(Clone, Debug)]
@@ -83,16 +83,24 @@ impl ConditionalRow {
     }
 }
 
-/// Increments of a counter, each field as (sum of the positive ones, sum of the negative ones).
+/// The increments of a counter.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counter {
-    sent: (i64, i64),
-    acknowledged: (i64, i64),
+    sent: Sums,
+    acknowledged: Sums,
 }
 
-fn add(sums: &mut (i64, i64), increment: i64) {
-    sums.0 += increment.max(0);
-    sums.1 += increment.min(0);
+#[derive(Clone, Copy, Debug, Default)]
+struct Sums {
+    positive: i64,
+    negative: i64,
+}
+
+impl Sums {
+    fn add(&mut self, increment: i64) {
+        self.positive += increment.max(0);
+        self.negative += increment.min(0);
+    }
 }
 
 impl Checker for TableUpdateChecker {
@@ -130,15 +138,15 @@ impl Checker for TableUpdateChecker {
                 _ = self.looked_up.insert(RowKey { table, key })
             }
             TableEvent::IncrementSent { table, key, number } => {
-                add(&mut self.counters.entry(RowKey { table, key }).or_default().sent, number);
+                self.counters.entry(RowKey { table, key }).or_default().sent.add(number);
             }
             TableEvent::IncrementAcknowledged { table, key, number } => {
                 let counter = self.counters.entry(RowKey { table, key }).or_default();
-                add(&mut counter.acknowledged, number);
+                counter.acknowledged.add(number);
             }
             TableEvent::CounterAsked { request, table, key } => {
                 let counter = self.counters.get(&RowKey { table, key }).copied();
-                let least = counter.unwrap_or_default().acknowledged.0;
+                let least = counter.unwrap_or_default().acknowledged.positive;
                 self.pending.insert((seen.node, request), least);
             }
             TableEvent::CounterRead { request, table, key, value } => {
@@ -146,10 +154,9 @@ impl Checker for TableUpdateChecker {
                 let Counter { sent, .. } =
                     self.counters.get(&RowKey { table, key }).copied().unwrap_or_default();
                 let promises = &self.promises[usize::from(table.0)];
-                let least = if promises.reads_see_writes { least + sent.1 } else { sent.1 };
-                let is_out_of_range = value < least || value > sent.0;
-                if is_out_of_range {
-                    let (found, most) = (value, sent.0);
+                let least = sent.negative + if promises.reads_see_writes { least } else { 0 };
+                let (found, most) = (value, sent.positive);
+                if !(least..=most).contains(&found) {
                     let finding = ClusterFinding::CounterOff { table, key, found, least, most };
                     seen.report(promises.subject.clone(), finding.for_process(seen.node), []);
                 }
@@ -168,7 +175,7 @@ impl Checker for TableUpdateChecker {
                 }
                 let version = row.version_of(value);
                 row.latest_version = row.latest_version.max(version.unwrap_or_default());
-                if version.is_none_or(|place| place < min_version) {
+                if version.is_none_or(|version| version < min_version) {
                     let finding = ClusterFinding::ConditionIgnored { table, key };
                     let subject = self.promises[usize::from(table.0)].subject.clone();
                     seen.report(subject, finding.for_process(seen.node), []);
@@ -182,12 +189,10 @@ impl Checker for TableUpdateChecker {
         let &Detail::Increment { request, incarnation, table, key, number } = detail else {
             return;
         };
-        if self
-            .applied_increments
-            .insert((node, request), incarnation)
-            .is_some_and(|last| last != incarnation)
-        {
-            add(&mut self.counters.entry(RowKey { table, key }).or_default().sent, number);
+        // A node that has restarted may apply the same increment again.
+        let last = self.applied_increments.insert((node, request), incarnation);
+        if last.is_some_and(|last| last != incarnation) {
+            self.counters.entry(RowKey { table, key }).or_default().sent.add(number);
         }
     }
 

@@ -72,7 +72,7 @@ pub(super) struct TablePromises {
 }
 
 impl TablePromises {
-    /// Returns those of each component.
+    /// Returns the guarantees by component.
     pub(super) fn all(run: &RunDescription) -> Vec<TablePromises> {
         let RunDescription { dataflow, scenario, .. } = run;
         let promises = |component: &Component| {

@@ -16,6 +16,7 @@ use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
 
 #[derive(Clone, Debug)]
 pub(crate) struct CatchUpChecker {
+    /// Longest time without progress; `None` if the network or the disks allow no such limit.
     limit: Option<Span>,
     committed: Index,
     /// For each coordinator: its commit index, and when it last advanced or lacked nothing.
@@ -27,7 +28,7 @@ impl Checker for CatchUpChecker {
 
     fn new(run: &RunDescription) -> Self {
         let Scenario { raft, network, disk, .. } = &*run.scenario;
-        let is_free = network.loss.0 == 0
+        let is_unhindered = network.loss.0 == 0
             && network.bandwidth.is_none()
             && raft.inflight.0 >= 1 << 20
             && disk.bandwidth.0 >= 1 << 20;
@@ -35,7 +36,7 @@ impl Checker for CatchUpChecker {
         let limit = Span::secs(1) + raft.election_timeout.max * 3 + step * 50;
         let replicas =
             run.coordinators.iter().map(|node| (*node, Index(0), Instant::ZERO)).collect();
-        CatchUpChecker { limit: is_free.then_some(limit), committed: Index(0), replicas }
+        CatchUpChecker { limit: is_unhindered.then_some(limit), committed: Index(0), replicas }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -61,19 +62,20 @@ impl Checker for CatchUpChecker {
                 *own = index.max(*own);
             }
         }
-        self.committed =
-            self.replicas.iter().map(|replica| replica.1).fold(self.committed, Ord::max);
+        let indices = self.replicas.iter().map(|(_, index, _)| *index);
+        self.committed = indices.fold(self.committed, Ord::max);
     }
 
     fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let all = (self.replicas.len() as u16, false);
-        let voters = look.memberships.iter().filter(|(_, membership)| *membership == all).count();
-        let Some(limit) = self.limit.filter(|_| voters == self.replicas.len()) else { return };
-        let calm = self
-            .replicas
-            .iter()
-            .map(|replica| look.healthy_since(replica.0))
-            .fold(Instant::ZERO, Ord::max);
+        let Some(limit) = self.limit else { return };
+        // Each replica must count all as voters, with no change of the membership in progress.
+        let full = (self.replicas.len() as u16, false);
+        let agreeing = look.memberships.iter().filter(|(_, membership)| *membership == full);
+        if agreeing.count() != self.replicas.len() {
+            return;
+        }
+        let healthy = self.replicas.iter().map(|(node, ..)| look.healthy_since(*node));
+        let calm = healthy.fold(Instant::ZERO, Ord::max);
         for &(node, own, since) in &self.replicas {
             let (entries, waited) = (self.committed.0 - own.0, look.now.since(since.max(calm)));
             if entries > 0 && waited > limit {

@@ -30,7 +30,10 @@ fn without(value: &TreeNode, separator: &str, at: usize) -> Option<TreeNode> {
         SettingsTree::List(all) if at < all.len() => _ = all.remove(at),
         SettingsTree::Text(text) => {
             let mut parts = Vec::from_iter(text.split_inclusive(separator));
-            (at < parts.len()).then(|| parts.remove(at))?;
+            if at >= parts.len() {
+                return None;
+            }
+            parts.remove(at);
             *text = parts.concat();
         }
         _ => return None,
@@ -46,11 +49,10 @@ impl Shrinker<'_> {
                 |candidate: &Candidate, at| without(candidate.text.get(path)?, separator, at);
             let parts = (0..).take_while(|at| smaller(&self.search.best, *at).is_some()).count();
             for at in (0..parts).rev() {
-                let Some(value) =
-                    smaller(&self.search.best, at).filter(|_| !self.search.is_exhausted())
-                else {
+                if self.search.is_exhausted() {
                     return;
-                };
+                }
+                let Some(value) = smaller(&self.search.best, at) else { return };
                 let mut next = self.search.best.clone();
                 next.text.set(path, value);
                 while let Some(orphan) = self.refused_key(&next) {
