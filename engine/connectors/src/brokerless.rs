@@ -12,7 +12,7 @@ use stormglass_protocol::model::files::FileId;
 use stormglass_protocol::model::input_files::RECORDS_PER_FILE;
 use stormglass_sim::sorted::SortedMap;
 
-/// The place of the records.
+/// The storage from which a source without a broker reads its records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RecordStorage {
     /// Nowhere: a record is generated at the time of its arrival.

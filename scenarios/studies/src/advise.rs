@@ -18,8 +18,7 @@ use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 
 use super::failover::{
-    FailoverStudy, MAX_LOAD, NoRecovery, Outages, SteadyState, TriedSettings, peak_load, span,
-    with_fault,
+    FailoverStudy, MAX_LOAD, NoRecovery, TriedSettings, peak_load, span, with_fault,
 };
 use super::sweep::useful_work::FormulaParameters;
 
@@ -52,7 +51,7 @@ pub struct Goals {
     pub mtbf: Span,
     /// Limit on the recovery time of a failure at the worst moment.
     pub max_recovery: Option<Span>,
-    /// Limit on [`SteadyState::latency`].
+    /// Limit on [`TriedSettings::latency`].
     pub max_latency: Option<Span>,
     /// Longest pause of a live worker, such as garbage collection.
     pub pause: Span,
@@ -109,7 +108,7 @@ impl TriedSettings {
         self.worst.map_or(f64::INFINITY, |worst| worst.recovery)
     }
 
-    /// Infinite if it is unknown.
+    /// See [`SteadyState::latency`](super::failover::SteadyState::latency); infinite if unknown.
     pub fn latency(&self) -> f64 {
         self.steady.as_ref().map_or(f64::INFINITY, |steady| steady.latency)
     }

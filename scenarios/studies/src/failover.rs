@@ -16,7 +16,7 @@ use stormglass_scenarios::outcome::recording::CheckpointEnd;
 use stormglass_scenarios::outcome::{Cause, ComponentFacts, RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 use stormglass_topologies::Registry;
 

@@ -179,6 +179,12 @@ fn f() { m::b::f() }",
         ],
     },
     Rule {
+        name: "names",
+        why: "a parameter or a local is named for what it holds",
+        check: named_bindings,
+        counterexamples: &[&[("sim/src/a.rs", "fn f() { rows.map(|of| 1); }")]],
+    },
+    Rule {
         name: "finished",
         why: "what is in the tree is done, and every test runs",
         check: finished,
@@ -564,6 +570,14 @@ fn unique_type_names(tree: &[Source]) -> Vec<String> {
         }
     }
     complaints
+}
+
+fn named_bindings(tree: &[Source]) -> Vec<String> {
+    let forms = ["|of|", "|of:", "|of,", ", of|", "|(of,", ", of)|", "let of ="];
+    let is_vague = |line: &str| forms.iter().any(|form| line.contains(form));
+    let check = |line: &str| is_vague(line).then(|| "`of` names nothing".to_string());
+    let code = tree.iter().filter(|source| source.path.ends_with(".rs"));
+    code.flat_map(|source| check_lines(source, check)).collect()
 }
 
 fn finished(tree: &[Source]) -> Vec<String> {

@@ -19,7 +19,7 @@ use crate::acker::edge_id;
 /// The trees that a task has started.
 #[derive(Clone, Debug, Default)]
 pub(super) struct JoinedTrees {
-    /// Number of edges that were opened in the trees of anchors.
+    /// Counts the calls of [`Outbox::link`], so that each new edge gets another id.
     links: u32,
     last_number: u16,
     /// By tree: the XOR of its open edges, and the acks for its anchors.

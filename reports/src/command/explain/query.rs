@@ -88,7 +88,7 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
 fn reader_of<'a>(setup: &'a Setup, name: &str) -> Option<&'a Component> {
     let spout = |name: &str| setup.topology.spouts().find(|spout| spout.name == name);
     spout(name).or_else(|| {
-        let mut tables = setup.scenario.origin.script()?.script().sources();
+        let mut tables = setup.scenario.origin.script()?.script().sources().into_iter();
         spout(&tables.find(|table| table.option("topic") == Some(name))?.name)
     })
 }

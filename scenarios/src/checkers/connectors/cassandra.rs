@@ -26,8 +26,8 @@ use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
 use super::lookups::TablePromises;
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
 
 /// Checker of conditional writes, counters and batches.
 #[derive(Clone, Debug)]

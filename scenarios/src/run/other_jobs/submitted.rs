@@ -22,10 +22,10 @@ use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::FindingTopology;
 
 use crate::observer::SubmittedObserver;
-use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
 use crate::outcome::rows::SinkRows;
-use crate::run::conclusion;
+use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
 use crate::run::cluster::{JobRole, SimulatedCluster};
+use crate::run::conclusion;
 use crate::run::faults::FaultState;
 use crate::run::topology_run::TopologyRun;
 
