@@ -20,7 +20,7 @@ use stormglass_api::planted::RareEvent;
 use stormglass_protocol::cluster::Cluster;
 use stormglass_protocol::host::Cx;
 use stormglass_protocol::message::lookup::Lookup;
-use stormglass_protocol::message::store::CopyRequest;
+use stormglass_protocol::message::store::{CopyRequest, PacketNumber};
 use stormglass_protocol::message::store::{Get, GetDone};
 use stormglass_protocol::message::{Message, not_to};
 use stormglass_protocol::model::assignment::SparedTasks;
@@ -353,8 +353,8 @@ impl Store {
         let mut upload =
             Upload::new(file.id, generation, data, packet).with_first_pipeline(pipeline);
         upload.begin(Vec::from([to]));
-        let to = (to, self.peer(to, cx));
-        let copy = OutgoingCopy { requester, to, generation, upload };
+
+        let copy = OutgoingCopy { requester, to, conn: self.peer(to, cx), generation, upload };
         self.copies.start((file.id, pipeline), copy, &mut self.replies, cx);
     }
 
@@ -368,17 +368,12 @@ impl Store {
     ) {
         let Get { id, task, generation, .. } = *get;
         let size = self.cluster.store.packet.0;
-        let packets = data.as_ref().map_or(1, |data| packet_count(data.size(), size));
-        for packet in 0..packets {
-            let data = data.as_ref().map(|data| slice_packet(data, size, packet));
+        let count = data.as_ref().map_or(1, |data| packet_count(data.size(), size));
+        for index in 0..count {
+            let data = data.as_ref().map(|data| slice_packet(data, size, index));
             let data = data.map_err(|flaw| *flaw);
-            let done = Message::GetDone(Arc::new(GetDone {
-                task,
-                generation,
-                id,
-                packet: (packet, packets),
-                data,
-            }));
+            let packet = PacketNumber { index, count };
+            let done = Message::GetDone(Arc::new(GetDone { task, generation, id, packet, data }));
             self.replies.write(conn, done, cx);
         }
     }

@@ -55,7 +55,7 @@ impl Supervisor {
             }
             Event::Start | Event::Timer { token: BEGIN, .. } => self.start(cx),
             Event::Timer { token: HEARTBEAT, .. } => self.send_heartbeat(cx),
-            Event::Timer { token: port, .. } => self.launch(port as u16, cx),
+            Event::Timer { token, .. } => self.launch(token as u16, cx),
             Event::Exited { node, exit } => {
                 if exit == Exit::OutOfMemory {
                     cx.probe(Probe::WorkerOutOfMemory);

@@ -677,7 +677,7 @@ impl Worker {
             let peer = peers.iter().position(|link| link.node == *node);
             peer.map_or(TaskLocation::Local, |at| TaskLocation::Peer(at as u16))
         };
-        let places = assignment.tasks.iter().map(locate).collect();
+        let locations = assignment.tasks.iter().map(locate).collect();
 
         let links = Links {
             peers,
@@ -689,7 +689,7 @@ impl Worker {
             generation: assignment.generation,
             attempt: assignment.attempt,
             links,
-            locations: places,
+            locations,
             tasks: Vec::new(),
             local_index: alloc::vec![None; assignment.tasks.len()],
             deployment: deployment.clone(),

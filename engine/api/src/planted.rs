@@ -149,8 +149,8 @@ impl BugSwitches {
     }
     /// Sets whether the sites of planted bugs are reported even if the bug is off.
     #[must_use]
-    pub fn with_reports_all(self, watched: bool) -> Self {
-        BugSwitches { reports_all: watched, ..self }
+    pub fn with_reports_all(self, reports_all: bool) -> Self {
+        BugSwitches { reports_all, ..self }
     }
     /// Whether a planted bug is on.
     #[must_use]

@@ -53,15 +53,8 @@ impl Stores {
     pub fn connect(cluster: &Cluster, cx: &mut Cx) -> Self {
         let links = cluster.stores.iter().map(|node| Link::connect(*node, cx)).collect();
         let retries = cluster.checkpoint.retries;
-        let (uploads, refused) = (Vec::new(), Vec::new());
-        Stores {
-            links,
-            settings: cluster.store,
-            retries,
-            uploads,
-            throttled: refused,
-            backoff_rounds: 0,
-        }
+        let (uploads, throttled) = (Vec::new(), Vec::new());
+        Stores { links, settings: cluster.store, retries, uploads, throttled, backoff_rounds: 0 }
     }
 
     /// Returns the index of the store at the other end of a connection.
@@ -161,16 +154,16 @@ impl Stores {
 
     /// Resends the throttled requests that are still needed.
     pub fn resend_throttled(&mut self, cx: &mut Cx) {
-        let Stores { links, uploads, throttled: refused, .. } = self;
+        let Stores { links, uploads, throttled, .. } = self;
         let is_current = |id: FileId, pipeline: u32| {
             uploads.iter().any(|upload| upload.file().id == id && upload.pipeline() == pipeline)
         };
-        refused.retain(|request| match request {
+        throttled.retain(|request| match request {
             Message::Put(put) => is_current(put.id, put.pipeline),
             Message::CompleteUpload { id, pipeline, .. } => is_current(*id, *pipeline),
             _ => true,
         });
-        refused.drain(..).for_each(|request| links[0].send(request, cx));
+        throttled.drain(..).for_each(|request| links[0].send(request, cx));
     }
 
     /// Handles the result of a pipeline. On failure, tries stores that have not failed this file.

@@ -40,8 +40,8 @@ impl SourceTracker {
 
     /// Whether the broker has confirmed these offsets, or later ones, as durable.
     pub(crate) fn is_committed(&self, positions: &[(Partition, u64)]) -> bool {
-        let is_covered = |next: &(Partition, u64)| {
-            self.committed.iter().any(|(partition, kept)| *partition == next.0 && *kept >= next.1)
+        let is_covered = |&(partition, next): &(Partition, u64)| {
+            self.committed.iter().any(|&(other, committed)| other == partition && committed >= next)
         };
         positions.iter().all(is_covered)
     }

@@ -41,8 +41,9 @@ pub(crate) struct ObjectStore {
     settings: ObjectSettings,
     /// Requests that take effect when their latency is over.
     delayed: VecDeque<(ConnId, Message)>,
-    /// Start of the current rate-limit window, and the number of requests admitted in it.
-    rate_window: (Instant, u64),
+    /// Start of the current rate-limit window.
+    window_start: Instant,
+    admitted_in_window: u64,
     /// Total number of admitted requests.
     pub(crate) admitted: u64,
     uploads: SortedMap<WriteId, ObjectUpload>,
@@ -82,7 +83,8 @@ impl ObjectStore {
         ObjectStore {
             settings,
             delayed: VecDeque::new(),
-            rate_window: (Instant::ZERO, 0),
+            window_start: Instant::ZERO,
+            admitted_in_window: 0,
             admitted: 0,
             uploads: SortedMap::new(),
             tickets: SortedMap::new(),
@@ -92,11 +94,11 @@ impl ObjectStore {
 
     /// Counts a request. Returns false if it exceeds the rate limit.
     fn try_admit(&mut self, now: Instant) -> bool {
-        if now.since(self.rate_window.0) >= self.settings.requests.per {
-            self.rate_window = (now, 0);
+        if now.since(self.window_start) >= self.settings.requests.per {
+            (self.window_start, self.admitted_in_window) = (now, 0);
         }
-        let admitted = self.rate_window.1 < self.settings.requests.records;
-        self.rate_window.1 += u64::from(admitted);
+        let admitted = self.admitted_in_window < self.settings.requests.records;
+        self.admitted_in_window += u64::from(admitted);
         self.admitted += u64::from(admitted);
         admitted
     }

@@ -19,8 +19,9 @@ pub(super) struct Copies(SortedMap<WriteId, OutgoingCopy>);
 pub(super) struct OutgoingCopy {
     /// Connection of the coordinator that ordered the copy.
     pub(super) requester: ConnId,
-    /// Index of the target store, and the connection to it.
-    pub(super) to: (u16, ConnId),
+    /// Index of the target store.
+    pub(super) to: u16,
+    pub(super) conn: ConnId,
     pub(super) generation: Generation,
     pub(super) upload: Upload,
 }
@@ -39,9 +40,9 @@ impl Copies {
 
     /// Sends as many packets as the window allows.
     fn send_packets(&mut self, name: WriteId, replies: &mut Replies, cx: &mut Cx) {
-        let Some(copying) = self.0.get_mut(&name) else { return };
-        while let Some(put) = copying.upload.next_packet() {
-            replies.write(copying.to.1, Message::Put(put), cx);
+        let Some(copy) = self.0.get_mut(&name) else { return };
+        while let Some(put) = copy.upload.next_packet() {
+            replies.write(copy.conn, Message::Put(put), cx);
         }
     }
 
@@ -54,8 +55,9 @@ impl Copies {
         replies: &mut Replies,
         cx: &mut Cx,
     ) -> bool {
-        let Some(copying) = self.0.get_mut(&name) else { return false };
-        copying.upload.on_acked(name.1, packets);
+        let Some(copy) = self.0.get_mut(&name) else { return false };
+        let (_, pipeline) = name;
+        copy.upload.on_acked(pipeline, packets);
         self.send_packets(name, replies, cx);
         true
     }
@@ -68,15 +70,16 @@ impl Copies {
         replies: &mut Replies,
         cx: &mut Cx,
     ) -> bool {
-        let Some(copying) = self.0.remove(&name) else { return false };
-        let done = Message::Copied { id: name.0, to: copying.to.0, durable };
-        replies.write(copying.requester, done, cx);
+        let Some(copy) = self.0.remove(&name) else { return false };
+        let (id, _) = name;
+        let done = Message::Copied { id, to: copy.to, durable };
+        replies.write(copy.requester, done, cx);
         true
     }
 
     /// Fails the copies that used a lost connection.
     pub(super) fn on_closed(&mut self, conn: ConnId, replies: &mut Replies, cx: &mut Cx) {
-        self.fail(|copying| copying.to.1 == conn, replies, cx);
+        self.fail(|copy| copy.conn == conn, replies, cx);
     }
 
     /// Fails the copies ordered in older generations, which other stores would reject. The
@@ -87,7 +90,7 @@ impl Copies {
         replies: &mut Replies,
         cx: &mut Cx,
     ) {
-        self.fail(|copying| copying.generation < generation, replies, cx);
+        self.fail(|copy| copy.generation < generation, replies, cx);
     }
 
     fn fail(
@@ -96,7 +99,7 @@ impl Copies {
         replies: &mut Replies,
         cx: &mut Cx,
     ) {
-        let failed = self.0.iter().filter(|(_, copying)| should_fail(copying));
+        let failed = self.0.iter().filter(|(_, copy)| should_fail(copy));
         for name in failed.map(|(name, _)| *name).collect::<Vec<_>>() {
             self.on_done(name, false, replies, cx);
         }

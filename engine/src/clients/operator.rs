@@ -111,9 +111,9 @@ impl Client {
                 ClientOperation::Call(key, if *writes { call } else { RegisterOp::Read })
             }
             Workload::Script(steps) => {
-                let ClientStep { request: asked, timeout: patience, .. } =
+                let ClientStep { request: asked, timeout, .. } =
                     &steps[self.pending.request_count as usize];
-                deadline = patience.map_or(Instant::FAR, |patience| cx.now() + patience);
+                deadline = timeout.map_or(Instant::FAR, |timeout| cx.now() + timeout);
                 asked.clone()
             }
         };

@@ -293,9 +293,9 @@ impl QueryClient {
         cx: &mut Cx,
     ) {
         let phase = self.query.as_ref().map(|pending| &pending.phase);
-        let Some(QueryPhase::Owner(question)) = phase else { return };
-        let question = *question;
-        if question != number && !cx.bug(bugs::LATE_ANSWER_TAKEN) {
+        let Some(QueryPhase::Owner(request)) = phase else { return };
+        let request = *request;
+        if request != number && !cx.bug(bugs::LATE_ANSWER_TAKEN) {
             return;
         }
         let Some(row) = row else {
@@ -304,10 +304,7 @@ impl QueryClient {
             self.set_phase(QueryPhase::Idle);
             return self.reset_timer(RETRY_BACKOFF, cx);
         };
-        self.confirm(
-            OwnerReply { request: question, generation, row: value::fingerprint(&row) },
-            cx,
-        );
+        self.confirm(OwnerReply { request, generation, row: value::fingerprint(&row) }, cx);
     }
 
     fn complete_query(&mut self, answer: OwnerReply, cx: &mut Cx) {

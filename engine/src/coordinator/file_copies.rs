@@ -240,20 +240,16 @@ impl ReplicationMonitor {
         if self.next_verify_at.get(&index).is_some_and(|rested| now < *rested) {
             return None;
         }
-        let ReplicationMonitor {
-            stores,
-            bad_replicas: flawed,
-            pending_copies: copying,
-            verified_at: verified,
-            ..
-        } = self;
+        let ReplicationMonitor { stores, bad_replicas, pending_copies, verified_at, .. } = self;
         let store = &stores[usize::from(index)];
-        let is_flawed = |id: FileId| flawed.get(&id).is_some_and(|flawed| flawed.contains(index));
+        let is_flawed = |id: FileId| bad_replicas.get(&id).is_some_and(|bad| bad.contains(index));
         let held =
             files.iter().filter(|file| file.replicas.contains(index) && store.may_have(file.id));
         let mut oldest = (now, None);
-        for file in held.filter(|file| !is_flawed(file.id) && !copying.contains_key(&file.id)) {
-            let since = *verified.entry((file.id, index)).or_insert(now);
+        for file in
+            held.filter(|file| !is_flawed(file.id) && !pending_copies.contains_key(&file.id))
+        {
+            let since = *verified_at.entry((file.id, index)).or_insert(now);
             if since < oldest.0 {
                 oldest = (since, Some(*file));
             }

@@ -141,11 +141,11 @@ pub enum IntervalDecision {
 
 /// Decides whether to change the interval, subject to the bounds and the hysteresis.
 pub fn decide(facts: &IntervalFacts<'_>) -> IntervalDecision {
-    let IntervalFacts { settings, initial, interval, history: experience } = *facts;
+    let IntervalFacts { settings, initial, interval, history } = *facts;
     let clamp = |wanted: Span| wanted.max(settings.min).min(settings.max);
-    let target = match experience.checkpoints {
-        0 => clamp(initial.min(max_initial_interval(experience))),
-        _ => clamp(target(initial, experience)),
+    let target = match history.checkpoints {
+        0 => clamp(initial.min(max_initial_interval(history))),
+        _ => clamp(target(initial, history)),
     };
     let (old, new) = (u128::from(interval.as_nanos()), u128::from(target.as_nanos()));
     let threshold = old * u128::from(settings.hysteresis.0);

@@ -558,17 +558,10 @@ impl Leader {
         let used = workers.iter().filter(|node| tasks.contains(node));
         let workers = used.map(|node| (*node, self.staffing.slots[node].incarnation)).collect();
         let generation = Generation(env.generation().0 + 1);
-        let basis = env.metadata().goal().version;
+        let goal_version = env.metadata().goal().version;
         let ended = self.staffing.generation_end(env);
         env.job.stage = Stage::Deciding;
-        env.propose(Command::Grant {
-            generation,
-            goal_version: basis,
-            ended,
-            workers,
-            tasks,
-            executors,
-        });
+        env.propose(Command::Grant { generation, goal_version, ended, workers, tasks, executors });
     }
 
     /// Starts fencing for a newly granted generation, so that older ones have no further effect.

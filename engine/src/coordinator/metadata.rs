@@ -312,27 +312,14 @@ impl Metadata {
         switches: &BugSwitches,
     ) -> ApplyResult {
         match command {
-            Command::Grant {
-                generation,
-                goal_version: basis,
-                ended,
-                workers,
-                tasks,
-                executors,
-            } => {
+            Command::Grant { generation, goal_version, ended, workers, tasks, executors } => {
                 if generation.0 != self.generation().0 + 1 || self.is_stopped {
                     return ApplyResult::Refused;
                 }
                 self.record_generation_end(ended);
                 let attempt = Attempt(self.assignment.as_ref().map_or(0, |a| a.attempt.0) + 1);
-                let assignment = Assignment {
-                    generation,
-                    attempt,
-                    goal_version: basis,
-                    workers,
-                    tasks,
-                    executors,
-                };
+                let assignment =
+                    Assignment { generation, attempt, goal_version, workers, tasks, executors };
                 let assignment = Arc::new(assignment);
                 self.assignment = Some(assignment.clone());
                 ApplyResult::Granted(assignment)
@@ -405,11 +392,8 @@ impl Metadata {
     }
 
     /// Adds the running time and the failure, if any, of a finished generation to the statistics.
-    fn record_generation_end(
-        &mut self,
-        GenerationEnd { failed, running_time: ran }: GenerationEnd,
-    ) {
-        self.experience.add_running_time(ran);
+    fn record_generation_end(&mut self, GenerationEnd { failed, running_time }: GenerationEnd) {
+        self.experience.add_running_time(running_time);
         if failed {
             self.experience.record_failure();
         }
@@ -500,7 +484,7 @@ impl Metadata {
             }
             TransactionPhase::Committing => {
                 let (checkpoint, attempt) = (self.progress.version, assignment.attempt);
-                let ran = Span::ZERO;
+                let running_time = Span::ZERO;
                 let kind = CheckpointKind::Checkpoint;
                 let completed = CompletedCheckpoint {
                     checkpoint,
@@ -508,7 +492,7 @@ impl Metadata {
                     generation,
                     attempt,
                     parts,
-                    running_time: ran,
+                    running_time,
                 };
                 let result = self.complete(completed, retained, switches);
                 assert!(matches!(result, ApplyResult::Completed(_)), "ids rise");

@@ -28,17 +28,17 @@ pub struct FailureFacts<'a> {
 
 /// Counts a failure, and decides whether and when the job restarts.
 pub fn decide(facts: &FailureFacts<'_>) -> JobFailures {
-    let FailureFacts { strategy, history: known, generation, now, random } = *facts;
+    let FailureFacts { strategy, history, generation, now, random } = *facts;
     let mut times = Vec::from([now]);
-    let mut counted = known.count.saturating_add(1);
+    let mut count = history.count.saturating_add(1);
     let delay = match *strategy {
-        RestartStrategy::FixedDelay { attempts, delay } => (counted <= attempts).then_some(delay),
+        RestartStrategy::FixedDelay { attempts, delay } => (count <= attempts).then_some(delay),
         RestartStrategy::FailureRate {
             max_failures_per_interval: max_failures,
             failure_rate_interval: interval,
             delay,
         } => {
-            let recent = known.times.iter().copied().filter(|at| now.since(*at) <= interval);
+            let recent = history.times.iter().copied().filter(|at| now.since(*at) <= interval);
             times = recent.chain([now]).collect();
             (times.len() <= max_failures as usize).then_some(delay)
         }
@@ -50,19 +50,19 @@ pub fn decide(facts: &FailureFacts<'_>) -> JobFailures {
             reset_backoff_threshold,
             attempts_before_reset_backoff: attempts,
         } => {
-            let restarted = known.times.last().map(|at| *at + known.delay.unwrap_or_default());
+            let restarted = history.times.last().map(|at| *at + history.delay.unwrap_or_default());
             if restarted.is_some_and(|at| now.since(at) >= reset_backoff_threshold) {
-                counted = 1;
+                count = 1;
             }
-            let backoff = backoff(min_delay, backoff_multiplier, counted);
+            let backoff = backoff(min_delay, backoff_multiplier, count);
             let jitter = (backoff.as_nanos() as f64 * jitter_factor) as u64;
             let delay = backoff - Span::nanos(jitter) + Span::nanos(random % (2 * jitter + 1));
             let delay = delay.min(max_delay).max(min_delay);
-            attempts.is_none_or(|attempts| counted <= attempts).then_some(delay)
+            attempts.is_none_or(|attempts| count <= attempts).then_some(delay)
         }
         RestartStrategy::NoRestart {} => None,
     };
-    JobFailures { generation, delay, count: counted, times }
+    JobFailures { generation, delay, count, times }
 }
 
 /// Returns the delay after failure number `failure` (from 1), without jitter or `max_backoff`.

@@ -209,13 +209,14 @@ impl WorkerPool {
         let facts = |node: &NodeId, usable: bool| {
             let slot = &self.slots[node];
             let granted = granted.get(node).copied();
-            let same = granted == Some(slot.incarnation) && env.job.workers.contains_key(node);
+            let same_incarnation =
+                granted == Some(slot.incarnation) && env.job.workers.contains_key(node);
             SlotFacts {
                 node: *node,
                 usable,
                 ready: env.job.workers.contains_key(node) || now < slot.held_until,
                 assigned: granted.is_some(),
-                same_incarnation: same,
+                same_incarnation,
                 runs_generation: granted == Some(slot.incarnation) && slot.running == current,
                 suspected: slot.suspected,
                 supervised: live_machines.binary_search(&node.machine).is_ok(),
@@ -351,8 +352,8 @@ impl WorkerPool {
                 // Time after the first suspicion counts as restart time, not running time.
                 let suspected = self.slots.values().filter_map(|slot| slot.suspected);
                 let failed_at = suspected.map(|(at, _)| at).min();
-                let ran = env.take_running_time(failed_at.unwrap_or(env.cx.now()));
-                GenerationEnd { failed: failed_at.is_some(), running_time: ran }
+                let running_time = env.take_running_time(failed_at.unwrap_or(env.cx.now()));
+                GenerationEnd { failed: failed_at.is_some(), running_time }
             }
             // The generation ran under an earlier leader and could not be adopted.
             Stage::Inherited(_) => GenerationEnd { failed: true, running_time: Span::ZERO },

@@ -69,7 +69,7 @@ impl ChangelogTask {
         let Some(progress) = runtime.progress.as_mut().filter(|_| is_active) else { return };
         runtime.outbox.take_topic_output(&mut progress.emitted);
         let moved = match &mut runtime.role {
-            Role::Source(source) => source.positions() != progress.committed.1,
+            Role::Source(source) => source.positions() != progress.committed_positions,
             Role::Sink(sink) => {
                 sink.take_published(&mut progress.records);
                 false
@@ -77,7 +77,7 @@ impl ChangelogTask {
             Role::Bolt(_) => false,
         };
         let has_changes =
-            moved || progress.consumed != progress.committed.0 || !progress.emitted.is_empty();
+            moved || progress.consumed != progress.committed || !progress.emitted.is_empty();
         if !has_changes || self.is_timer_set {
             return;
         }
@@ -94,7 +94,7 @@ impl ChangelogTask {
     fn commit(&self, runtime: &mut TaskRuntime, env: &mut Env) {
         let Some(progress) = &mut runtime.progress else { return };
         assert!(
-            progress.consumed.batches >= progress.committed.0.batches,
+            progress.consumed.batches >= progress.committed.batches,
             "a task's inbox offset never goes back"
         );
         let changes = match &mut runtime.role {
@@ -118,12 +118,13 @@ impl ChangelogTask {
                 return env.cx.exit();
             }
         }
-        let has_consumed = progress.consumed != progress.committed.0;
+        let has_consumed = progress.consumed != progress.committed;
         let offset = match has_consumed && env.cx.bug(bugs::POSITION_BEHIND_STATE) {
-            true => progress.committed.0,
+            true => progress.committed,
             false => progress.consumed,
         };
-        progress.committed = (progress.consumed, changes.positions.clone());
+        progress.committed = progress.consumed;
+        progress.committed_positions = changes.positions.clone();
         let transaction = Arc::new(TaskTransaction {
             task: runtime.id,
             component: env.cluster.topology.component_of(runtime.id).id,
@@ -370,7 +371,8 @@ fn restore_state(durable: u64, state: &TopicState, runtime: &mut TaskRuntime, en
         next_batch: state.inbox_offset.batches,
         emitted: Vec::new(),
         records: TransactionRecords::default(),
-        committed: (state.inbox_offset, state.snapshot.positions.clone()),
+        committed: state.inbox_offset,
+        committed_positions: state.snapshot.positions.clone(),
         unconfirmed: VecDeque::new(),
         bytes_per_key: 0,
         local,
@@ -389,7 +391,7 @@ fn apply_transaction(transaction: &TaskTransaction, runtime: &mut TaskRuntime, e
         progress.transactions = transaction.number + 1;
         (progress.consumed, progress.next_batch) =
             (transaction.inbox_offset, transaction.inbox_offset.batches);
-        progress.committed.0 = transaction.inbox_offset;
+        progress.committed = transaction.inbox_offset;
         append_local(progress, transaction, env);
     }
 }

@@ -24,8 +24,10 @@ pub(crate) struct ChangelogProgress {
     /// Batches emitted since the last transaction.
     pub(crate) emitted: Vec<Arc<Data>>,
     pub(crate) records: TransactionRecords,
-    /// Inbox offset and source positions in the last transaction.
-    pub(crate) committed: (InboxOffset, Vec<Root>),
+    /// Inbox offset in the last transaction.
+    pub(crate) committed: InboxOffset,
+    /// Source positions in the last transaction.
+    pub(crate) committed_positions: Vec<Root>,
     /// Transactions that are not known to be durable, in order.
     pub(crate) unconfirmed: VecDeque<Arc<TaskTransaction>>,
     /// Estimated memory per key, in bytes.
@@ -37,6 +39,6 @@ pub(crate) struct ChangelogProgress {
 impl ChangelogProgress {
     /// Whether the state has changes that are not known to be durable.
     pub(crate) fn is_dirty(&self) -> bool {
-        self.consumed != self.committed.0 || !self.unconfirmed.is_empty()
+        self.consumed != self.committed || !self.unconfirmed.is_empty()
     }
 }

@@ -104,17 +104,17 @@ struct Execution {
 
 impl Execution {
     #[inline]
-    fn new(root: Root, parent: Child, broadcast: bool) -> Self {
-        let (next, used, unfollowed) = ((0, 1), 0, (0, 0));
-        let (clock, number, verdict) = (None, 0, None);
+    fn new(root: Root, parent: Child, is_broadcast: bool) -> Self {
+        let (next, used_streams, unanchored) = ((0, 1), 0, (0, 0));
+        let (wall_clock, number, verdict) = (None, 0, None);
         Execution {
             root,
             parent,
-            is_broadcast: broadcast,
+            is_broadcast,
             next,
-            used_streams: used,
-            unanchored: unfollowed,
-            wall_clock: clock,
+            used_streams,
+            unanchored,
+            wall_clock,
             number,
             verdict,
         }
@@ -287,15 +287,10 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     #[cold]
     fn hold_or_fail(&mut self, head: &Head, from: TaskId) {
-        let Execution {
-            next: (next, _),
-            used_streams: used,
-            unanchored: unfollowed,
-            number,
-            verdict,
-            ..
-        } = self.input;
-        let (edges, used) = (self.outbox.edges_with(head, from), used & !unfollowed.0);
+        let Execution { next: (next, _), used_streams, unanchored, number, verdict, .. } =
+            self.input;
+        let (edges, used_streams) =
+            (self.outbox.edges_with(head, from), used_streams & !unanchored.0);
         if verdict.is_some() {
             return self.fail_tuple(head, edges);
         }
@@ -304,7 +299,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
         self.outbox
             .unacked
-            .hold(number, HeldTuple { head: *head, edges, next_child: next, used_streams: used });
+            .hold(number, HeldTuple { head: *head, edges, next_child: next, used_streams });
     }
 
     /// Reports a tuple that the bolt has failed to the acker.
@@ -764,11 +759,11 @@ impl BoltContext for Emitter<'_, '_, '_> {
         let number = self.number_of(tuple);
         if number == self.input.number {
             self.input.verdict.get_or_insert(TreeVerdict::Acked);
-        } else if let Some(HeldTuple { head, edges, used_streams: used, .. }) =
+        } else if let Some(HeldTuple { head, edges, used_streams, .. }) =
             self.outbox.unacked.release(number)
         {
             let (task, generation, root) = (self.task, self.env.generation, head.root);
-            let unused = self.declared_streams & !used;
+            let unused = self.declared_streams & !used_streams;
             if unused != 0 {
                 self.env.buffer_observation(Observation::Ended { task, generation, root, unused });
             }
@@ -796,10 +791,10 @@ impl BoltContext for Emitter<'_, '_, '_> {
             self.outbox.swap_tree(before);
             return;
         };
-        let HeldTuple { head, edges, next_child: next, used_streams: used } = held;
+        let HeldTuple { head, edges, next_child: next, used_streams } = held;
         self.note(|step| step.held.push((head.root, HeldUse::Anchored)));
         let anchor_execution = Execution::new(head.root, head.child, false);
-        let of_anchor = Execution { next: (next, 1), used_streams: used, ..anchor_execution };
+        let of_anchor = Execution { next: (next, 1), used_streams, ..anchor_execution };
         let current = core::mem::replace(&mut self.input, of_anchor);
         let before = self.outbox.swap_tree((head.tree, edges));
         self.emit_to(stream, values);
@@ -807,11 +802,11 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if self.env.cx.bug(bugs::LATE_ANCHOR_IGNORED) {
             sent = edges;
         }
-        let Execution { next: (next, _), used_streams: used, .. } =
+        let Execution { next: (next, _), used_streams, .. } =
             core::mem::replace(&mut self.input, current);
         self.outbox
             .unacked
-            .hold(number, HeldTuple { head, edges: sent, next_child: next, used_streams: used });
+            .hold(number, HeldTuple { head, edges: sent, next_child: next, used_streams });
     }
     fn emit_with_anchors(&mut self, anchors: &[MessageId], stream: &str, values: &[Value]) {
         self.emit_joined(None, anchors, stream, values);

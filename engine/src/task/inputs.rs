@@ -85,7 +85,7 @@ impl Inputs {
             let write_stream = write_stream_name(&component.name);
             let mut streams =
                 from_emitter.map(|input| &emitter.streams[usize::from(input.stream.0)]);
-            let writes = streams.all(|stream| stream.name == write_stream);
+            let carries_state_writes = streams.all(|stream| stream.name == write_stream);
             for from in topology.senders(task, input) {
                 let slot = &mut channel_from[usize::from(from.0) - 1];
                 if *slot == NO_CHANNEL {
@@ -95,7 +95,7 @@ impl Inputs {
                         is_blocked: false,
                         barrier: None,
                         credit_owed: 0,
-                        carries_state_writes: writes,
+                        carries_state_writes,
                     });
                 }
             }

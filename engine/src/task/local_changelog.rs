@@ -48,9 +48,15 @@ pub(crate) struct LocalChangelog {
     embedded: Option<EmbeddedCopy>,
 }
 
-/// Contents of a frame: number of transactions covered, inbox offset, encoded state or changes, and
-/// bytes per key.
-type FrameEntry = ((u64, InboxOffset), (Vec<u8>, Option<u64>));
+#[derive(Encode, Decode)]
+struct FrameEntry {
+    /// Number of transactions that the file covers with this frame.
+    transactions: u64,
+    inbox_offset: InboxOffset,
+    /// The encoded state in the first frame, and encoded changes in later ones.
+    changes: Vec<u8>,
+    bytes_per_key: Option<u64>,
+}
 
 fn file_name(task: TaskId, env: &Env) -> FileName {
     format!("{}changelog/{task}", env.cluster.directory).into()
@@ -74,8 +80,8 @@ impl LocalChangelog {
         let mut local =
             LocalChangelog { task, file, frames, next_transaction, state_bytes: 0, embedded };
         if let Backend::Embedded(engine) = env.cluster.state.backend.clone() {
-            let place = (task, &*local.file);
-            local.embedded = Some(EmbeddedCopy::create(engine, place, transactions, state, env)?);
+            local.embedded =
+                Some(EmbeddedCopy::create(engine, task, &local.file, transactions, state, env)?);
             return Some(local);
         }
         let bytes_per_key = env.cluster.topology.bytes_per_key().map(|size| size.0);
@@ -104,7 +110,7 @@ impl LocalChangelog {
         }
         self.next_transaction += 1;
         if let Some(store) = &mut self.embedded {
-            return store.commit((self.task, &self.file), (number + 1, offset), changes, env);
+            return store.commit(self.task, &self.file, number + 1, offset, changes, env);
         }
         let data = self.encode_frame(offset, changes, None);
         env.cx.disk(env.lane(self.task), DiskOp::Append { file: self.file.clone(), data });
@@ -118,15 +124,17 @@ impl LocalChangelog {
 
     fn encode_frame(
         &mut self,
-        offset: InboxOffset,
+        inbox_offset: InboxOffset,
         changes: &Snapshot,
         bytes_per_key: Option<u64>,
     ) -> Payload {
-        let changes = changes.encode();
-        let (size, bytes) = (changes.size(), changes.bytes().to_vec());
-        let rest = size.saturating_sub(bytes.len() as u64);
-        let entry: FrameEntry = ((self.next_transaction, offset), (bytes, bytes_per_key));
-        let frame = self.frames.next_frame(entry.1.0.len() + 64, |out| entry.put(out));
+        let encoded = changes.encode();
+        let changes = encoded.bytes().to_vec();
+        // Simulated size that has no real bytes.
+        let rest = encoded.size().saturating_sub(changes.len() as u64);
+        let transactions = self.next_transaction;
+        let entry = FrameEntry { transactions, inbox_offset, changes, bytes_per_key };
+        let frame = self.frames.next_frame(entry.changes.len() + 64, |out| entry.put(out));
         let length = frame.len() as u64;
         Payload::with_size(frame, length + rest)
     }
@@ -145,7 +153,7 @@ fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
     let (file, lane) = (file_name(task, env), env.lane(task));
     match env.cluster.state.backend.clone() {
         Backend::Log => {}
-        Backend::Embedded(engine) => return embedded::read(&*engine, (task, &file), env),
+        Backend::Embedded(engine) => return embedded::read(&*engine, task, &file, env),
         Backend::Memory | Backend::File | Backend::Remote => return None,
     }
     let disk = env.cx.blocking_disk(lane);
@@ -154,13 +162,15 @@ fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
     let (mut at, mut last, mut changelog) = (0, None, Changelog::default());
     while let Some((written_at, body, end)) = read_frame(fingerprint(file.as_bytes()), &bytes, at) {
         let entry = FrameEntry::decode(body).filter(|_| written_at == at as u64);
-        let Some((progress, (changes, bytes_per_key))) = entry else { break };
+        let Some(FrameEntry { transactions, inbox_offset, changes, bytes_per_key }) = entry else {
+            break;
+        };
         let Some(changes) = Snapshot::decode(&Payload::new(changes)) else { break };
         match last {
             None => changelog = Changelog::new(changes, bytes_per_key),
             Some(_) => changelog.add(&changes, None),
         }
-        (last, at) = (Some(progress), end);
+        (last, at) = (Some((transactions, inbox_offset)), end);
     }
     let (transactions, come) = last?;
     Some((transactions, TopicState { inbox_offset: come, snapshot: changelog.compacted().clone() }))

@@ -99,10 +99,10 @@ struct Channel {
 
 impl Outbox {
     pub(crate) fn new(component: &Component, task: TaskId, env: &mut Env) -> Self {
-        let Env { cx, links, cluster, generation, locations: places, .. } = env;
+        let Env { cx, links, cluster, generation, locations, .. } = env;
         let (topology, flow, generation, me) =
             (&cluster.topology, &cluster.flow, *generation, cx.me());
-        let locality = |target: TaskId| match places[usize::from(target.0) - 1] {
+        let locality = |target: TaskId| match locations[usize::from(target.0) - 1] {
             TaskLocation::Local => Locality::Worker,
             TaskLocation::Peer(peer)
                 if links.peers[usize::from(peer)].node.machine == me.machine =>
@@ -123,21 +123,17 @@ impl Outbox {
                 let slot = &mut channel_to[usize::from(to.0) - 1];
                 if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;
-                    let credit = i64::from(flow.credits);
-                    let (open, queue) = (OpenBatch::default(), VecDeque::new());
-                    let (usual, waited) = (0, false);
-                    let full = tuples_per_slice(subscriber.cpu, flow.batch) as usize;
-                    let to_bolt = matches!(subscriber.kind, ComponentKind::Bolt(_));
+                    let batch_size = tuples_per_slice(subscriber.cpu, flow.batch) as usize;
                     channels.push(Channel {
                         to,
-                        to_bolt,
-                        open,
-                        batch_size: full,
-                        is_slow_target: full < flow.batch as usize,
-                        recent_batch_len: usual,
-                        credit,
-                        queue,
-                        has_stalled: waited,
+                        to_bolt: matches!(subscriber.kind, ComponentKind::Bolt(_)),
+                        open: OpenBatch::default(),
+                        batch_size,
+                        is_slow_target: batch_size < flow.batch as usize,
+                        recent_batch_len: 0,
+                        credit: flow.credits.into(),
+                        queue: VecDeque::new(),
+                        has_stalled: false,
                     });
                 }
             }

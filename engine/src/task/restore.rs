@@ -11,7 +11,7 @@ use stormglass_api::ids::{Partition, Root, TaskId};
 use stormglass_api::state_table::insert_group;
 use stormglass_api::state_table::operator::repartition;
 use stormglass_protocol::message::Message;
-use stormglass_protocol::message::store::Get;
+use stormglass_protocol::message::store::{Get, PacketNumber};
 use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
 use stormglass_protocol::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
 use stormglass_protocol::model::snapshot::Snapshot;
@@ -113,7 +113,7 @@ impl FileDownload {
     pub(crate) fn on_packet(
         &mut self,
         id: FileId,
-        packets: (u32, u32),
+        packet: PacketNumber,
         data: Result<Payload, FileReadError>,
         env: &mut Env,
     ) -> DownloadStatus {
@@ -123,7 +123,7 @@ impl FileDownload {
         };
         let Some(store) = file.requested_from else { return DownloadStatus::InProgress };
         let flaw = match data {
-            Ok(data) => file.add(packets, data),
+            Ok(data) => file.add(packet, data),
             Err(flaw) => Some(flaw),
         };
         if let Some(flaw) = flaw {
@@ -184,14 +184,14 @@ impl FileDownload {
 
 impl File {
     /// Adds the next packet, and verifies the checksum after the last.
-    fn add(&mut self, (packet, packets): (u32, u32), data: Payload) -> Option<FileReadError> {
+    fn add(&mut self, packet: PacketNumber, data: Payload) -> Option<FileReadError> {
         assert!(self.contents.is_none(), "a complete file takes no more packets");
-        if packet as usize != self.packets.len() {
+        if packet.index as usize != self.packets.len() {
             // The packet belongs to an abandoned request.
             return None;
         }
         self.packets.push(data);
-        if self.packets.len() < packets as usize {
+        if self.packets.len() < packet.count as usize {
             return None;
         }
         let contents = Payload::concat(&core::mem::take(&mut self.packets));

@@ -7,6 +7,7 @@ use stormglass_api::state_table::Key;
 use stormglass_api::topology::ComponentKind;
 use stormglass_api::value::Value;
 use stormglass_protocol::message::Message;
+use stormglass_protocol::message::store::PacketNumber;
 use stormglass_protocol::model::checkpoint::Barrier;
 use stormglass_protocol::model::files::{FileId, FileReadError};
 use stormglass_protocol::model::snapshot::Snapshot;
@@ -96,8 +97,8 @@ impl TaskRuntime {
         };
         // Custom groupings are user code.
         let outbox = env.call(id, |env| Outbox::new(component, id, env));
-        let (parts, stage) = (SnapshotUploads::new(id), RestoreStage::Recovering);
-        TaskRuntime { id, role, outbox, uploads: parts, stage, is_continued: false, progress: None }
+        let (uploads, stage) = (SnapshotUploads::new(id), RestoreStage::Recovering);
+        TaskRuntime { id, role, outbox, uploads, stage, is_continued: false, progress: None }
     }
 
     /// Takes over the task's state from an older generation. In-flight data is lost.
@@ -221,7 +222,7 @@ impl TaskRuntime {
     pub(crate) fn on_merge_packet(
         &mut self,
         id: FileId,
-        packets: (u32, u32),
+        packet: PacketNumber,
         data: Result<Payload, FileReadError>,
         env: &mut Env,
     ) {
@@ -229,7 +230,7 @@ impl TaskRuntime {
         let merged = bolt
             .states
             .remote_mut()
-            .and_then(|(remote, _)| remote.merges.on_packet(id, packets, data, env));
+            .and_then(|(remote, _)| remote.merges.on_packet(id, packet, data, env));
         match merged {
             Some((barrier, Some(whole))) => {
                 env.cx.probe(Probe::FilesMerged);

@@ -30,7 +30,7 @@ pub(crate) struct SnapshotUploads {
 #[derive(Clone, Debug)]
 struct DurableSnapshot {
     checkpoint: CheckpointId,
-    part: Arc<SnapshotHandle>,
+    handle: Arc<SnapshotHandle>,
     /// Size of the snapshot's own file.
     bytes: u64,
     checksum: u64,
@@ -40,7 +40,7 @@ struct DurableSnapshot {
 #[derive(Clone, Debug)]
 struct PendingUpload {
     checkpoint: CheckpointId,
-    part: Arc<SnapshotHandle>,
+    handle: Arc<SnapshotHandle>,
     /// Size of the snapshot's own file, which is held in memory.
     bytes: u64,
     checksum: u64,
@@ -97,9 +97,9 @@ impl SnapshotUploads {
         }
         let (task, generation, attempt) = (self.task, env.generation, env.attempt);
         // The barrier is already forwarded. The upload starts after this synchronous phase.
-        let sync_duration = env.cluster.topology.component_of(task).snapshot_cpu;
-        if !sync_duration.is_zero() {
-            env.cx.spend(env.lane(task), sync_duration);
+        let pause = env.cluster.topology.component_of(task).snapshot_cpu;
+        if !pause.is_zero() {
+            env.cx.spend(env.lane(task), pause);
         }
         let (state, checksum) = (snapshot.state_size(), snapshot.checksum());
         let base = barrier.base.filter(|_| !barrier.kind.is_savepoint());
@@ -107,26 +107,17 @@ impl SnapshotUploads {
             Some(snapshot.checkpoint) == base && snapshot.checksum == checksum
         };
         // An unchanged snapshot reuses the file of the base checkpoint, which is retained.
-        let (data, bytes, mut part) = match self.acknowledged.iter().find(unchanged) {
-            Some(last) => (None, last.bytes, Arc::clone(&last.part)),
+        let (data, bytes, mut handle) = match self.acknowledged.iter().find(unchanged) {
+            Some(last) => (None, last.bytes, Arc::clone(&last.handle)),
             None => {
-                let (data, files) = (snapshot.encode_with(checksum), snapshot.base().to_vec());
-                let bytes = data.size();
-                (
-                    Some(data),
-                    bytes,
-                    Arc::new(SnapshotHandle {
-                        task,
-                        state_size: state,
-                        pause: sync_duration,
-                        inline: None,
-                        files,
-                    }),
-                )
+                let data = snapshot.encode_with(checksum);
+                let (bytes, files) = (data.size(), snapshot.base().to_vec());
+                let handle = SnapshotHandle { task, state_size: state, pause, inline: None, files };
+                (Some(data), bytes, Arc::new(handle))
             }
         };
-        if part.state_size != state {
-            Arc::make_mut(&mut part).state_size = state;
+        if handle.state_size != state {
+            Arc::make_mut(&mut handle).state_size = state;
         }
         if env.cx.rare(RareEvent::PartDeclined) {
             return self.decline(checkpoint, AbortReason::Declined, env);
@@ -141,19 +132,19 @@ impl SnapshotUploads {
             return self.decline(checkpoint, AbortReason::Declined, env);
         }
         if let Some(data) = data {
-            let part = Arc::make_mut(&mut part);
+            let handle = Arc::make_mut(&mut handle);
             if inline {
-                part.inline = Some(data);
+                handle.inline = Some(data);
             } else {
                 let id = FileId::Snapshot { checkpoint, generation, attempt, task, number: 0 };
-                part.files.push(env.links.stores.put(id, generation, data, env.cx));
+                handle.files.push(env.links.stores.put(id, generation, data, env.cx));
                 unconfirmed.push(id);
             }
             env.observe_step(CheckpointStep::Uploading, task, checkpoint);
         }
         self.pending.push(PendingUpload {
             checkpoint,
-            part,
+            handle,
             bytes,
             checksum,
             unconfirmed,
@@ -167,8 +158,8 @@ impl SnapshotUploads {
     pub(crate) fn on_file_durable(&mut self, id: FileId, replicas: Replicas, env: &mut Env) {
         for upload in &mut self.pending {
             upload.unconfirmed.retain(|missing| *missing != id);
-            if upload.part.files.iter().any(|file| file.id == id) {
-                let files = Arc::make_mut(&mut upload.part).files.iter_mut();
+            if upload.handle.files.iter().any(|file| file.id == id) {
+                let files = Arc::make_mut(&mut upload.handle).files.iter_mut();
                 files.filter(|file| file.id == id).for_each(|file| file.replicas = replicas);
             }
         }
@@ -203,26 +194,21 @@ impl SnapshotUploads {
 
     /// Acknowledges the snapshots that are durable.
     fn acknowledge(&mut self, env: &mut Env) {
-        let is_durable =
-            |w: &PendingUpload| w.unconfirmed.is_empty() && w.awaits_receiver.is_none();
+        let is_durable = |upload: &PendingUpload| {
+            upload.unconfirmed.is_empty() && upload.awaits_receiver.is_none()
+        };
         while let Some(at) = self.pending.iter().position(is_durable) {
-            let PendingUpload { checkpoint, part, bytes, checksum: print, .. } =
-                self.pending.remove(at);
+            let PendingUpload { checkpoint, handle, bytes, checksum, .. } = self.pending.remove(at);
             assert!(
-                part.inline.is_some() || !part.files.is_empty(),
+                handle.inline.is_some() || !handle.files.is_empty(),
                 "an acknowledged snapshot can be restored"
             );
-            if part.inline.is_none() {
-                let part = part.clone();
-                self.acknowledged.push(DurableSnapshot {
-                    checkpoint,
-                    part,
-                    bytes,
-                    checksum: print,
-                });
+            if handle.inline.is_none() {
+                let handle = Arc::clone(&handle);
+                self.acknowledged.push(DurableSnapshot { checkpoint, handle, bytes, checksum });
             }
             let (generation, attempt) = (env.assignment.generation, env.assignment.attempt);
-            let ack = Message::Acknowledge { checkpoint, generation, attempt, part };
+            let ack = Message::Acknowledge { checkpoint, generation, attempt, part: handle };
             env.send_to_coordinator(ack);
             self.release_memory(env);
         }
@@ -230,14 +216,14 @@ impl SnapshotUploads {
 
     /// Returns the files of the task's snapshot for a checkpoint, if this attempt acknowledged it.
     pub(crate) fn files_of(&self, checkpoint: CheckpointId) -> Option<&[FileRef]> {
-        let part = self.acknowledged.iter().find(|snapshot| snapshot.checkpoint == checkpoint);
-        part.map(|snapshot| &snapshot.part.files[..])
+        let found = self.acknowledged.iter().find(|snapshot| snapshot.checkpoint == checkpoint);
+        found.map(|snapshot| &snapshot.handle.files[..])
     }
 
     /// Returns the files of the newest snapshot that this attempt acknowledged.
     pub(crate) fn newest_files(&self) -> Option<&[FileRef]> {
         let newest = self.acknowledged.iter().max_by_key(|snapshot| snapshot.checkpoint);
-        newest.map(|snapshot| &snapshot.part.files[..])
+        newest.map(|snapshot| &snapshot.handle.files[..])
     }
 
     /// Drops the upload of an aborted checkpoint.

@@ -77,23 +77,23 @@ impl Source {
     pub(crate) fn new(task: TaskId, spout: Box<dyn Spout>, cluster: &Cluster) -> Self {
         let component = cluster.topology.component_of(task);
         let index = task.0 - component.first_task.0;
-        let (positions, last_cut, tracker) = (Vec::new(), CheckpointId(0), None);
-        let (fetching, resting) = (false, false);
-        let (lost, ended) = (Vec::new(), false);
+        let (positions, last_checkpoint, tracker) = (Vec::new(), CheckpointId(0), None);
+        let (is_fetching, is_poll_timer_set) = (false, false);
+        let (lost_partitions, is_stopped) = (Vec::new(), false);
         Source {
             task,
             spout,
             index,
             positions,
-            lost_partitions: lost,
-            is_fetching: fetching,
-            is_poll_timer_set: resting,
+            lost_partitions,
+            is_fetching,
+            is_poll_timer_set,
             is_inactive: false,
             reader: HostedReader::new(task, component, cluster),
             kind: component.source.kind,
             awaits_checkpoints: component.source.awaits_checkpoints,
-            last_checkpoint: last_cut,
-            is_stopped: ended,
+            last_checkpoint,
+            is_stopped,
             tracker,
             time: SourceTime::new(component),
             partition_states: SortedMap::new(),
@@ -172,7 +172,7 @@ impl Source {
     pub(crate) fn next_offsets_after(&self, records: &Records) -> Vec<(Partition, u64)> {
         let mut positions = self.next_offsets();
         for (partition, next) in &mut positions {
-            let ranges = records.ranges.iter().filter(|range| range.0 == *partition);
+            let ranges = records.ranges.iter().filter(|(other, ..)| other == partition);
             *next = ranges.map(|(_, _, to)| *to).fold(*next, u64::max);
         }
         positions
@@ -368,19 +368,8 @@ impl Source {
                 is_full_fetch = true;
                 continue;
             }
-            if let Some(tracker) = self.tracker.as_ref().filter(|tracker| tracker.is_replaying()) {
-                // A replay fetches single records at arbitrary offsets.
-                let root = Root::new(partition, from);
-                if !tracker.pending.awaits_replay(root) {
-                    cx.env.cx.probe(Probe::OldRecordsSkipped);
-                    continue;
-                }
-                self.read_cold(root, log, &mut cx)?;
-                let next = Root::new(partition, from + 1);
-                let is_old = |at: &Root| at.partition() == partition && next < *at;
-                if self.positions.iter().any(is_old) && cx.env.cx.bug(bugs::NEXT_READ_AGAIN) {
-                    self.read_cold(next, log, &mut cx)?;
-                }
+            if self.tracker.as_ref().is_some_and(|tracker| tracker.is_replaying()) {
+                self.replay(Root::new(partition, from), log, &mut cx)?;
                 continue;
             }
             let Some((at, from)) = self.first_unread(partition, from, to, cx.env) else { continue };
@@ -424,6 +413,21 @@ impl Source {
         });
         if is_full_fetch {
             self.poll(outbox.is_stalled(), env);
+        }
+        Ok(())
+    }
+
+    /// Reads a record again. A replay fetches single records at arbitrary offsets.
+    fn replay(&mut self, root: Root, log: &PartitionLog, cx: &mut Emitter) -> Result<(), Failed> {
+        if !self.tracker.as_ref().is_some_and(|tracker| tracker.pending.awaits_replay(root)) {
+            cx.env.cx.probe(Probe::OldRecordsSkipped);
+            return Ok(());
+        }
+        self.read_cold(root, log, cx)?;
+        let next = Root::new(root.partition(), root.offset() + 1);
+        let is_old = |at: &Root| at.partition() == root.partition() && next < *at;
+        if self.positions.iter().any(is_old) && cx.env.cx.bug(bugs::NEXT_READ_AGAIN) {
+            self.read_cold(next, log, cx)?;
         }
         Ok(())
     }
@@ -656,9 +660,9 @@ impl Source {
     /// Returns the state needed to resume reading in another task.
     pub(crate) fn snapshot(&self, env: &Env) -> Snapshot {
         let time = self.time.as_ref().map(|time| time.progress.clone()).unwrap_or_default();
-        let ends = self.batch_ends.as_ref().map_or_else(Vec::new, |ends| ends.next_end().to_vec());
-        let state =
-            SourceState { partitions: self.partition_states.clone(), time, batch_ends: ends };
+        let batch_ends =
+            self.batch_ends.as_ref().map_or_else(Vec::new, |ends| ends.next_end().to_vec());
+        let state = SourceState { partitions: self.partition_states.clone(), time, batch_ends };
         let component = env.cluster.topology.component_of(self.task);
         let operator = state.encode(component, &env.cluster.recovery);
         Snapshot { positions: self.positions.clone(), operator, ..Snapshot::default() }

@@ -14,6 +14,7 @@ use stormglass_protocol::connector::client::ClientEvent;
 use stormglass_protocol::connector::sink::SinkProgress;
 use stormglass_protocol::message::fetch::Records;
 use stormglass_protocol::message::lookup::LookupResponse;
+use stormglass_protocol::message::store::PacketNumber;
 use stormglass_protocol::message::{Data, Deployment, Message};
 use stormglass_protocol::model::files::{FileId, FileReadError};
 use stormglass_protocol::model::snapshot::Snapshot;
@@ -64,24 +65,24 @@ impl Task {
     pub(crate) fn on_file_packet(
         &mut self,
         id: FileId,
-        packets: (u32, u32),
+        packet: PacketNumber,
         data: Result<Payload, FileReadError>,
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool {
         let RestoreStage::Reading(download) = &mut self.runtime.stage else {
             if let Role::Bolt(_) = &self.runtime.role {
-                self.runtime.on_merge_packet(id, packets, data, env);
+                self.runtime.on_merge_packet(id, packet, data, env);
                 return true;
             }
             if let Role::Source(source) = &mut self.runtime.role
-                && source.on_file_packet(id, packets, data, env)
+                && source.on_file_packet(id, packet, data, env)
             {
                 self.runtime.poll(env);
             }
             return true;
         };
-        match download.on_packet(id, packets, data, env) {
+        match download.on_packet(id, packet, data, env) {
             DownloadStatus::InProgress => true,
             DownloadStatus::Complete(files) => {
                 let load_time = download.remaining_load_time(&files, env);

@@ -28,15 +28,15 @@ pub fn event(seed: u64, at: Root) -> Option<String> {
     let late = if draw(4) == 0 { draw(3_000) } else { 0 };
     let ms = 3_600_000 + n * 100 - late;
     let (round, slot) = (n / 50, n % 50);
-    let person = |turn: u64, partition: u64| turn * PARTITIONS + partition;
+    let person = |round: u64| round * PARTITIONS + partition;
     let auction = |number: u64| 1_000 + number * PARTITIONS + partition;
     Some(match slot {
         0 => {
-            let (id, state) = (person(round, partition), draw(6) as usize);
+            let (id, state) = (person(round), draw(6) as usize);
             format!("person,{id},name-{},{},{}", draw(1_000), STATES[state], format_time(ms))
         }
         1..=3 => {
-            let (id, seller) = (auction(3 * round + slot - 1), person(draw(round + 1), partition));
+            let (id, seller) = (auction(3 * round + slot - 1), person(draw(round + 1)));
             let (opened, ends) = (format_time(ms), format_time(ms + 5_000 + draw(25_000)));
             format!("auction,{id},{},{opened},{ends},{seller},{}", 100 + draw(900), 10 + draw(5))
         }
@@ -45,14 +45,10 @@ pub fn event(seed: u64, at: Root) -> Option<String> {
             let newest = 3 * round + 2;
             let auction_number =
                 if draw(2) == 0 { newest - newest % 5 } else { newest - draw(newest.min(20) + 1) };
-            let (bidder, price) =
-                (person(draw(round + 1), partition), 100 + draw(10_000) * (1 + draw(10)));
+            let (bidder, price) = (person(draw(round + 1)), 100 + draw(10_000) * (1 + draw(10)));
             let channel = CHANNELS[draw(6) as usize];
-            format!(
-                "bid,{},{bidder},{price},{channel},{}",
-                auction(auction_number),
-                format_time(ms)
-            )
+            let id = auction(auction_number);
+            format!("bid,{id},{bidder},{price},{channel},{}", format_time(ms))
         }
     })
 }

@@ -85,9 +85,8 @@ impl Vertex {
 
     /// Returns the reason why the keys do not fit the kind, if there is one.
     fn mistake(&self) -> Option<String> {
-        let (Vertex { kind, by, .. }, inputs) =
-            (self, operator(&self.kind).map(|kind| kind.inputs));
-        let fitting = match inputs {
+        let Vertex { kind, by, .. } = self;
+        let fitting = match operator(kind).map(|bolt| bolt.inputs) {
             _ if kind == "spout" => WATERMARKS.to_vec(),
             Some(BoltInputs::Keyed | BoltInputs::Pair) => vec!["fields"],
             _ => [GROUPINGS, &["direct"]].concat(),
@@ -179,7 +178,7 @@ macro_rules! operators {
 }
 
 pub const OPERATORS: &[BoltKind] = operators! {
-    of;
+    vertex;
     "filter", Any, PURE, Transform::filter(&FIELDS, |tuple| event(tuple)[1] % 3 != 0);
     "map", Any, PURE, Transform::map(&FIELDS, |tuple| rekeyed(tuple, 1));
     "flat-map", Any, PURE, Transform::flat_map(&FIELDS, |tuple| {
@@ -189,7 +188,7 @@ pub const OPERATORS: &[BoltKind] = operators! {
     "route", Any, PURE, CustomBolt::Route;
     "sample", Any, 0, CustomBolt::Sample;
     "buffer", Any, 0, CustomBolt::Buffer;
-    "remote-counter", Any, 0, RemoteCounter(of.name.clone());
+    "remote-counter", Any, 0, RemoteCounter(vertex.name.clone());
     "enrich", Broadcast, WIDE, Enrich::new(&["key", "time"], "key", &["value"]);
     "sum", Keyed, WIDE, RunningAggregate::new(KEY, ("value", SUM));
     "collections", Keyed, 0, CheckedCollections;
@@ -208,28 +207,28 @@ pub const OPERATORS: &[BoltKind] = operators! {
     "rank", Keyed, 0, CustomBolt::Rank;
     "event-timer", Keyed, TIMED, CustomBolt::Silence;
     "processing-timer", Keyed, 0, CustomBolt::Reminder;
-    "tumbling", Keyed, WINDOW | ORDER_FREE, of.windows(Window::tumbling(SECOND));
-    "sliding", Keyed, WINDOW | ORDER_FREE, of.windows(Window::sliding(SECOND * 2, SECOND));
-    "offset", Keyed, WINDOW | ORDER_FREE, of.windows(Window::tumbling(SECOND).offset(300));
+    "tumbling", Keyed, WINDOW | ORDER_FREE, vertex.windows(Window::tumbling(SECOND));
+    "sliding", Keyed, WINDOW | ORDER_FREE, vertex.windows(Window::sliding(SECOND * 2, SECOND));
+    "offset", Keyed, WINDOW | ORDER_FREE, vertex.windows(Window::tumbling(SECOND).offset(300));
     "continuous", Keyed, WINDOW, {
         let trigger = WindowTrigger::Continuous(SECOND);
-        of.windows(Window::tumbling(SECOND * 2).trigger(trigger).purging())
+        vertex.windows(Window::tumbling(SECOND * 2).trigger(trigger).purging())
     };
     "evicting", Keyed, WINDOW | ORDER_FREE, {
-        of.windows(Window::tumbling(SECOND).evictor(Evictor::Time(Span::millis(400))))
+        vertex.windows(Window::tumbling(SECOND).evictor(Evictor::Time(Span::millis(400))))
     };
-    "sliding-count", Keyed, WINDOW, of.windows(Window::sliding_count(4, 2));
-    "session", Keyed, WINDOW, of.windows(Window::session(SessionGap::Fixed(Span::millis(400))));
+    "sliding-count", Keyed, WINDOW, vertex.windows(Window::sliding_count(4, 2));
+    "session", Keyed, WINDOW, vertex.windows(Window::session(SessionGap::Fixed(Span::millis(400))));
     "counted-session", Keyed, WINDOW, {
         let gap = SessionGap::Fixed(Span::millis(200));
-        of.windows(Window::session(gap).trigger(WindowTrigger::Count(2)).lateness(SECOND))
+        vertex.windows(Window::session(gap).trigger(WindowTrigger::Count(2)).lateness(SECOND))
     };
-    "pattern", Keyed, WINDOW, patterns::build(&of.stages, Skip::None);
-    "skipping-pattern", Keyed, WINDOW, patterns::build(&of.stages, Skip::PastLast);
+    "pattern", Keyed, WINDOW, patterns::build(&vertex.stages, Skip::None);
+    "skipping-pattern", Keyed, WINDOW, patterns::build(&vertex.stages, Skip::PastLast);
     "co-group", Pair, WIDE | TIMED, join(JoinKind::Inner).co_group(Window::tumbling(SECOND));
-    "lateness", Keyed, WINDOW, of.windows(Window::tumbling(SECOND).lateness(SECOND));
+    "lateness", Keyed, WINDOW, vertex.windows(Window::tumbling(SECOND).lateness(SECOND));
     "count-window", Keyed, WINDOW, Window::count(3).aggregate(KEY, "time", ("value", COUNT));
-    "processing-window", Keyed, WINDOW, of.windows(Window::tumbling(SECOND).processing_time());
+    "processing-window", Keyed, WINDOW, vertex.windows(Window::tumbling(SECOND).processing_time());
     "sequence", Keyed, WINDOW | ORDER_FREE, {
         let low = Pattern::begin("low", |event| event.int("value") < 4);
         let rise = low.followed_by("high", |event| event.int("value") > 6);

@@ -120,7 +120,7 @@ pub struct Candidate<'a> {
     time: i64,
     row: &'a [Value],
     /// Stage index and event number of each event in the partial match.
-    path: &'a [(usize, i64)],
+    path: &'a [matcher::Taken],
     events: &'a [BufferedEvent],
     /// First error raised by a condition; the bolt returns it.
     error: &'a OnceCell<ComponentError>,
@@ -153,9 +153,9 @@ impl Candidate<'_> {
             let help = suggest(stage, stages(), "stages");
             self.fail(format!("a condition of the pattern reads stage `{stage}`: {help}"));
         }
-        let events = self.path.iter().filter(move |(at, _)| self.plan.stages[*at].name == stage);
-        let buffered = events
-            .filter_map(|(_, event)| self.events.iter().find(|buffered| buffered.number == *event));
+        let path = self.path.iter().filter(move |step| self.plan.stages[step.stage].name == stage);
+        let buffered =
+            path.filter_map(|step| self.events.iter().find(|event| event.number == step.event));
         buffered.map(move |buffered| self.value(matcher::list_items(&buffered.row), field))
     }
 

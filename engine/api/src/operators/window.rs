@@ -116,8 +116,8 @@ pub enum Evictor {
 
 impl Window {
     const fn new(assigner: Assigner, trigger: WindowTrigger) -> Self {
-        let (purges, evictor, domain) = (false, None, TimeDomain::Event);
-        Window { assigner, trigger, is_purging: purges, evictor, lateness: 0, retention: 0, domain }
+        let (is_purging, evictor, domain) = (false, None, TimeDomain::Event);
+        Window { assigner, trigger, is_purging, evictor, lateness: 0, retention: 0, domain }
     }
     /// Consecutive, non-overlapping windows of length `size`.
     pub const fn tumbling(size: Span) -> Self {

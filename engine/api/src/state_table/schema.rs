@@ -92,8 +92,8 @@ impl fmt::Display for RestoreError {
 impl StateSchema {
     /// Returns the schema of a declared cell.
     pub fn of(cell: &Cell) -> Self {
-        let (name, expires) = (SmolStr::new_static(cell.name), cell.ttl.is_some());
-        StateSchema { name, kind: cell.kind, version: cell.version, has_ttl: expires }
+        let (name, has_ttl) = (SmolStr::new_static(cell.name), cell.ttl.is_some());
+        StateSchema { name, kind: cell.kind, version: cell.version, has_ttl }
     }
 }
 

@@ -616,16 +616,10 @@ impl ComponentBuilder {
         let own = declared[at].clone();
         let reads = self.foreign_reads(all, ids, declared, &own)?;
         let Declarer {
-            streams,
-            cells,
-            operator_cells,
-            has_partition_state: remembers,
-            manual_ack,
-            error: mistake,
-            ..
+            streams, cells, operator_cells, has_partition_state, manual_ack, error, ..
         } = own;
-        if let Some(mistake) = mistake.or(self.invalid_call.map(String::from)) {
-            return Err(self.error(mistake));
+        if let Some(error) = error.or(self.invalid_call.map(String::from)) {
+            return Err(self.error(error));
         }
         let is_duplicate = |(n, stream): &(usize, &Stream)| {
             streams[..*n].iter().any(|earlier| earlier.name == stream.name)
@@ -643,7 +637,7 @@ impl ComponentBuilder {
             let help = "declare it in a bolt, or one of each partition with `.partition_state()`";
             return Err(self.error(format!("a spout cannot have such state: {help}")));
         }
-        if remembers && !is_spout {
+        if has_partition_state && !is_spout {
             return Err(self.error("only a spout has a state of partitions: use `.state(..)`"));
         }
         if manual_ack && is_spout {
@@ -657,50 +651,8 @@ impl ComponentBuilder {
                 }
             }));
         }
-        let inputs: Vec<Input> = self
-            .inputs
-            .iter()
-            .map(|subscription| self.resolve(subscription, ids, declared))
-            .collect::<Result<_, _>>()?;
-        let is_duplicate = |(n, input): (usize, &Input)| {
-            inputs[..n].iter().any(|i| (i.from, i.stream) == (input.from, input.stream))
-        };
-        if let Some(at) = inputs.iter().enumerate().position(is_duplicate) {
-            let Subscription { from, stream, .. } = &self.inputs[at];
-            return Err(self.error(format!(
-                "it subscribes twice to stream `{stream}` of `{from}`: remove one subscription"
-            )));
-        }
-        let has_broadcast_state =
-            operator_cells.iter().any(|cell| cell.kind == CellKind::Broadcast);
-        if has_broadcast_state && !inputs.iter().any(|i| matches!(i.grouping, Grouping::All)) {
-            return Err(self.error(
-                "it has broadcast state, which only tuples of an input grouped by `all` can write: \
-                 subscribe with `.all(..)`",
-            ));
-        }
-        if !cells.is_empty() {
-            let is_allowed = |grouping: &Grouping| match grouping {
-                Grouping::Fields(_) => true,
-                Grouping::All => has_broadcast_state,
-                _ => false,
-            };
-            if let Some(at) = inputs.iter().position(|input| !is_allowed(&input.grouping)) {
-                return Err(self.error(format!(
-                    "it has keyed state, so its input from `{}` needs a key: subscribe with \
-                     `.fields(..)` instead of {}",
-                    self.inputs[at].from, inputs[at].grouping
-                )));
-            }
-            if self.parallelism > max_parallelism {
-                return Err(self.error(format!(
-                    "it has {} tasks, but only {max_parallelism} key groups: raise \
-                     `.max_parallelism({max_parallelism})` of the topology, or \
-                     `topology.max-parallelism` in the scenario",
-                    self.parallelism
-                )));
-            }
-        }
+        let inputs = self.resolve_inputs(ids, declared)?;
+        self.check_state_groupings(&inputs, &cells, &operator_cells, max_parallelism)?;
         self.check_requirements(&declared[at], &inputs, declared)?;
         let is_keyless = |input: &Input| !matches!(input.grouping, Grouping::Fields(_));
         if let ComponentKind::Sink(how) = self.kind
@@ -732,7 +684,7 @@ impl ComponentBuilder {
             state_types: self.state_types.clone(),
             timing: Timing::default(),
             partitions: 0..0,
-            has_partition_state: remembers,
+            has_partition_state,
             manual_ack,
             tick: declared[at].tick,
             is_external: declared[at].is_external,
@@ -742,6 +694,70 @@ impl ComponentBuilder {
             source: Default::default(),
             service: None,
         })
+    }
+
+    fn resolve_inputs(
+        &self,
+        ids: &SortedMap<&str, ComponentId>,
+        declared: &[Declarer],
+    ) -> Result<Vec<Input>, TopologyError> {
+        let inputs: Vec<Input> = self
+            .inputs
+            .iter()
+            .map(|subscription| self.resolve(subscription, ids, declared))
+            .collect::<Result<_, _>>()?;
+        let is_duplicate = |(n, input): (usize, &Input)| {
+            inputs[..n].iter().any(|i| (i.from, i.stream) == (input.from, input.stream))
+        };
+        if let Some(at) = inputs.iter().enumerate().position(is_duplicate) {
+            let Subscription { from, stream, .. } = &self.inputs[at];
+            return Err(self.error(format!(
+                "it subscribes twice to stream `{stream}` of `{from}`: remove one subscription"
+            )));
+        }
+        Ok(inputs)
+    }
+
+    /// Checks that the groupings bring each tuple to the task that has its state.
+    fn check_state_groupings(
+        &self,
+        inputs: &[Input],
+        cells: &[Cell],
+        operator_cells: &[Cell],
+        max_parallelism: u16,
+    ) -> Result<(), TopologyError> {
+        let has_broadcast_state =
+            operator_cells.iter().any(|cell| cell.kind == CellKind::Broadcast);
+        if has_broadcast_state && !inputs.iter().any(|i| matches!(i.grouping, Grouping::All)) {
+            return Err(self.error(
+                "it has broadcast state, which only tuples of an input grouped by `all` can write: \
+                 subscribe with `.all(..)`",
+            ));
+        }
+        if cells.is_empty() {
+            return Ok(());
+        }
+        let is_allowed = |grouping: &Grouping| match grouping {
+            Grouping::Fields(_) => true,
+            Grouping::All => has_broadcast_state,
+            _ => false,
+        };
+        if let Some(at) = inputs.iter().position(|input| !is_allowed(&input.grouping)) {
+            return Err(self.error(format!(
+                "it has keyed state, so its input from `{}` needs a key: subscribe with \
+                 `.fields(..)` instead of {}",
+                self.inputs[at].from, inputs[at].grouping
+            )));
+        }
+        if self.parallelism > max_parallelism {
+            return Err(self.error(format!(
+                "it has {} tasks, but only {max_parallelism} key groups: raise \
+                 `.max_parallelism({max_parallelism})` of the topology, or \
+                 `topology.max-parallelism` in the scenario",
+                self.parallelism
+            )));
+        }
+        Ok(())
     }
 
     fn check_states(&self, cells: &[Cell], operator: &[Cell]) -> Result<(), TopologyError> {

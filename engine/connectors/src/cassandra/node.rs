@@ -219,8 +219,8 @@ impl TableNode {
             TableRequest::Compare(fingerprint) => {
                 if *fingerprint != self.durable_rows().fingerprint() {
                     let request = TableRequest::Replicate(self.durable_rows().clone());
-                    let life = cx.incarnation();
-                    send(from, TableRequestId { epoch: life, number: NO_REPLY }, request, cx);
+                    let epoch = cx.incarnation();
+                    send(from, TableRequestId { epoch, number: NO_REPLY }, request, cx);
                 }
             }
         }
@@ -260,18 +260,18 @@ impl TableNode {
 
     /// Handles a replica's reply.
     fn on_reply(&mut self, from: NodeId, reply: &TableReply, table: &TableCluster, cx: &mut Cx) {
-        let TableRequestId { epoch: life, number } = reply.request;
+        let TableRequestId { epoch, number } = reply.request;
         let mut nodes = (0..).zip(&table.nodes);
         let Some((at, _)) = nodes.find(|(_, (node, _))| *node == from) else { return };
-        if number == BOOTSTRAP && life == cx.incarnation() {
+        if number == BOOTSTRAP && epoch == cx.incarnation() {
             self.queued.0.merge(&reply.rows);
             self.bootstrap_from = self.bootstrap_from.map(|lacks| lacks.without(at));
             return self.flush(cx);
         }
-        if life == cx.incarnation() && self.conditional.get(&number).is_some() {
+        if epoch == cx.incarnation() && self.conditional.get(&number).is_some() {
             return self.on_vote(at, number, &reply.rows, table, cx);
         }
-        let pending = self.requests.get_mut(&number).filter(|_| life == cx.incarnation());
+        let pending = self.requests.get_mut(&number).filter(|_| epoch == cx.incarnation());
         let Some(pending) = pending.filter(|pending| !pending.replied.contains(at)) else { return };
         if pending.read_key.is_some() {
             pending.merge_reply(&reply.rows, cx);

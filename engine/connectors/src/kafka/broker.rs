@@ -339,7 +339,7 @@ impl Broker {
         cx.spend(Lane(0), FETCH_CPU);
         self.clean_up_if_due(cx);
         let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
-        let (mut ranges, mut gone) = (Vec::new(), Vec::new());
+        let (mut ranges, mut trimmed) = (Vec::new(), Vec::new());
         for &(partition, from) in &fetch.from {
             let at = self.logs.index_of(partition).expect("a spout reads from its own service");
             self.receive_input(at, cx);
@@ -348,7 +348,7 @@ impl Broker {
                 cx.probe(Probe::InputTrimmed);
                 let event = InputEvent::Trimmed { partition, asked: from, start };
                 cx.observe(Observation::Input(event));
-                gone.push((partition, from, start));
+                trimmed.push((partition, from, start));
                 continue;
             }
             // An input partition has no gaps, and its offsets are those of the shared records.
@@ -359,10 +359,10 @@ impl Broker {
             }
             self.report_if_drained(at, to, cx);
         }
-        if ranges.is_empty() && gone.is_empty() && !waited {
+        if ranges.is_empty() && trimmed.is_empty() && !waited {
             return self.delay_fetch(request, fetch, conn, cx);
         }
-        let records = Records { trimmed: gone, ..Records::reply(fetch, self.logs.input(), ranges) };
+        let records = Records { trimmed, ..Records::reply(fetch, self.logs.input(), ranges) };
         self.replies.write(conn, Message::service(request.client, records), cx);
     }
 

@@ -24,8 +24,7 @@ pub struct GetDone {
     /// Generation of the requesting task.
     pub generation: Generation,
     pub id: FileId,
-    /// The number of the packet, from 0, and the number of packets.
-    pub packet: (u32, u32),
+    pub packet: PacketNumber,
     /// Contents of the packet, or the read error.
     pub data: Result<Payload, FileReadError>,
 }
@@ -60,4 +59,13 @@ pub struct CopyRequest {
     pub generation: Generation,
     /// Unique number for the pipeline of this copy.
     pub pipeline: u32,
+}
+
+/// Position of a packet in its file.
+#[derive(Clone, Copy, Debug, Encode)]
+pub struct PacketNumber {
+    /// From 0.
+    pub index: u32,
+    /// Number of packets of the file.
+    pub count: u32,
 }

@@ -213,7 +213,7 @@ impl Decode for JobFailures {
             return Some(JobFailures::default());
         }
         let (generation, delay) = Decode::take(reader)?;
-        let (counted, times) = Decode::take(reader)?;
-        Some(JobFailures { generation, delay, count: counted, times })
+        let (count, times) = Decode::take(reader)?;
+        Some(JobFailures { generation, delay, count, times })
     }
 }

@@ -20,8 +20,8 @@ pub struct SinkOutput {
 
 impl SinkOutput {
     /// Creates the output for a tuple from its head and the fingerprint of its values.
-    pub fn new(&(head, print): &(Head, u64)) -> Self {
-        SinkOutput { root: head.root, child: head.child, fingerprint: print }
+    pub fn new(&(head, fingerprint): &(Head, u64)) -> Self {
+        SinkOutput { root: head.root, child: head.child, fingerprint }
     }
 }
 

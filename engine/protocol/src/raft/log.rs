@@ -14,7 +14,8 @@ mod tests;
 pub(super) struct Log {
     snapshot: Option<Arc<RaftSnapshot>>,
     /// Invariant: index and term of the snapshot; zero without one.
-    base: (Index, Term),
+    base: Index,
+    base_term: Term,
     /// Invariant: indices are consecutive and start right after `base`.
     entries: VecDeque<Entry>,
 }
@@ -23,8 +24,10 @@ impl Log {
     /// # Panics
     /// If the entries have a gap, which recovery must have detected.
     pub(super) fn new(snapshot: Option<Arc<RaftSnapshot>>, entries: Vec<Entry>) -> Self {
-        let base = snapshot.as_ref().map_or_else(Default::default, |s| (s.index, s.term));
-        let mut log = Log { snapshot, base, entries: VecDeque::new() };
+        let (base, base_term) = snapshot
+            .as_ref()
+            .map_or_else(Default::default, |snapshot| (snapshot.index, snapshot.term));
+        let mut log = Log { snapshot, base, base_term, entries: VecDeque::new() };
         entries.into_iter().for_each(|entry| log.push(entry));
         log
     }
@@ -34,28 +37,28 @@ impl Log {
     }
     /// Returns the last index covered by the snapshot; zero without one.
     pub(super) fn base(&self) -> Index {
-        self.base.0
+        self.base
     }
     pub(super) fn last(&self) -> Index {
-        Index(self.base.0.0 + self.entries.len() as u64)
+        Index(self.base.0 + self.entries.len() as u64)
     }
     pub(super) fn last_term(&self) -> Term {
-        self.entries.back().map_or(self.base.1, |entry| entry.term)
+        self.entries.back().map_or(self.base_term, |entry| entry.term)
     }
     pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter()
     }
 
     fn offset(&self, index: Index) -> Option<usize> {
-        usize::try_from(index.0.checked_sub(self.base.0.0)?.checked_sub(1)?).ok()
+        usize::try_from(index.0.checked_sub(self.base.0)?.checked_sub(1)?).ok()
     }
     pub(super) fn get(&self, index: Index) -> Option<&Entry> {
         self.entries.get(self.offset(index)?)
     }
     /// Returns `None` for an index before the snapshot's or past the last entry.
     pub(super) fn term_at(&self, index: Index) -> Option<Term> {
-        if index == self.base.0 {
-            return Some(self.base.1);
+        if index == self.base {
+            return Some(self.base_term);
         }
         self.get(index).map(|entry| entry.term)
     }
@@ -94,7 +97,7 @@ impl Log {
         } else {
             self.entries.clear();
         }
-        self.base = (snapshot.index, snapshot.term);
+        (self.base, self.base_term) = (snapshot.index, snapshot.term);
         self.snapshot = Some(snapshot);
     }
 
@@ -104,9 +107,9 @@ impl Log {
         let mut at = index.min(self.last());
         loop {
             match self.term_at(at) {
-                Some(found) if found > term && at > self.base.0 => at = Index(at.0 - 1),
+                Some(found) if found > term && at > self.base => at = Index(at.0 - 1),
                 Some(found) => return (at, found),
-                None => return (at.min(self.base.0), Term(0)),
+                None => return (at.min(self.base), Term(0)),
             }
         }
     }

@@ -31,10 +31,10 @@ pub struct UnknownDiskState;
 
 impl<T: Encode + Decode + Default> DurableValue<T> {
     /// Creates a value stored in `file`. Call [`DurableValue::start`] before anything else.
-    pub fn new(file: &str, new: &str) -> Self {
+    pub fn new(file: &str, temp_file: &str) -> Self {
         DurableValue {
             file: FileName::from(file),
-            temp_file: FileName::from(new),
+            temp_file: FileName::from(temp_file),
             value: T::default(),
             reading: None,
             loaded: None,

@@ -23,8 +23,8 @@ pub struct Link {
 impl Link {
     pub fn connect(node: NodeId, cx: &mut Cx) -> Self {
         let conn = Some(cx.connect(node));
-        let (backlog, riding) = (VecDeque::new(), Vec::new());
-        Link { node, conn, is_open: false, backlog, pending_credits: riding }
+        let (backlog, pending_credits) = (VecDeque::new(), Vec::new());
+        Link { node, conn, is_open: false, backlog, pending_credits }
     }
 
     /// Reconnects after a lost connection, and drops the backlog.

@@ -16,8 +16,12 @@ use stormglass_sim::node::{MachineId, NodeId};
 use super::even;
 use crate::coordinator::schedule::request::{Executor, ScheduleRequest};
 
-/// Traffic that stays within workers, and within machines.
-type LocalTraffic = (u64, u64);
+/// Traffic that stays within workers, and within machines. The former counts first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct LocalTraffic {
+    pub(super) worker: u64,
+    pub(super) machine: u64,
+}
 
 pub(super) fn local(request: &ScheduleRequest<'_>) -> Vec<NodeId> {
     let even = even::even(request, vec![None; request.executors.len()]);
@@ -38,7 +42,7 @@ pub(super) fn local_traffic(request: &ScheduleRequest<'_>, placed: &[NodeId]) ->
             }
         }
     }
-    (worker, machine)
+    LocalTraffic { worker, machine }
 }
 
 /// Places executors greedily, with the same number per slot as in `even`.
@@ -47,16 +51,18 @@ fn place_greedily(request: &ScheduleRequest<'_>, even: &[NodeId]) -> Vec<NodeId>
     for (worker, capacity) in by_machine(even) {
         // Traffic of each executor with the executors on this worker, and on this machine.
         let mut affinity: Vec<LocalTraffic> = (0..even.len())
-            .map(|executor| (0, machine_affinity(request, executor, &placed, worker.machine)))
+            .map(|executor| machine_affinity(request, executor, &placed, worker.machine))
+            .map(|machine| LocalTraffic { worker: 0, machine })
             .collect();
         for _ in 0..capacity {
             let waiting = (0..even.len()).filter(|executor| placed[*executor].is_none());
             let next = waiting.max_by_key(|executor| (affinity[*executor], Reverse(*executor)));
             let next = next.expect("as much room as executors");
             placed[next] = Some(worker);
-            for (executor, pull) in affinity.iter_mut().enumerate() {
+            for (executor, affinity) in affinity.iter_mut().enumerate() {
                 let traffic = traffic_between(request, executor, next);
-                *pull = (pull.0 + traffic, pull.1 + traffic);
+                affinity.worker += traffic;
+                affinity.machine += traffic;
             }
         }
     }

@@ -227,8 +227,9 @@ impl TaskRecovery for TaskCheckpointer {
         let (task, generation, checkpoint) = (runtime.id, env.generation, barrier.checkpoint);
         env.cx.observe(Observation::Cut { task, generation, checkpoint });
         let now = env.cx.now();
-        let pace = runtime.inputs().map_or(BarrierAlignment::Aligned, |inputs| inputs.pace(now));
-        let barrier = Barrier { alignment: pace, ..barrier };
+        let alignment =
+            runtime.inputs().map_or(BarrierAlignment::Aligned, |inputs| inputs.pace(now));
+        let barrier = Barrier { alignment, ..barrier };
         runtime.outbox.broadcast_barrier(barrier, env);
         let pending = self.snapshot_state(barrier, runtime, env)?;
         runtime.inputs().expect("sources are triggered").finish_checkpoint(checkpoint);
@@ -329,10 +330,10 @@ impl TaskCheckpointer {
     fn snapshot_source(&mut self, barrier: Barrier, runtime: &mut TaskRuntime, env: &mut Env) {
         assert!(runtime.is_ready(), "only a restored source takes a snapshot");
         let Role::Source(source) = &mut runtime.role else { return };
-        let pace = BarrierAlignment::initial(env.cluster.barriers, barrier.kind);
-        let barrier = Barrier { alignment: pace, ..barrier };
+        let alignment = BarrierAlignment::initial(env.cluster.barriers, barrier.kind);
+        let barrier = Barrier { alignment, ..barrier };
         let mut snapshot = source.take_snapshot(barrier, env);
-        match pace {
+        match alignment {
             BarrierAlignment::Unaligned => {
                 snapshot.in_flight = runtime.outbox.overtake(barrier, env)
             }
@@ -414,9 +415,7 @@ impl TaskCheckpointer {
     }
 
     fn upload_if_complete(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
-        let Some(&PendingSnapshot { barrier, collects_input: collects, .. }) =
-            self.pending.as_ref()
-        else {
+        let Some(&PendingSnapshot { barrier, collects_input, .. }) = self.pending.as_ref() else {
             return;
         };
         let checkpoint = barrier.checkpoint;
@@ -425,7 +424,7 @@ impl TaskCheckpointer {
         }
         let late = match runtime
             .inputs()
-            .filter(|_| collects)
+            .filter(|_| collects_input)
             .map(|inputs| inputs.take_collected(checkpoint))
         {
             None => Vec::new(),

@@ -222,10 +222,9 @@ fn participants(env: &Env) -> SortedSet<TaskId> {
 fn pad_snapshots(prepared: Vec<Arc<SnapshotHandle>>, env: &Env) -> Vec<Arc<SnapshotHandle>> {
     let snapshot_of = |task| {
         let prepared = prepared.iter().find(|part| part.task == task).cloned();
-        let (state, inline, files, stopped) = (0, None, Vec::new(), Span::ZERO);
-        prepared.unwrap_or_else(|| {
-            Arc::new(SnapshotHandle { task, state_size: state, inline, files, pause: stopped })
-        })
+        let (state_size, inline, files, pause) = (0, None, Vec::new(), Span::ZERO);
+        prepared
+            .unwrap_or_else(|| Arc::new(SnapshotHandle { task, state_size, inline, files, pause }))
     };
     env.cluster().tasks().map(snapshot_of).collect()
 }

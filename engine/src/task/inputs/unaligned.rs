@@ -110,7 +110,7 @@ impl Inputs {
 
     /// Handles a barrier that arrived on channel `at`.
     fn on_unaligned_barrier(&mut self, at: usize, barrier: Barrier, env: &mut Env) {
-        let Barrier { checkpoint, alignment: pace, .. } = barrier;
+        let Barrier { checkpoint, alignment, .. } = barrier;
         let newest = self.unaligned.as_ref().map(UnalignedCheckpoint::checkpoint);
         let is_new = newest != Some(checkpoint);
         let is_finished = checkpoint <= self.last_finished || self.aborted.contains(&checkpoint);
@@ -126,9 +126,9 @@ impl Inputs {
             if self.queue.iter().any(|(_, data)| data.generation == RESTORED) {
                 env.cx.probe(Probe::BarrierWhileRefilled);
             }
-            let stage = Stage::Aligning(match pace {
-                BarrierAlignment::Timed(lasted) => {
-                    Some(CheckpointAge { since: env.cx.now(), elapsed: lasted })
+            let stage = Stage::Aligning(match alignment {
+                BarrierAlignment::Timed(elapsed) => {
+                    Some(CheckpointAge { since: env.cx.now(), elapsed })
                 }
                 BarrierAlignment::Aligned | BarrierAlignment::Unaligned => None,
             });
@@ -137,7 +137,7 @@ impl Inputs {
         self.channels[at].barrier = Some((checkpoint, self.next_sequence));
         let newest = self.unaligned.as_mut().expect("it is this one");
         newest.arrived += 1;
-        if pace == BarrierAlignment::Unaligned && matches!(newest.stage, Stage::Aligning(_)) {
+        if alignment == BarrierAlignment::Unaligned && matches!(newest.stage, Stage::Aligning(_)) {
             newest.stage = Stage::Due;
         }
     }
@@ -161,10 +161,10 @@ impl Inputs {
     /// Returns the checkpoint being aligned, and the time at which its alignment times out.
     pub(crate) fn alignment_deadline(&self, timeout: Span) -> Option<(CheckpointId, Instant)> {
         let newest = self.unaligned.as_ref()?;
-        let Stage::Aligning(Some(CheckpointAge { since, elapsed: lasted })) = newest.stage else {
+        let Stage::Aligning(Some(CheckpointAge { since, elapsed })) = newest.stage else {
             return None;
         };
-        let left = if lasted < timeout { timeout - lasted } else { Span::ZERO };
+        let left = if elapsed < timeout { timeout - elapsed } else { Span::ZERO };
         Some((newest.checkpoint(), since + left))
     }
 

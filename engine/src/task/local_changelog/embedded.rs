@@ -6,7 +6,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::codec::Decode;
+use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::TaskId;
 use stormglass_api::state_table::delta::{GroupMerger, entry_changes};
 use stormglass_api::storage_engine::{EntryChange, StorageEngine, StoredEntry};
@@ -19,10 +19,17 @@ use stormglass_sim::payload::Payload;
 use crate::task::links::Env;
 use crate::task::states::local::MARKER_KEY;
 
-/// A task and the name of its file.
-type StoreFile<'a> = (TaskId, &'a str);
-/// Number of transactions that a store covers, and the inbox offset after them.
-type Progress = (u64, InboxOffset);
+/// Value of the marker entry: all of a task's state but its rows.
+#[derive(Encode, Decode)]
+struct Marker {
+    /// Fingerprint of the file's name.
+    owner: u64,
+    /// Number of transactions that the store covers.
+    transactions: u64,
+    inbox_offset: InboxOffset,
+    /// The encoded snapshot, without key groups.
+    head: Vec<u8>,
+}
 
 /// Writer of a task's store.
 #[derive(Clone, Debug)]
@@ -33,9 +40,15 @@ pub(super) struct EmbeddedCopy {
     marker: Option<StoredEntry>,
 }
 
-fn marker_entry(file: &str, progress: Progress, snapshot: &Snapshot) -> StoredEntry {
+fn marker_entry(
+    file: &str,
+    transactions: u64,
+    inbox_offset: InboxOffset,
+    snapshot: &Snapshot,
+) -> StoredEntry {
     let head = Snapshot { groups: Arc::default(), increment: None, ..snapshot.clone() };
-    let marker = ((fingerprint(file.as_bytes()), progress), head.encode().bytes().to_vec());
+    let head = head.encode().bytes().to_vec();
+    let marker = Marker { owner: fingerprint(file.as_bytes()), transactions, inbox_offset, head };
     (MARKER_KEY.to_vec(), marker.encode())
 }
 
@@ -44,12 +57,13 @@ impl EmbeddedCopy {
     /// disk fails.
     pub(super) fn create(
         engine: Arc<dyn StorageEngine>,
-        (task, file): StoreFile<'_>,
+        task: TaskId,
+        file: &str,
         transactions: u64,
         state: &TopicState,
         env: &mut Env,
     ) -> Option<Self> {
-        let marker = marker_entry(file, (transactions, state.inbox_offset), &state.snapshot);
+        let marker = marker_entry(file, transactions, state.inbox_offset, &state.snapshot);
         let rows = entry_changes(&state.snapshot.groups).into_iter();
         let rows = rows.filter_map(|EntryChange { key, value }| Some((key, value?)));
         let entries: Vec<StoredEntry> = rows.chain([marker.clone()]).collect();
@@ -60,16 +74,19 @@ impl EmbeddedCopy {
     /// Applies the changes of a durable transaction.
     pub(super) fn commit(
         &mut self,
-        (task, file): StoreFile<'_>,
-        progress: Progress,
+        task: TaskId,
+        file: &str,
+        transactions: u64,
+        inbox_offset: InboxOffset,
         changes: &Snapshot,
         env: &mut Env,
     ) {
         let Some(last) = self.marker.take() else { return };
-        let marker = marker_entry(file, progress, changes);
+        let marker = marker_entry(file, transactions, inbox_offset, changes);
         let mut rows =
             entry_changes(changes.increment.as_ref().map_or(&[], |increment| &increment.changed));
-        rows.push(EntryChange { key: marker.0.clone(), value: Some(marker.1.clone()) });
+        let (key, value) = marker.clone();
+        rows.push(EntryChange { key, value: Some(value) });
         match self.engine.commit(env.cx.blocking_disk(env.lane(task)), file, &last, &rows, &[]) {
             Ok(_) => self.marker = Some(marker),
             Err(_) => env.cx.probe(Probe::LocalStoreFailed),
@@ -80,14 +97,14 @@ impl EmbeddedCopy {
 /// Reads a task's state, with the number of transactions that it covers.
 pub(super) fn read(
     engine: &dyn StorageEngine,
-    (task, file): StoreFile<'_>,
+    task: TaskId,
+    file: &str,
     env: &mut Env,
 ) -> Option<(u64, TopicState)> {
     let everything = Vec::new()..Vec::from([0xff; 5]);
     let mut entries = engine.scan(env.cx.blocking_disk(env.lane(task)), file, &everything).ok()?;
     let (_, marker) = entries.pop().filter(|(key, _)| *key == MARKER_KEY)?;
-    let ((owner, (transactions, inbox_offset)), head) =
-        <((u64, Progress), Vec<u8>)>::decode(&marker)?;
+    let Marker { owner, transactions, inbox_offset, head } = Marker::decode(&marker)?;
     let head = Snapshot::decode(&Payload::new(head))?;
     let mut merger = GroupMerger::default();
     merger.apply_entries(&entries).filter(|()| owner == fingerprint(file.as_bytes()))?;

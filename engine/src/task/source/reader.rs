@@ -13,6 +13,7 @@ use stormglass_protocol::connector::source::{BoundReader, FetchEnd, SourceContex
 use stormglass_protocol::message::Message;
 use stormglass_protocol::message::acking::{Offsets, OffsetsRequest};
 use stormglass_protocol::message::fetch::{Fetch, Records};
+use stormglass_protocol::message::store::PacketNumber;
 use stormglass_protocol::model::files::{FileId, FileReadError};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
@@ -187,12 +188,12 @@ impl Source {
     pub(crate) fn on_file_packet(
         &mut self,
         id: FileId,
-        packets: (u32, u32),
+        packet: PacketNumber,
         data: Result<Payload, FileReadError>,
         env: &mut Env,
     ) -> bool {
         let Some((partition, download)) = self.reader.download.as_deref_mut() else { return false };
-        let is_complete = match download.on_packet(id, packets, data, env) {
+        let is_complete = match download.on_packet(id, packet, data, env) {
             DownloadStatus::InProgress => return false,
             DownloadStatus::Complete(_) => true,
             DownloadStatus::Unreadable => false,

@@ -40,15 +40,15 @@ impl SourceTime {
     /// Returns `None` unless the component generates watermarks.
     pub(super) fn new(component: &Component) -> Option<Box<Self>> {
         let (_, _, strategy) = component.timing.source?;
-        let (progress, log, heard) = (SourceProgress::default(), None, Vec::new());
-        let (slowest, told) = (END, None);
+        let (progress, log, last_record_at) = (SourceProgress::default(), None, Vec::new());
+        let (slowest, last_report_at) = (END, None);
         Some(Box::new(SourceTime {
             strategy,
             progress,
             log,
-            last_record_at: heard,
+            last_record_at,
             slowest,
-            last_report_at: told,
+            last_report_at,
         }))
     }
 

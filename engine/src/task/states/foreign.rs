@@ -174,14 +174,13 @@ impl ForeignReads {
 
     /// Takes the rows of the batch that is about to be executed.
     pub(crate) fn take(&mut self) -> ForeignRows {
-        let Some(BatchReads { queries: questions, query_indexes: needs, .. }) = self.batch.take()
-        else {
+        let Some(BatchReads { queries, query_indexes, .. }) = self.batch.take() else {
             return Vec::new();
         };
         assert!(
             questions.iter().all(|query| query.row.is_some()),
             "a batch is executed only with all rows that it reads"
         );
-        needs.iter().map(|need| questions[(*need)?].row.clone()).collect()
+        query_indexes.iter().map(|index| queries[(*index)?].row.clone()).collect()
     }
 }

@@ -397,10 +397,10 @@ impl RemoteState {
         let changed = state.delta(&keys);
         let delta_size: u64 = changed.iter().map(|group| group.data.size()).sum();
         let size = delta_size + files.iter().map(|file| file.bytes).sum::<u64>();
-        let merges = !can_share_files || has_many_files && self.merges.is_empty();
+        let needs_merge = !can_share_files || has_many_files && self.merges.is_empty();
         env.cx.probe(Probe::IncrementTaken);
         snapshot.groups = Arc::default();
-        snapshot.increment = Some(Increment { base: files, size, changed, needs_merge: merges });
+        snapshot.increment = Some(Increment { base: files, size, changed, needs_merge });
     }
 
     /// Marks the rows that have not changed since the completed checkpoint `base` as clean.

@@ -10,7 +10,7 @@ use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::rows::GroupedKey;
 
 /// Keys whose rows count as cached.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RowCache {
     capacity: usize,
     /// Time of each key's last use. `keys_by_use` is the inverse.
@@ -21,8 +21,7 @@ pub(super) struct RowCache {
 
 impl RowCache {
     pub(super) fn new(capacity: u32) -> Self {
-        let (uses, keys) = (BTreeMap::new(), BTreeMap::new());
-        RowCache { capacity: capacity as usize, last_use: uses, keys_by_use: keys, use_count: 0 }
+        RowCache { capacity: capacity as usize, ..RowCache::default() }
     }
 
     /// Marks keys as used, and returns the sizes of the rows that miss the cache.

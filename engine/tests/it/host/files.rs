@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{Generation, Partition, Root, TaskId};
 use stormglass_protocol::message::Message;
-use stormglass_protocol::message::store::{CopyRequest, PutPacket};
+use stormglass_protocol::message::store::{CopyRequest, PacketNumber, PutPacket};
 use stormglass_protocol::message::store::{Get, GetDone};
 use stormglass_protocol::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
 use stormglass_protocol::model::snapshot::Snapshot;
@@ -57,9 +57,9 @@ pub(crate) fn format_message(message: &Message) -> Option<String> {
             )
         }
         Message::GetDone(got) => {
-            let GetDone { task, generation, packet: (at, packets), data, .. } = &**got;
+            let GetDone { task, generation, packet, data, .. } = &**got;
             let contents = match data {
-                Ok(data) => format_packet(*at, *packets, data),
+                Ok(data) => format_packet(packet.index, packet.count, data),
                 Err(flaw) => format!("{flaw:?}").to_lowercase(),
             };
             format!("GetDone {generation} {task}: {contents}")
@@ -175,7 +175,8 @@ fn parse_get_done(words: &mut LineTokens<'_>, saved: &[Arc<PutPacket>]) -> Messa
         }
     }
     let data = flaw.map_or_else(|| Ok(Payload::concat(&packets)), Err);
-    Message::GetDone(Arc::new(GetDone { task: writer(id).0, generation, id, packet: (0, 1), data }))
+    let packet = PacketNumber { index: 0, count: 1 };
+    Message::GetDone(Arc::new(GetDone { task: writer(id).0, generation, id, packet, data }))
 }
 
 /// Returns a snapshot file that holds one source offset.

@@ -24,64 +24,11 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
     if input.rate.records == 0 || input.rate.per.is_zero() {
         return invalid("rate", "a rate of 0: no record would ever arrive", "");
     }
-    let mut shift = None;
-    match &input.source {
-        InputSource::Csv { limit: Some(0), .. } => {
-            let message = "a limit of 0 leaves no row";
-            return invalid("csv.limit", message, "remove it for all rows");
-        }
-        InputSource::Jsonl { limit: Some(0), .. } => {
-            let message = "a limit of 0 leaves no record";
-            return invalid("jsonl.limit", message, "remove it for all records");
-        }
-        InputSource::Words { count, .. } if !(1..=MAX_RECORDS).contains(count) => {
-            let help = format!("write a count from 1 to {MAX_RECORDS}");
-            return invalid("words.count", "`count` is out of range", help);
-        }
-        InputSource::Words { vocabulary, .. } if !(1..=MAX_VOCABULARY).contains(vocabulary) => {
-            let help = format!("write a number from 1 to {MAX_VOCABULARY}");
-            return invalid("words.vocabulary", "`vocabulary` is out of range", help);
-        }
-        InputSource::Words { skew, .. } if !(0.0..=8.0).contains(skew) => {
-            let help = "write a number from 0 (all words equally frequent) to 8";
-            return invalid("words.skew", format!("a skew of {skew} is out of range"), help);
-        }
-        InputSource::Words { shift: changes, .. } => shift = *changes,
-        InputSource::Topic { limit: Some(0), .. } => {
-            let message = "a limit of 0 leaves no record";
-            return invalid("topic.limit", message, "remove it for all records");
-        }
-        InputSource::Topic { .. }
-            if !matches!(input.medium, None | Some(Medium::Topic | Medium::Queue)) =>
-        {
-            let message = "a sink publishes to a topic or to a queue";
-            return invalid("medium", message, "write \"queue\", or remove it");
-        }
-        InputSource::Topic { compacted_until: Some(_), .. }
-            if input.medium.is_some_and(|medium| medium != Medium::Topic)
-                || input.service.is_some() =>
-        {
-            let help = "remove it, or `medium`";
-            return invalid("topic.compacted-until", "only a topic can be compacted", help);
-        }
-        InputSource::Generator { limit: Some(0), .. } => {
-            let message = "a limit of 0 leaves no record";
-            return invalid("generator.limit", message, "remove it for all records");
-        }
-        InputSource::Rows { count, .. } if !(1..=MAX_RECORDS).contains(count) => {
-            let help = format!("write a count from 1 to {MAX_RECORDS}");
-            return invalid("rows.count", "`count` is out of range", help);
-        }
-        InputSource::Rows { limit: Some(0), .. } => {
-            let message = "a limit of 0 leaves no record";
-            return invalid("rows.limit", message, "remove it for all records");
-        }
-        InputSource::Csv { .. }
-        | InputSource::Rows { .. }
-        | InputSource::Jsonl { .. }
-        | InputSource::Generator { .. }
-        | InputSource::Topic { .. } => {}
-    }
+    check_source(input)?;
+    let shift = match input.source {
+        InputSource::Words { shift, .. } => shift,
+        _ => None,
+    };
     let shortest = |span: Option<Between<Span>>| span.map_or(Span::secs(1), |span| span.min);
     let spans = [
         ("burst.every", shortest(input.burst.map(|burst| burst.every))),
@@ -98,11 +45,56 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
     if min == 0 || max > MAX_BURST_FACTOR {
         let times = if min == 0 { min } else { max };
         let message = format!("{times} times the rate is out of range");
-        return invalid(
-            "burst.times",
-            message,
-            format!("write a number from 1 to {MAX_BURST_FACTOR}"),
-        );
+        let help = format!("write a number from 1 to {MAX_BURST_FACTOR}");
+        return invalid("burst.times", message, help);
     }
     Ok(())
+}
+
+fn check_source(input: &InputSettings) -> Result<(), InvalidValue> {
+    let empty = |path: &str, item: &str| {
+        invalid(
+            path,
+            format!("a limit of 0 leaves no {item}"),
+            format!("remove it for all {item}s"),
+        )
+    };
+    let out_of_range = |path: &str| {
+        invalid(path, "`count` is out of range", format!("write a count from 1 to {MAX_RECORDS}"))
+    };
+    match &input.source {
+        InputSource::Words { count, .. } if !(1..=MAX_RECORDS).contains(count) => {
+            out_of_range("words.count")
+        }
+        InputSource::Rows { count, .. } if !(1..=MAX_RECORDS).contains(count) => {
+            out_of_range("rows.count")
+        }
+        InputSource::Csv { limit: Some(0), .. } => empty("csv.limit", "row"),
+        InputSource::Jsonl { limit: Some(0), .. } => empty("jsonl.limit", "record"),
+        InputSource::Topic { limit: Some(0), .. } => empty("topic.limit", "record"),
+        InputSource::Generator { limit: Some(0), .. } => empty("generator.limit", "record"),
+        InputSource::Rows { limit: Some(0), .. } => empty("rows.limit", "record"),
+        InputSource::Words { vocabulary, .. } if !(1..=MAX_VOCABULARY).contains(vocabulary) => {
+            let help = format!("write a number from 1 to {MAX_VOCABULARY}");
+            invalid("words.vocabulary", "`vocabulary` is out of range", help)
+        }
+        InputSource::Words { skew, .. } if !(0.0..=8.0).contains(skew) => {
+            let help = "write a number from 0 (all words equally frequent) to 8";
+            invalid("words.skew", format!("a skew of {skew} is out of range"), help)
+        }
+        InputSource::Topic { .. }
+            if !matches!(input.medium, None | Some(Medium::Topic | Medium::Queue)) =>
+        {
+            let message = "a sink publishes to a topic or to a queue";
+            invalid("medium", message, "write \"queue\", or remove it")
+        }
+        InputSource::Topic { compacted_until: Some(_), .. }
+            if input.medium.is_some_and(|medium| medium != Medium::Topic)
+                || input.service.is_some() =>
+        {
+            let help = "remove it, or `medium`";
+            invalid("topic.compacted-until", "only a topic can be compacted", help)
+        }
+        _ => Ok(()),
+    }
 }

@@ -28,46 +28,25 @@ pub(super) fn check_target(
     target: &Target,
 ) -> Result<(), InvalidValue> {
     let cluster = &scenario.cluster;
-    let (role, number) = match target {
-        target if target.needs_reporter() => {
-            return match when {
-                TriggerSpec::At(_) => invalid(
-                    "",
-                    "`it` is the process whose observation fires a trigger, and this fault has \
-                     none",
-                    "add a trigger: `on = { event = .. }`",
-                ),
-                TriggerSpec::On(on) if on.is_phase() => {
-                    let message = "a phase has no `it`: it is not entered by a process";
-                    invalid("", message, "name a process, such as \"leader\"")
-                }
-                TriggerSpec::On(_) => match target {
-                    Target::SupervisorOf(inner) => check_target(scenario, when, inner),
-                    Target::Other(role) if cluster.members(*role) < 2 => {
-                        let help = format!("raise `cluster.{role}s`");
-                        invalid("", format!("there is no other {role}"), help)
-                    }
-                    _ => Ok(()),
-                },
-            };
+    match target {
+        target if target.needs_reporter() => check_reporter(scenario, when, target),
+        Target::Any(Role::Operator) | Target::Member(Role::Operator, _)
+            if scenario.operations.is_empty() =>
+        {
+            let message = "there is no operator: the scenario has no operations";
+            invalid("", message, "add an `[[operation]]`")
         }
+        Target::Member(Role::Operator, 1) => Ok(()),
         Target::Any(Role::Operator) | Target::Member(Role::Operator, _) => {
-            return match (scenario.operations.is_empty(), target) {
-                (false, Target::Member(_, 1)) => Ok(()),
-                (false, _) => invalid("", "there is only one operator", "write \"operator\""),
-                (true, _) => {
-                    let message = "there is no operator: the scenario has no operations";
-                    invalid("", message, "add an `[[operation]]`")
-                }
-            };
+            invalid("", "there is only one operator", "write \"operator\"")
         }
         Target::Any(Role::Client) if cluster.clients == 0 => {
-            return invalid("", "there is no client", "set `cluster.clients`");
+            invalid("", "there is no client", "set `cluster.clients`")
         }
         Target::Any(Role::Service) | Target::Member(Role::Service, _)
             if cluster.services.is_empty() =>
         {
-            return invalid("", "there is no named service", "add a `[services.NAME]` table");
+            invalid("", "there is no named service", "add a `[services.NAME]` table")
         }
         Target::Service(name, number) => {
             let Some(service) = cluster.services.get(name) else {
@@ -79,26 +58,54 @@ pub(super) fn check_target(
                 let message = format!("`{target}` does not exist: `nodes` is {}", service.nodes);
                 return invalid("", message, format!("raise `services.{name}.nodes`"));
             }
-            return Ok(());
+            Ok(())
         }
-        Target::SupervisorOf(inner) => return check_target(scenario, when, inner),
+        Target::SupervisorOf(inner) => check_target(scenario, when, inner),
         Target::Follower(_) if cluster.coordinators.max < 2 => {
             let message = "there is no follower: the cluster has one coordinator";
-            return invalid("", message, "raise `cluster.coordinators`");
+            invalid("", message, "raise `cluster.coordinators`")
         }
         Target::Follower(Some(number)) if *number >= cluster.coordinators.max.into() => {
             let followers = cluster.coordinators.max - 1;
             let message =
                 format!("`{target}` does not exist: there are at most {followers} followers");
-            return invalid("", message, format!("write `follower-1` to `follower-{followers}`"));
+            invalid("", message, format!("write `follower-1` to `follower-{followers}`"))
         }
-        Target::Member(role, number) => (*role, number),
-        _ => return Ok(()),
-    };
+        Target::Member(role, number) => check_member(scenario, *role, *number),
+        _ => Ok(()),
+    }
+}
+
+/// Checks a target that refers to `it`, the process whose observation fires the trigger.
+fn check_reporter(
+    scenario: &Scenario,
+    when: &TriggerSpec,
+    target: &Target,
+) -> Result<(), InvalidValue> {
+    match (when, target) {
+        (TriggerSpec::At(_), _) => {
+            let message =
+                "`it` is the process whose observation fires a trigger, and this fault has none";
+            invalid("", message, "add a trigger: `on = { event = .. }`")
+        }
+        (TriggerSpec::On(on), _) if on.is_phase() => {
+            let message = "a phase has no `it`: it is not entered by a process";
+            invalid("", message, "name a process, such as \"leader\"")
+        }
+        (_, Target::SupervisorOf(inner)) => check_target(scenario, when, inner),
+        (_, Target::Other(role)) if scenario.cluster.members(*role) < 2 => {
+            invalid("", format!("there is no other {role}"), format!("raise `cluster.{role}s`"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_member(scenario: &Scenario, role: Role, number: u32) -> Result<(), InvalidValue> {
+    let cluster = &scenario.cluster;
     let members = cluster.members(role);
     let varies = role == Role::Coordinator && cluster.coordinators.max > cluster.coordinators.min;
     match members {
-        _ if (1..=members).contains(number) => Ok(()),
+        _ if (1..=members).contains(&number) => Ok(()),
         _ if varies => invalid(
             "",
             format!("`{role}-{number}` does not exist in every seed: some have {members}"),

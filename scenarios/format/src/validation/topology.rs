@@ -114,6 +114,42 @@ impl Scenario {
     ) -> Result<Arc<Topology>, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
         let mut builder = self.builder(registry, loaded)?;
+        self.configure_components(&mut builder)?;
+        if let Some(groups) = choice.max_parallelism {
+            builder.max_parallelism(groups);
+        }
+        if let Some(bytes) = self.state.bytes_per_key {
+            builder.set_bytes_per_key(Size(bytes.0.saturating_mul(self.key_scale())));
+        }
+        let topics = self.topics.iter().map(|(name, topic)| (name.as_str(), topic.partitions));
+        let topics = [("input", self.input.partitions)].into_iter().chain(topics);
+        builder.set_topics(topics.map(|(name, partitions)| (name.into(), partitions)));
+        let mut topology = builder.build().map_err(|error| {
+            let path = match &error.component {
+                Some(name) if choice.parallelism.contains_key(name.as_str()) => {
+                    format!("topology.parallelism.{name}")
+                }
+                Some(name) if choice.sinks.contains_key(name.as_str()) => {
+                    format!("topology.sinks.{name}")
+                }
+                Some(_) if choice.max_parallelism.is_some() => {
+                    "topology.max-parallelism".to_string()
+                }
+                // The error is in the topology's Rust code, not in the scenario.
+                _ => return Diagnostic::new("", format!("topology `{}`: {error}", choice.name)),
+            };
+            origin.error_at_value(&path, error.to_string())
+        })?;
+        database::check_sinks(self, &topology).map_err(|wrong| origin.locate_invalid(wrong))?;
+        service::bind(self, registry, &mut topology)?;
+        check_executors(self, &topology)?;
+        check_against(self, &topology).map_err(|wrong| origin.locate_invalid(wrong))?;
+        Ok(Arc::new(topology))
+    }
+
+    /// Applies the settings that name a component, and checks the components that faults name.
+    fn configure_components(&self, builder: &mut TopologyBuilder) -> Result<(), Diagnostic> {
+        let (choice, origin) = (&self.topology, &self.origin);
         let known: Vec<String> = builder.component_names().map(str::to_string).collect();
         let unknown = |component: &str| {
             let message = format!("topology `{}` has no component `{component}`", choice.name);
@@ -167,52 +203,9 @@ impl Scenario {
                 }
             }
         }
-        if let Some(groups) = choice.max_parallelism {
-            builder.max_parallelism(groups);
-        }
-        if let Some(bytes) = self.state.bytes_per_key {
-            builder.set_bytes_per_key(Size(bytes.0.saturating_mul(self.key_scale())));
-        }
-        let topics = self.topics.iter().map(|(name, topic)| (name.as_str(), topic.partitions));
-        let topics = [("input", self.input.partitions)].into_iter().chain(topics);
-        builder.set_topics(topics.map(|(name, partitions)| (name.into(), partitions)));
-        let mut topology = builder.build().map_err(|error| {
-            let path = match &error.component {
-                Some(name) if choice.parallelism.contains_key(name.as_str()) => {
-                    format!("topology.parallelism.{name}")
-                }
-                Some(name) if choice.sinks.contains_key(name.as_str()) => {
-                    format!("topology.sinks.{name}")
-                }
-                Some(_) if choice.max_parallelism.is_some() => {
-                    "topology.max-parallelism".to_string()
-                }
-                // The error is in the topology's Rust code, not in the scenario.
-                _ => return Diagnostic::new("", format!("topology `{}`: {error}", choice.name)),
-            };
-            origin.error_at_value(&path, error.to_string())
-        })?;
-        database::check_sinks(self, &topology).map_err(|wrong| origin.locate_invalid(wrong))?;
-        service::bind(self, registry, &mut topology)?;
-        check_executors(self, &topology)?;
-        let checked = check_spouts(self, &topology)
-            .and_then(|()| check_sink_guarantee(self, &topology))
-            .and_then(|()| aggregates::check(self, &topology))
-            .and_then(|()| check_queries(self, &topology))
-            .and_then(|()| check_replica_timers(self, &topology))
-            .and_then(|()| check_subscriptions(self, &topology))
-            .and_then(|()| check_manual_acks(self, &topology))
-            .and_then(|()| check_watermark_alignment(self, &topology))
-            .and_then(|()| table::check_bolt_access(self, &topology))
-            .and_then(|()| table::check_writers(self, &topology))
-            .and_then(|()| queue::check_clients(self, &topology))
-            .and_then(|()| database::check_view(self, &topology));
-        checked.map_err(|wrong| origin.locate_invalid(wrong))?;
-        Ok(Arc::new(topology))
+        Ok(())
     }
-}
 
-impl Scenario {
     /// Looks up a topology written in Rust in the registry.
     fn registered_topology(&self, registry: &Registry) -> Result<TopologyBuilder, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
@@ -272,25 +265,41 @@ impl Scenario {
             let query_offset = script.len() + 1;
             match mistake.span.start.checked_sub(query_offset).filter(|_| !query.is_empty()) {
                 Some(start) => {
-                    let place = start..mistake.span.end - query_offset;
+                    let span = start..mistake.span.end - query_offset;
                     origin.locate_in_string(
                         "topology.query",
                         query,
-                        SettingsError { span: place, ..mistake },
+                        SettingsError { span, ..mistake },
                     )
                 }
                 None => {
                     let end = mistake.span.end.min(script.len());
-                    let place = mistake.span.start.min(end)..end;
+                    let span = mistake.span.start.min(end)..end;
                     origin.locate_in_string(
                         "topology.sql",
                         script,
-                        SettingsError { span: place, ..mistake },
+                        SettingsError { span, ..mistake },
                     )
                 }
             }
         })
     }
+}
+
+/// Checks the scenario's settings against the components of the topology.
+fn check_against(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+    check_spouts(scenario, topology)?;
+    check_sink_guarantee(scenario, topology)?;
+    aggregates::check(scenario, topology)?;
+    check_queries(scenario, topology)?;
+    check_replica_timers(scenario, topology)?;
+    check_subscriptions(scenario, topology)?;
+    check_manual_acks(scenario, topology)?;
+    check_watermark_alignment(scenario, topology)?;
+    table::check_bolt_access(scenario, topology)?;
+    table::check_writers(scenario, topology)?;
+    queue::check_clients(scenario, topology)?;
+    database::check_view(scenario, topology)
 }
 
 /// Checks that no rebalance gives a component more executors than tasks.

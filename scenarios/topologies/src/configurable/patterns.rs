@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
 use stormglass_sim::time::Span;
 
+use super::definitions::Event;
+
 /// A match takes less than this time, in milliseconds.
 const WITHIN: i64 = 700;
 
@@ -49,9 +51,8 @@ impl PatternStage {
 
 pub(super) fn build(stages: &[PatternStage], skip: Skip) -> PatternBolt {
     let add = |before: Option<Pattern>, (at, &stage): (usize, &PatternStage)| {
-        let (name, test) = (&format!("stage-{at}"), move |candidate: &Candidate<'_>| {
-            stage.takes(candidate.int("value"))
-        });
+        let name = &format!("stage-{at}");
+        let test = move |event: &Candidate<'_>| stage.takes(event.int("value"));
         let pattern = match (before, stage.after) {
             (None, _) => Pattern::begin(name, test),
             (Some(before), Succession::Next) => before.next(name, test),
@@ -74,19 +75,21 @@ pub(super) fn build(stages: &[PatternStage], skip: Skip) -> PatternBolt {
         Some(if stage.optional { pattern.optional() } else { pattern })
     };
     let pattern = stages.iter().enumerate().fold(None, add).expect("it was checked");
-    pattern.within(Span::millis(WITHIN as u64)).skip(skip).sorted().detect(
-        &["key"],
-        "time",
-        &["value"],
-    )
+    let pattern = pattern.within(Span::millis(WITHIN as u64)).skip(skip).sorted();
+    pattern.detect(&["key"], "time", &["value"])
 }
 
-/// The time of the last event of a match, and the values of each stage.
-pub(super) type FoundMatch = (i64, Vec<Vec<i64>>);
+/// A match, or the beginning of one.
+pub(super) struct FoundMatch {
+    /// Time of the last event.
+    pub(super) time: i64,
+    /// The values that each stage has taken.
+    pub(super) stages: Vec<Vec<i64>>,
+}
 
-/// Returns all matches among the sorted `(time, value)` of one key. `None` for the options whose
+/// Returns all matches among the sorted events of one key. `None` for the options whose
 /// meaning only Flink's automaton defines.
-pub(super) fn matches(stages: &[PatternStage], events: &[(i64, i64)]) -> Option<Vec<FoundMatch>> {
+pub(super) fn matches(stages: &[PatternStage], events: &[Event]) -> Option<Vec<FoundMatch>> {
     let is_single = |at: usize| {
         stages
             .get(at)
@@ -99,11 +102,10 @@ pub(super) fn matches(stages: &[PatternStage], events: &[(i64, i64)]) -> Option<
         return None;
     }
     let mut found = Vec::new();
-    for (at, &(since, value)) in
-        events.iter().enumerate().filter(|event| stages[0].takes(event.1.1))
-    {
-        let end = events.partition_point(|event| event.0 < since + WITHIN);
-        repeat(stages, &events[at + 1..end], (since, vec![vec![value]]), &mut found);
+    for (at, first) in events.iter().enumerate().filter(|(_, event)| stages[0].takes(event.value)) {
+        let end = events.partition_point(|event| event.time < first.time + WITHIN);
+        let path = FoundMatch { time: first.time, stages: vec![vec![first.value]] };
+        repeat(stages, &events[at + 1..end], path, &mut found);
     }
     Some(found)
 }
@@ -111,12 +113,12 @@ pub(super) fn matches(stages: &[PatternStage], events: &[(i64, i64)]) -> Option<
 /// Continues a match in which the first of the stages has just taken an event.
 fn repeat(
     stages: &[PatternStage],
-    events: &[(i64, i64)],
+    events: &[Event],
     path: FoundMatch,
     found: &mut Vec<FoundMatch>,
 ) {
     let PatternStage { repeats, between, .. } = stages[0];
-    if repeats >= 9 || path.1[path.1.len() - 1].len() <= repeats.into() {
+    if repeats >= 9 || path.stages[path.stages.len() - 1].len() <= repeats.into() {
         take(stages, between, events.len(), events, &path, found);
     }
     advance(&stages[1..], events.len(), events, path, found);
@@ -126,13 +128,13 @@ fn repeat(
 fn advance(
     stages: &[PatternStage],
     end: usize,
-    events: &[(i64, i64)],
+    events: &[Event],
     mut path: FoundMatch,
     found: &mut Vec<FoundMatch>,
 ) {
     let Some(stage) = stages.first() else { return found.push(path) };
     if stage.is_negation() {
-        let forbidden = events.iter().position(|event| stage.takes(event.1));
+        let forbidden = events.iter().position(|event| stage.takes(event.value));
         let is_next = stage.after == Succession::NotNext;
         // As in Flink, a forbidden event can itself complete a match.
         let end = forbidden
@@ -140,7 +142,7 @@ fn advance(
             .map_or(end, |at| at + usize::from(!is_next && stages.len() == 2));
         return advance(&stages[1..], end, events, path, found);
     }
-    path.1.push(Vec::new());
+    path.stages.push(Vec::new());
     take(stages, stage.after, end, events, &path, found);
     if stage.optional {
         advance(&stages[1..], end, events, path, found);
@@ -152,15 +154,15 @@ fn take(
     stages: &[PatternStage],
     how: Succession,
     end: usize,
-    events: &[(i64, i64)],
+    events: &[Event],
     path: &FoundMatch,
     found: &mut Vec<FoundMatch>,
 ) {
     let fitting = (0..end)
-        .filter(|at| stages[0].takes(events[*at].1) && (*at == 0 || how != Succession::Next));
+        .filter(|at| stages[0].takes(events[*at].value) && (*at == 0 || how != Succession::Next));
     for at in fitting.take(if how == Succession::Any { end } else { 1 }) {
-        let mut values = path.1.clone();
-        values[path.1.len() - 1].push(events[at].1);
-        repeat(stages, &events[at + 1..], (events[at].0, values), found);
+        let mut longer = FoundMatch { time: events[at].time, stages: path.stages.clone() };
+        longer.stages[path.stages.len() - 1].push(events[at].value);
+        repeat(stages, &events[at + 1..], longer, found);
     }
 }

@@ -18,29 +18,35 @@ pub(super) struct BufferedEvent {
     pub(super) row: Value,
 }
 
-/// A partial or complete match: the automaton state that it has reached, and the stage and number
-/// of each event that it has taken.
+/// An event that a match has taken: its number, and the stage that took it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Taken {
+    pub(super) stage: usize,
+    pub(super) event: i64,
+}
+
+/// A partial or complete match, with the automaton state that it has reached.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct PartialMatch {
     state: usize,
-    path: Vec<(usize, i64)>,
+    path: Vec<Taken>,
 }
 
 impl PartialMatch {
     /// Number of the first event; `i64::MAX` if there is none yet.
     fn first_event(&self) -> i64 {
-        self.path.first().map_or(i64::MAX, |(_, event)| *event)
+        self.path.first().map_or(i64::MAX, |taken| taken.event)
     }
     /// Encodes the match as a list: the state, then alternating stage and event number.
     fn to_value(&self) -> Value {
-        let path = self.path.iter().flat_map(|(stage, event)| [*stage as i64, *event]);
+        let path = self.path.iter().flat_map(|taken| [taken.stage as i64, taken.event]);
         let all = [self.state as i64].into_iter().chain(path);
         Value::List(Arc::new(all.map(Value::Int).collect()))
     }
     fn from_value(value: &Value) -> PartialMatch {
         let numbers: Vec<i64> = list_items(value).iter().filter_map(Value::as_int).collect();
         let Some((state, path)) = numbers.split_first() else { return PartialMatch::default() };
-        let pair = |pair: &[i64]| (pair[0] as usize, pair[1]);
+        let pair = |pair: &[i64]| Taken { stage: pair[0] as usize, event: pair[1] };
         PartialMatch { state: *state as usize, path: path.chunks_exact(2).map(pair).collect() }
     }
 }
@@ -182,7 +188,7 @@ impl Matcher {
             let (mut waiting, mut stopped) = (Vec::new(), false);
             for (state, stage) in plan.automaton.transitions(current.state, &holds) {
                 let mut path = path.to_vec();
-                path.extend(stage.map(|stage| (stage, number)));
+                path.extend(stage.map(|stage| Taken { stage, event: number }));
                 // As in Flink, a match that starts at time 0 or earlier sets no timeout timer.
                 started |= current.path.is_empty() && time > 0;
                 match plan.automaton.kind(state) {
@@ -197,9 +203,8 @@ impl Matcher {
             }
         }
         self.events.push(BufferedEvent { number, time, row: row.clone() });
-        error
-            .into_inner()
-            .map_or(Ok((self.apply_skip_strategy(partial, complete, plan), started)), Err)
+        let results = self.apply_skip_strategy(partial, complete, plan);
+        error.into_inner().map_or(Ok((results, started)), Err)
     }
 
     /// Advances time to `now`; no earlier event will arrive. Returns the matches that complete or
@@ -208,8 +213,8 @@ impl Matcher {
         let (mut partial, mut complete, mut expired) =
             (MatchHeap::default(), MatchHeap::default(), Vec::new());
         for current in core::mem::take(&mut self.partial).0 {
-            let expired_at = |event: Option<&(usize, i64)>, limit: Option<i64>| {
-                let (since, limit) = (self.event(event?.1).time, limit?);
+            let expired_at = |taken: Option<&Taken>, limit: Option<i64>| {
+                let (since, limit) = (self.event(taken?.event).time, limit?);
                 // Arithmetic wraps as in Java.
                 (now.wrapping_sub(since) >= limit).then(|| since.wrapping_add(limit))
             };
@@ -230,7 +235,7 @@ impl Matcher {
 
     fn match_result(&self, matched: &PartialMatch) -> MatchResult {
         let events =
-            matched.path.iter().map(|(stage, event)| (*stage, self.event(*event).row.clone()));
+            matched.path.iter().map(|taken| (taken.stage, self.event(taken.event).row.clone()));
         MatchResult { events: events.collect(), timed_out: None }
     }
 
@@ -242,7 +247,7 @@ impl Matcher {
         complete: MatchHeap,
         plan: &CompiledPattern,
     ) -> Vec<MatchResult> {
-        complete.0.into_iter().for_each(|partial| self.complete.push(partial));
+        complete.0.into_iter().for_each(|matched| self.complete.push(matched));
         let mut results = Vec::new();
         while let Some(first) = self.complete.first() {
             let has_earlier =
@@ -253,13 +258,17 @@ impl Matcher {
             let Some(matched) = self.complete.pop() else { break };
             // Matches that begin before this event are dropped.
             let mut path = matched.path.iter();
-            let is_named = |stage: usize, name: &str| plan.stages[stage].name == name;
+            let name_of = |taken: &Taken| &plan.stages[taken.stage].name;
             let skip_to = match &plan.skip {
                 Skip::None => None,
                 Skip::ToNext => Some(matched.first_event() + 1),
-                Skip::PastLast => path.last().map(|(_, event)| event + 1),
-                Skip::ToFirst(name) => path.find(|(at, _)| is_named(*at, name)).map(|step| step.1),
-                Skip::ToLast(name) => path.rfind(|(at, _)| is_named(*at, name)).map(|step| step.1),
+                Skip::PastLast => path.last().map(|taken| taken.event + 1),
+                Skip::ToFirst(name) => {
+                    path.find(|step| name_of(step) == name).map(|step| step.event)
+                }
+                Skip::ToLast(name) => {
+                    path.rfind(|step| name_of(step) == name).map(|step| step.event)
+                }
             };
             let survives =
                 |other: &PartialMatch| skip_to.is_none_or(|until| other.first_event() >= until);
@@ -270,7 +279,7 @@ impl Matcher {
         self.partial = partial;
         let all = || self.partial.0.iter().chain(&self.complete.0);
         let is_referenced = |event: &BufferedEvent| {
-            all().any(|partial| partial.path.iter().any(|step| step.1 == event.number))
+            all().any(|partial| partial.path.iter().any(|step| step.event == event.number))
         };
         let referenced: Vec<bool> = self.events.iter().map(is_referenced).collect();
         let mut kept = referenced.into_iter();

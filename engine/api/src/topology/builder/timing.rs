@@ -18,11 +18,9 @@ use crate::topology::{ComponentKind, Grouping};
 
 /// Adds the cell that stores a key's timers, if the component sets any. Returns its slot.
 pub(super) fn add_timer_cell(declared: &mut Declarer) -> Option<u16> {
-    let Declarer {
-        cells, has_event_timers: timers, has_processing_timers: processing_timers, ..
-    } = declared;
+    let Declarer { cells, has_event_timers, has_processing_timers, .. } = declared;
     let slot = cells.len() as u16;
-    (*timers || *processing_timers).then(|| {
+    (*has_event_timers || *has_processing_timers).then(|| {
         cells.push(Cell::new(slot, "timers", CellKind::Value));
         slot
     })

@@ -127,15 +127,8 @@ pub struct TopicConsumer {
 
 impl Position {
     const fn new(partition: TopicPartition, offset: Option<u64>) -> Self {
-        let (topic_id, is_lost, search_at, fetched) = (None, false, i64::MIN, None);
-        Position {
-            partition,
-            topic_id,
-            offset,
-            is_out_of_range: is_lost,
-            next_lookup_at: search_at,
-            fetched,
-        }
+        let (topic_id, is_out_of_range, next_lookup_at, fetched) = (None, false, i64::MIN, None);
+        Position { partition, topic_id, offset, is_out_of_range, next_lookup_at, fetched }
     }
 }
 

@@ -238,8 +238,8 @@ impl ChangelogTopics {
 
     /// Reports a durable transaction and the records that it publishes.
     pub(super) fn report_committed(&self, transaction: &TaskTransaction, cx: &mut Reporter) {
-        let TaskTransaction { task, component, number, inbox_offset: come, .. } = *transaction;
-        let (tuples, waiting) = (come.tuples, self.backlog as u32);
+        let TaskTransaction { task, component, number, inbox_offset, .. } = *transaction;
+        let (tuples, waiting) = (inbox_offset.tuples, self.backlog as u32);
         cx.observe(Observation::Acking(AckingEvent::Committed { task, number, tuples, waiting }));
         for &next in &transaction.changes.positions {
             cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));

@@ -236,11 +236,8 @@ impl ReadTopic {
         }
         // A replay of failed records names a partition several times.
         for (partition, part) in (0..).map(Partition).zip(&mut parts) {
-            let offsets = fetch
-                .from
-                .iter()
-                .filter(|position| position.0 == partition)
-                .map(|position| position.1);
+            let wanted = fetch.from.iter().filter(|(other, _)| *other == partition);
+            let offsets = wanted.map(|&(_, offset)| offset);
             let Some((first, last)) = offsets.clone().min().zip(offsets.max()) else { continue };
             let Some(rest) = self.readable(partition.0.into()).get(first as usize..) else {
                 continue;

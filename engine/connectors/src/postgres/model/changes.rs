@@ -149,8 +149,8 @@ impl ChangeReader {
     fn decode(&self, change: &LoggedChange) -> Option<ChangeEvent> {
         let schema = &change.schema;
         match &change.write {
-            LoggedWrite::Row { table, old, new, unchanged_toast: untouched } => {
-                self.decode_row(schema, *table, [old.as_ref(), new.as_ref()], untouched)
+            LoggedWrite::Row { table, old, new, unchanged_toast } => {
+                self.decode_row(schema, *table, [old.as_ref(), new.as_ref()], unchanged_toast)
             }
             LoggedWrite::Truncated { tables, cascade, restart_identity: restart } => {
                 let is_published = |table: &&TableId| {
@@ -291,8 +291,9 @@ fn apply_row_filter(
         (false, true) => {
             let values = after.values.clone();
             let is_unknown = |at: &usize| before.values[*at] == Value::Null;
-            let untouched = after.unchanged_toast.iter().copied().filter(is_unknown).collect();
-            Some((ChangeKind::Insert, None, Some(MappedRow { values, unchanged_toast: untouched })))
+            let unchanged_toast =
+                after.unchanged_toast.iter().copied().filter(is_unknown).collect();
+            Some((ChangeKind::Insert, None, Some(MappedRow { values, unchanged_toast })))
         }
         (false, false) => None,
     }

@@ -141,7 +141,7 @@ impl<M: Clone> Queue<M> {
     /// Adds a message. Returns false if the queue is full and rejects it.
     pub fn publish(&mut self, content: M, properties: MessageProperties, now: Instant) -> bool {
         self.expire(now);
-        let MessageProperties { priority, ttl, size, requeues: returns } = properties;
+        let MessageProperties { priority, ttl, size, requeues } = properties;
         let is_full = match self.settings.kind {
             QueueKind::Classic => self.exceeds_limits(self.waiting.len() + 1, self.bytes + size),
             QueueKind::Quorum => self.is_rejecting,
@@ -160,7 +160,7 @@ impl<M: Clone> Queue<M> {
             QueueKind::Quorum => PUBLISHED_LANE,
         };
         let position = self.next_position(lane);
-        self.enqueue(Message { content, position, size, expires, requeues: returns });
+        self.enqueue(Message { content, position, size, expires, requeues });
         self.deliver(now);
         self.enforce_limits();
         true
@@ -248,9 +248,9 @@ impl<M: Clone> Queue<M> {
     /// Takes the next message without a consumer (`basic.get`). The message counts as acknowledged.
     pub fn get(&mut self, now: Instant) -> Option<QueueDelivery<M>> {
         self.expire(now);
-        let Message { content: message, requeues: returns, .. } = self.pop_head()?;
+        let Message { content: message, requeues, .. } = self.pop_head()?;
         self.enforce_limits();
-        Some(QueueDelivery { message, requeues: returns })
+        Some(QueueDelivery { message, requeues })
     }
 
     /// Removes expired messages from the head of the queue. Expired messages behind an unexpired
@@ -332,8 +332,8 @@ impl<M: Clone> Queue<M> {
             let Some(id) = self.consumers.next() else { return };
             let Some(message) = self.pop_head() else { return };
             self.delivery_count += 1;
-            let (tag, returns) = (DeliveryTag(self.delivery_count), message.requeues);
-            let delivery = QueueDelivery { message: message.content.clone(), requeues: returns };
+            let (tag, requeues) = (DeliveryTag(self.delivery_count), message.requeues);
+            let delivery = QueueDelivery { message: message.content.clone(), requeues };
             self.events.push(QueueEvent::Delivered(id, tag, delivery));
             self.consumers.record_delivery(id, tag, message);
         }

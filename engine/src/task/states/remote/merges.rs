@@ -6,6 +6,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_protocol::message::store::PacketNumber;
 use stormglass_protocol::model::checkpoint::Barrier;
 use stormglass_protocol::model::files::{FileId, FileReadError, FileRef};
 use stormglass_protocol::model::snapshot::Snapshot;
@@ -72,11 +73,11 @@ impl Merges {
     pub(crate) fn on_packet(
         &mut self,
         id: FileId,
-        packets: (u32, u32),
+        packet: PacketNumber,
         data: Result<Payload, FileReadError>,
         env: &mut Env,
     ) -> Option<(Barrier, Option<Snapshot>)> {
-        let files = match self.download.as_mut()?.on_packet(id, packets, data, env) {
+        let files = match self.download.as_mut()?.on_packet(id, packet, data, env) {
             DownloadStatus::InProgress => return None,
             DownloadStatus::Complete(files) => Some(files),
             DownloadStatus::Unreadable => None,
