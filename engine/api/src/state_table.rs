@@ -319,14 +319,14 @@ impl KeyedState {
         {
             return Arc::clone(last);
         }
-        let (mut snapshots, mut scratch) =
-            (Vec::with_capacity(self.groups.len().min(self.rows.len())), Vec::new());
+        let mut snapshots = Vec::with_capacity(self.groups.len().min(self.rows.len()));
+        let mut scratch = Vec::new();
         for at in 0..self.groups.len() as u16 {
             match self.rows.key_count(at) {
                 0 => self.groups[usize::from(at)] = GroupCache::default(),
                 keys => {
-                    let (group, data) =
-                        (KeyGroup(self.first_group + at), self.encode(at, &mut scratch));
+                    let group = KeyGroup(self.first_group + at);
+                    let data = self.encode(at, &mut scratch);
                     snapshots.push(GroupSnapshot { group, keys, data });
                 }
             }

@@ -74,8 +74,8 @@ impl SourceReader for BrokerlessReader {
         let (input, now) = (&cx.cluster().input, cx.host().elapsed());
         let log = |partition: Partition| &input.partitions[usize::from(partition.0)];
         let readable = |&(partition, from): &(Partition, u64)| {
-            let (arrived, unit_end) =
-                (log(partition).end_at(now), self.end_of_unit(from, log(partition).len()));
+            let arrived = log(partition).end_at(now);
+            let unit_end = self.end_of_unit(from, log(partition).len());
             let end = if self.storage == RecordStorage::Generated { arrived } else { unit_end };
             let end = end.min(from + u64::from(fetch.limit));
             (from < end && unit_end <= arrived).then_some((partition, from, end))

@@ -71,8 +71,8 @@ impl SourceTracker {
     ) -> Option<(Vec<Root>, u32)> {
         let settings = env.cluster.recovery.acking()?;
         let (cap, limit) = (settings.max_pending as usize, env.cluster.flow.fetch as usize);
-        let (in_flight, waiting) =
-            (self.pending.in_flight_count(), self.pending.replay_queue().len());
+        let in_flight = self.pending.in_flight_count();
+        let waiting = self.pending.replay_queue().len();
         let mut room = cap.saturating_sub(in_flight).min(limit);
         if room < limit && env.cx.bug(bugs::PENDING_UNLIMITED) {
             room = limit;

@@ -118,8 +118,8 @@ impl BoltTask {
         let mut cx =
             Emitter::new(task, component, None, self.states.operator.as_mut(), outbox, env);
         begin_round(&mut self.timer_rounds, &mut cx);
-        let (domain, at) =
-            (TimeDomain::Processing, (cx.env.cx.wall_clock().nanos() / 1_000_000) as i64);
+        let domain = TimeDomain::Processing;
+        let at = (cx.env.cx.wall_clock().nanos() / 1_000_000) as i64;
         let result = match core::mem::replace(&mut self.has_started, true) {
             true => cx.step(|| (StepKind::Timer { domain, at }, None), |cx| self.bolt.on_tick(cx)),
             false => cx.call(|cx| self.bolt.on_start(cx)),

@@ -289,8 +289,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     fn hold_or_fail(&mut self, head: &Head, from: TaskId) {
         let Execution { next: (next, _), used_streams, unanchored, number, verdict, .. } =
             self.input;
-        let (edges, used_streams) =
-            (self.outbox.edges_with(head, from), used_streams & !unanchored.0);
+        let edges = self.outbox.edges_with(head, from);
+        let used_streams = used_streams & !unanchored.0;
         if verdict.is_some() {
             return self.fail_tuple(head, edges);
         }

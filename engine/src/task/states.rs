@@ -240,8 +240,8 @@ impl States {
         saved: Option<&Snapshot>,
         env: &mut Env,
     ) {
-        let (component, groups) =
-            (env.cluster.topology.component_of(task), env.cluster.topology.groups());
+        let component = env.cluster.topology.component_of(task);
+        let groups = env.cluster.topology.groups();
         let changed = self.remote_ref().and_then(RemoteState::last_partial_snapshot);
         // A local store can return other rows than the heap has.
         let decoded = saved.filter(|_| self.backing.has_diverged).map(|snapshot| {

@@ -196,8 +196,8 @@ impl Task {
             self.recovery.on_changelog_lost(self.runtime.id, env);
             return Ok(());
         };
-        let (read, was_ready) =
-            (message.body().expect("the broker sends nothing else"), self.runtime.is_ready());
+        let read = message.body().expect("the broker sends nothing else");
+        let was_ready = self.runtime.is_ready();
         let woken = self.recovery.on_topic_read(read, &mut self.runtime, env);
         self.after_recovery_event(was_ready, woken, env);
         Ok(())

@@ -83,8 +83,8 @@ impl Bolt for WordLookup {
 pub fn topology(settings: &Lookups) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("word-lookup");
     builder.spout("words", Words, 2);
-    let (batch_size, fail_one_in) =
-        (settings.batch.max(1) as usize, u64::from(settings.failing.max(1)));
+    let batch_size = settings.batch.max(1) as usize;
+    let fail_one_in = u64::from(settings.failing.max(1));
     let lookup = WordLookup { batch_size, fail_one_in, waiting: Vec::new() };
     builder.bolt("lookup", lookup, 2).fields("words", &["word"]);
     builder.bolt("count", Count, 4).fields("lookup", &["word"]);

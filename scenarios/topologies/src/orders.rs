@@ -61,10 +61,8 @@ pub fn generate(seed: u64, position: Root) -> Option<String> {
     // Each group of eight changes is split into two transactions at a random point.
     let (group, in_group) = (offset / 8, offset % 8);
     let transaction = 2 * group + u64::from(in_group > draw(seed, position, group) % 7);
-    let (round, step) = (
-        offset / CONCURRENT_ORDERS / CHANGES_PER_ORDER,
-        offset / CONCURRENT_ORDERS % CHANGES_PER_ORDER,
-    );
+    let round = offset / CONCURRENT_ORDERS / CHANGES_PER_ORDER;
+    let step = offset / CONCURRENT_ORDERS % CHANGES_PER_ORDER;
     let order = round * CONCURRENT_ORDERS + offset % CONCURRENT_ORDERS + 1;
     let hash = draw(seed, position, order) / 7;
     // Order numbers are unique across tables. Step 2 gives an order a new number.

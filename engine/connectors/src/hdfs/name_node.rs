@@ -280,10 +280,8 @@ impl NameNode {
         if answers.is_empty() {
             self.namespace = self.durable.get().clone();
             for folder in (0..self.log.partitions.len() as u16).map(Partition) {
-                let (end, complete) = (
-                    self.namespace.end(&folder_path(folder)),
-                    self.namespace.complete_end(&folder_path(folder)),
-                );
+                let end = self.namespace.end(&folder_path(folder));
+                let complete = self.namespace.complete_end(&folder_path(folder));
                 let recovered = GrowingFileEvent::Recovered { folder, end };
                 cx.observe(Observation::GrowingFile(recovered));
                 if self.settings.rename {

@@ -182,10 +182,9 @@ impl FileWriter {
         let (log, now) = (&self.log.partitions[usize::from(partition.0)], cx.elapsed());
         let folder = &mut self.folders[usize::from(partition.0)];
         let records_per_file = u64::from(self.settings.records);
-        let (from, to) = (
-            folder.next_offset,
-            log.end_at(now).min((folder.next_offset / records_per_file + 1) * records_per_file),
-        );
+        let from = folder.next_offset;
+        let to =
+            log.end_at(now).min((folder.next_offset / records_per_file + 1) * records_per_file);
         if from == to && folder.has_records && self.settings.rename {
             return self.complete_file(partition, lease, cx);
         }

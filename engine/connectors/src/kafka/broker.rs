@@ -405,8 +405,8 @@ impl Broker {
                     let start = readable.end.saturating_sub(keep.into());
                     if start > readable.start {
                         let deleted = self.logs.topics.delete_records(&name, Some(start));
-                        let (partition, start) =
-                            (self.logs.partition(at), deleted.expect("the offset is readable"));
+                        let partition = self.logs.partition(at);
+                        let start = deleted.expect("the offset is readable");
                         let event = InputEvent::Truncated { request, partition, start };
                         cx.observe(Observation::Input(event));
                     }

@@ -148,8 +148,8 @@ impl TaskStep {
             rows.sort();
             rows.iter().map(|(key, row)| (key.to_vec(), copy_state(component, row, &[]))).collect()
         });
-        let (kind, before) =
-            (StepKind::Snapshot { checkpoint, scope, rows }, copy_state(component, &[], operator));
+        let kind = StepKind::Snapshot { checkpoint, scope, rows };
+        let before = copy_state(component, &[], operator);
         TaskStep {
             after: before.clone(),
             before,

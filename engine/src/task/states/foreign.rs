@@ -178,7 +178,7 @@ impl ForeignReads {
             return Vec::new();
         };
         assert!(
-            questions.iter().all(|query| query.row.is_some()),
+            queries.iter().all(|query| query.row.is_some()),
             "a batch is executed only with all rows that it reads"
         );
         query_indexes.iter().map(|index| queries[(*index)?].row.clone()).collect()

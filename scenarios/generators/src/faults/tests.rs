@@ -210,8 +210,8 @@ fn times(plan: &Plan) -> Vec<Instant> {
 #[test]
 fn repetitions_are_drawn_independently() {
     let crash = "[[fault]]\nat = 'storm'\ncrash = { who = 'leader', down = '1s..2s' }\n";
-    let (once, often) =
-        (with_faults(crash), with_faults(&crash.replace("\ncrash", "\ntimes = '3..5'\ncrash")));
+    let once = with_faults(crash);
+    let often = with_faults(&crash.replace("\ncrash", "\ntimes = '3..5'\ncrash"));
     let mut numbers = std::collections::BTreeSet::new();
     for seed in 0..50 {
         let plan = plan(&often, seed);

@@ -441,8 +441,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         } else {
             4 + usize::from(may_be_database)
         };
-        let (format, key) =
-            (draft.weighted("format", &all[..offered]), records::settings_key(topic));
+        let format = draft.weighted("format", &all[..offered]);
+        let key = records::settings_key(topic);
         if !matches!(format, "none" | "csv") {
             draft.set(&format!("{key}.generator.name"), format!("'{format}'"));
         }

@@ -39,8 +39,8 @@ pub(super) fn draw_topic(draft: &mut Draft<'_>, key: &str, generator: Option<&st
     let generator = generator.or(is_sequence.then_some("ordered")).unwrap_or_else(|| {
         draft.choose("order", &["ordered", "disordered", "late", "edges", "many-keys"])
     });
-    let (partitions, records) =
-        (draft.between(1, if is_sequence { 1 } else { 3 }), draft.between(40, 120));
+    let partitions = draft.between(1, if is_sequence { 1 } else { 3 });
+    let records = draft.between(40, 120);
     let (records, seconds) =
         if draft.has(("run", "long and calm")) { (records * 2, 30) } else { (records, 6) };
     draft.set(&format!("{key}.generator.name"), format!("'{generator}'"));

@@ -358,8 +358,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
                 .expand("SELECT <<k, MAX(v)|MOD(k, 1000000), SUM(v)>>, 'x' FROM {r} GROUP BY k");
         }
         if query.contains("{r}") {
-            let (view, filter) =
-                (script.draw_views(draft), if has_key { " WHERE k IS NOT NULL" } else { "" });
+            let view = script.draw_views(draft);
+            let filter = if has_key { " WHERE k IS NOT NULL" } else { "" };
             script
                 .statements
                 .push(format!("CREATE VIEW r{number} AS SELECT k, v FROM {view}{filter};"));

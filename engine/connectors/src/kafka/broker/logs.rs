@@ -317,8 +317,8 @@ impl BrokerLogs {
     fn send_again(&mut self, at: usize, offset: u64, cx: &mut Cx) {
         let (log, now) = (self.log(at), to_millis(cx.elapsed()));
         let Some(sent) = log.batches_from(offset).flatten().next() else { return };
-        let (batch, end) =
-            (self.input_batch(at, sent.base_offset..sent.last_offset + 1), log.end());
+        let batch = self.input_batch(at, sent.base_offset..sent.last_offset + 1);
+        let end = log.end();
         // The answer is the batch's offset, or an error if five later batches have arrived.
         let _ = self.topics.append(&self.logs[at].name, &batch, now);
         assert_eq!(self.log(at).end(), end, "a batch that is sent again is not appended again");
@@ -500,8 +500,8 @@ impl BrokerLogs {
         for at in 0..self.logs.len() {
             self.logs[at].syncing_end = self.log(at).end();
         }
-        let (unsynced, is_rewrite) =
-            (core::mem::take(&mut self.unsynced), core::mem::take(&mut self.is_rewrite_due));
+        let unsynced = core::mem::take(&mut self.unsynced);
+        let is_rewrite = core::mem::take(&mut self.is_rewrite_due);
         let changes = if is_rewrite { self.contents() } else { unsynced };
         let omitted = changes.iter().map(|(_, change)| change.omitted_bytes()).sum();
         let journal = self.journal.as_mut().expect("only journaled logs have changes");

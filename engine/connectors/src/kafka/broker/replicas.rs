@@ -181,8 +181,8 @@ impl ReplicaManager {
         let led = (0..self.partitions.len()).filter(|at| self.is_leader(*at));
         let led = led.filter_map(|at| Some((at, self.partitions[at].leadership?)));
         led.flat_map(|(at, leadership)| {
-            let (brokers, partition) =
-                (self.brokers.iter().enumerate(), self.partitions[at].partition);
+            let brokers = self.brokers.iter().enumerate();
+            let partition = self.partitions[at].partition;
             let in_sync = brokers.filter(move |(n, _)| leadership.is_in_sync(*n));
             in_sync.map(move |(_, broker)| (partition, leadership.epoch, *broker))
         })
@@ -555,10 +555,8 @@ impl ReplicaManager {
             unreachable!("a broker sends no other request")
         };
         self.request.cancel_timer(cx);
-        let (at, leadership) = (
-            logs.index_of(partition).expect("all brokers have the same logs"),
-            LeaderAndIsr::from_answer(answer),
-        );
+        let at = logs.index_of(partition).expect("all brokers have the same logs");
+        let leadership = LeaderAndIsr::from_answer(answer);
         let replica = &mut self.partitions[at];
         if let ReplicaRole::Leader { proposed_isr, .. } = &mut replica.role {
             *proposed_isr = 0;

@@ -205,8 +205,8 @@ impl CaptureProcess {
         let is_early = arrived > durable && cx.bug(bugs::READ_BEFORE_COMMIT);
         self.publish(if is_early { arrived } else { durable }, cx);
         if (arrived > durable || !self.requests.is_empty()) && !self.durable.is_writing() {
-            let (after, mut faults) =
-                (self.capture.executed() as u64, self.durable.get().1.clone());
+            let after = self.capture.executed() as u64;
+            let mut faults = self.durable.get().1.clone();
             let stored = |(request, fault)| StoredFault { after, request, fault };
             faults.extend(self.requests.drain(..).map(stored));
             self.durable.write((arrived.max(durable) as u64, faults), cx);

@@ -229,8 +229,8 @@ impl<M: Clone> Queue<M> {
         let QueueSettings { kind, delivery_limit, .. } = self.settings;
         if kind == QueueKind::Quorum && delivery_limit.is_none() {
             for message in returned {
-                let (position, requeues) =
-                    (self.next_position(PUBLISHED_LANE), message.requeues + 1);
+                let position = self.next_position(PUBLISHED_LANE);
+                let requeues = message.requeues + 1;
                 self.enqueue(Message { position, requeues, ..message });
                 self.on_settled(id, 1, now);
             }

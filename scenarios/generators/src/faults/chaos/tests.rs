@@ -107,8 +107,8 @@ fn handovers_strike_operations_and_cause_the_recoveries_that_they_wait_for() {
 /// Adding or removing a generator or a kind of fault changes no other fault.
 #[test]
 fn a_generator_more_disturbs_no_other() {
-    let (one, two) =
-        (with_chaos(GENERATORS[0]), with_chaos(&(GENERATORS[3].to_string() + GENERATORS[0])));
+    let one = with_chaos(GENERATORS[0]);
+    let two = with_chaos(&(GENERATORS[3].to_string() + GENERATORS[0]));
     let fewer = with_chaos("[[chaos]]\nsteady = { crash = '3s', cut = '4s', wipe = '5s' }\n");
     for seed in 0..50 {
         let harmless = |fault: &PlannedFault| !fault.action.destroys();
