@@ -5,7 +5,7 @@
 //! * [`changes`]: tables as streams of changes.
 //! * [`event_sourcing`]: state that follows from the events of a key.
 //!
-//! The operators of SQL are in the crate `stormglass-sql`.
+//! The operators of SQL are in the crate `stormglass-sql-operators`.
 
 pub mod basic;
 #[doc(hidden)]

@@ -150,6 +150,15 @@ pub enum LateKind {
     /// Not an additional late tuple, but an annotation on the results of one, for the topology's
     /// [`WholeInput`](crate::topology::WholeInput).
     Note,
+    /// No tuple was late, but the bolt has met expired state of the input with this index.
+    ExpiredState(u8),
+}
+
+impl LateKind {
+    /// Whether the report counts as a late tuple.
+    pub fn is_late_tuple(self) -> bool {
+        matches!(self, LateKind::Dropped | LateKind::Processed)
+    }
 }
 
 /// A tuple that reached a bolt behind its watermark.

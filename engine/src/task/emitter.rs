@@ -744,9 +744,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         self.note(|step| step.feeds = Some(times()));
     }
     fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
-        self.note(|step| {
-            step.late = step.late.or((kind != LateKind::Note).then_some((kind, time)))
-        });
+        self.note(|step| step.late = step.late.or(kind.is_late_tuple().then_some((kind, time))));
         let input = (self.input.root, self.input.parent);
         let earlier = self.last_late_report.filter(|(root, child, _)| (*root, *child) == input);
         let execution = (input.0, input.1, earlier.map_or(0, |(.., number)| number + 1));

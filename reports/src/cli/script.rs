@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use stormglass_flink_rules::HazardKind;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{FunctionSpec, Operation, Override, flink_version};
 use stormglass_multilang::{ChildProgram, Programs, PythonFile};
 use stormglass_sim::settings::{SettingsTree, SettingsValue, suggest};
 use stormglass_sim::time::Span;
-use stormglass_sql::{FlinkVersion, HazardKind};
+use stormglass_sql::FlinkVersion;
 
 use crate::files;
 

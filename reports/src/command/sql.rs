@@ -12,7 +12,7 @@ use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
 use stormglass_scenarios::run::{ComponentTable, Run, Setup};
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::{StaticTable, select};
+use stormglass_sql_reference::{StaticTable, select};
 use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;

@@ -1,5 +1,6 @@
 //! Loads SQL scripts: in place of a scenario, or named by one.
 
+use stormglass_flink_rules::explanations;
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_format::scenario::is_script;
 use stormglass_format::scenario::{Override, Scenario, ScenarioScript, SourceText};
@@ -64,7 +65,7 @@ pub(crate) fn explanations_only(file: &str, version: FlinkVersion) -> Option<Str
         &stormglass_sql::ScriptOptions { flink_version: version, ..Default::default() },
     )
     .ok()?;
-    let texts = parsed.script().explanations().iter();
+    let texts = explanations(parsed.script()).into_iter();
     let texts: Vec<String> = texts.map(|(_, text)| format!("{}\n", text.trim_end())).collect();
     (parsed.script().outputs().is_empty() && !texts.is_empty()).then(|| texts.join("\n"))
 }

@@ -1,5 +1,7 @@
 //! Report sections on a SQL script.
 
+use stormglass_flink_rules::explanations;
+
 use super::report::Report;
 use crate::page::labelled;
 use crate::summary::script_notes;
@@ -13,7 +15,7 @@ impl Report<'_> {
             let is_repeated = std::mem::replace(&mut previous, label) == label;
             out += &labelled(if is_repeated { "" } else { label }, &text, 2, 14, self.terminal);
         }
-        for (statement, text) in parsed.script().explanations() {
+        for (statement, text) in &explanations(parsed.script()) {
             out += &format!("\n{}", self.heading(&format!("Output of statement {statement}")));
             out.extend(text.lines().map(|line| format!("  {line}").trim_end().to_string() + "\n"));
         }

@@ -2,8 +2,10 @@
 
 use std::ops::Range;
 
+use stormglass_flink_rules::script_hazards;
 use stormglass_format::scenario::{InputSource, MAX_SCRIPT_INTERVAL, Scenario};
 use stormglass_sql::ScriptNoteKind;
+use stormglass_sql::generator_rows;
 
 /// Returns labelled lines on the script of a scenario; none if it has no script.
 pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
@@ -41,7 +43,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         for table in script.sources().into_iter().filter(|source| source.storage == first.storage) {
             let mut note =
                 |text| lines.push(("stand-in", format!("table `{}`: {text}", table.name)));
-            if let Ok(Some(rows)) = table.generator_rows()
+            if let Ok(Some(rows)) = generator_rows(table)
                 && rows as u64 > count
             {
                 note(format!("{count} of its {rows} rows are generated; {more}"));
@@ -64,7 +66,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         let notes = script.notes().iter().filter(|note| note.kind == kind);
         lines.extend(notes.map(|note| (label, at(&note.location, &note.text))));
     }
-    for hazard in script.hazards() {
+    for hazard in script_hazards(script) {
         let text = format!("{} ({})", hazard.message, hazard.kind.name());
         lines.push(("can differ", at(&hazard.location, &text)));
     }

@@ -7,11 +7,15 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use stormglass_flink_rules::{HazardKind, PlanHazard, script_hazards};
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql::Script;
 
+pub use self::finding::CheckFinding;
+pub use self::remedies::TriedRemedy;
+pub use self::state::{OperatorSize, STATE_SAMPLE, state_sizes};
 use self::subject::{Subject, Void};
-use crate::hazards::{HazardKind, PlanHazard};
-use crate::script::Script;
+pub use self::trial::CheckTrial;
 
 mod case;
 mod finding;
@@ -20,11 +24,6 @@ mod search;
 mod state;
 mod subject;
 mod trial;
-
-pub use finding::CheckFinding;
-pub use remedies::TriedRemedy;
-pub use state::{OperatorSize, STATE_SAMPLE};
-pub use trial::CheckTrial;
 
 /// Number of wrong cases of a trial that are shrunk, in search of the smallest.
 const SHRUNK_CASES: usize = 6;
@@ -53,50 +52,48 @@ pub struct SinkCheck {
     pub overwrites: bool,
 }
 
-impl Script {
-    /// Checks each sink. `text` is that of the script. The trials of the hazards that are `asked`
-    /// for are made although nearly every job fails them. `on_trial` is called before each trial.
-    ///
-    /// # Errors
-    /// If rows cannot be generated.
-    pub fn check(
-        &self,
-        text: &str,
-        seeds: &Range<u64>,
-        asked: &[HazardKind],
-        on_trial: &dyn Fn(&str, CheckTrial),
-    ) -> Result<Vec<SinkCheck>, SettingsError> {
-        let mut checks: Vec<SinkCheck> = Vec::new();
-        for insert in &self.job.inserts {
-            let is_new = checks.iter().all(|check| check.sink != insert.sink);
-            let Some(script) = self.only(&insert.sink).filter(|_| is_new) else { continue };
-            let subject = Subject::new(&script)?;
-            let mut check = SinkCheck { sink: insert.sink.clone(), ..SinkCheck::default() };
-            for (trial, is_default) in subject.trials() {
-                if is_default || trial.hazard().is_some_and(|kind| asked.contains(&kind)) {
-                    on_trial(&insert.sink, trial);
-                    check.add_trial(&subject, text, trial, seeds);
-                } else {
-                    check.assumed.push(trial);
-                }
+/// Checks each sink. `text` is that of the script. The trials of the hazards that are `asked`
+/// for are made although nearly every job fails them. `on_trial` is called before each trial.
+///
+/// # Errors
+/// If rows cannot be generated.
+pub fn search_hazards(
+    script: &Script,
+    text: &str,
+    seeds: &Range<u64>,
+    asked: &[HazardKind],
+    on_trial: &dyn Fn(&str, CheckTrial),
+) -> Result<Vec<SinkCheck>, SettingsError> {
+    let mut checks: Vec<SinkCheck> = Vec::new();
+    for insert in &script.job.inserts {
+        let is_new = checks.iter().all(|check| check.sink != insert.sink);
+        let Some(script) = script.only(&insert.sink).filter(|_| is_new) else { continue };
+        let subject = Subject::new(&script)?;
+        let mut check = SinkCheck { sink: insert.sink.clone(), ..SinkCheck::default() };
+        for (trial, is_default) in subject.trials() {
+            if is_default || trial.hazard().is_some_and(|kind| asked.contains(&kind)) {
+                on_trial(&insert.sink, trial);
+                check.add_trial(&subject, text, trial, seeds);
+            } else {
+                check.assumed.push(trial);
             }
-            let shown: Vec<_> = check
-                .findings
-                .iter()
-                .filter_map(|finding| Some(finding.cause.as_ref()?.kind))
-                .collect();
-            let is_resolved = |hazard: &PlanHazard| {
-                hazard.is_lookup()
-                    && hazard.kind == HazardKind::NonDeterministic
-                    && insert.settings.try_resolve
-            };
-            check.unshown = script.hazards();
-            check.unshown.retain(|hazard| !shown.contains(&hazard.kind) && !is_resolved(hazard));
-            (check.unstable, check.overwrites) = (subject.unstable_names(), subject.overwrites);
-            checks.push(check);
         }
-        Ok(checks)
+        let shown: Vec<_> = check
+            .findings
+            .iter()
+            .filter_map(|finding| Some(finding.cause.as_ref()?.kind))
+            .collect();
+        let is_resolved = |hazard: &PlanHazard| {
+            hazard.is_lookup
+                && hazard.kind == HazardKind::NonDeterministic
+                && insert.settings.try_resolve
+        };
+        check.unshown = script_hazards(&script);
+        check.unshown.retain(|hazard| !shown.contains(&hazard.kind) && !is_resolved(hazard));
+        (check.unstable, check.overwrites) = (subject.unstable_names(), subject.overwrites);
+        checks.push(check);
     }
+    Ok(checks)
 }
 
 impl SinkCheck {

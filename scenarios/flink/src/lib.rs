@@ -1,5 +1,14 @@
 //! Questions about Apache Flink as a product. Nothing here reads a file or prints.
 //!
-//! * [`import`]: the scenario of a running job, from the replies of its REST API.
+//! * [`step_run`] runs a script without a cluster.
+//! * [`hazard_search`] searches such runs for small inputs with which a hazard occurs.
+//! * [`upgrade`] starts a changed script from the state of an old one, as Flink would.
+//! * [`import`] makes the scenario of a running job from the replies of its REST API.
+//!
+//! Two crates in this folder lie below the scenario files, which use them: `rules` knows hazards,
+//! defects and the growth of state, and `generated-rows` makes up the input of a script.
 
+pub mod hazard_search;
 pub mod import;
+pub mod step_run;
+pub mod upgrade;

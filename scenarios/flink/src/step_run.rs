@@ -9,8 +9,7 @@ use stormglass_api::ids::Root;
 use stormglass_api::time::END;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
-
-use crate::script::Script;
+use stormglass_sql::Script;
 
 /// A record with its place.
 #[derive(Clone, Debug)]
@@ -47,7 +46,7 @@ pub struct StepRun<'a> {
 }
 
 impl<'a> StepRun<'a> {
-    /// Starts a job. `topology` is that of [`Script::topology`].
+    /// Starts a job. `topology` is that of [`Script::plan`].
     pub fn new(script: &'a Script, topology: &Topology) -> Self {
         StepRun { script, harness: TopologyHarness::new(topology), pending: Vec::new() }
     }

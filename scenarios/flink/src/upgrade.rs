@@ -9,6 +9,8 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_sql::Script;
+
 pub use self::findings::{
     RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, StateFinding, UpgradeCause,
     UpgradeFindings,
@@ -18,7 +20,6 @@ pub use self::input::UpgradeInput;
 pub use self::restore::UpgradeOptions;
 use self::restore::restore;
 use self::run::{JobVersion, RunningJob};
-use crate::script::Script;
 
 mod findings;
 mod graph;
@@ -58,7 +59,7 @@ fn chains(version: &JobVersion) -> Vec<Vec<&'static str>> {
     for operator in &version.graph {
         let at = if operator.is_chained { chain_of[operator.inputs[0]] } else { chains.len() };
         chains.resize(chains.len().max(at + 1), Vec::new());
-        chains[at].push(operator.name);
+        chains[at].push(operator.kind.name());
         chain_of.push(at);
     }
     chains
@@ -68,7 +69,7 @@ fn unrecorded(version: &JobVersion) -> impl Iterator<Item = String> {
     version.graph.iter().filter(|operator| !operator.is_recorded).map(|operator| {
         let table = operator.table.filter(|_| operator.key.is_none());
         let connector = table.and_then(|at| version.job.tables[at].description.option("connector"));
-        connector.map_or(operator.name.into(), |name| format!("'connector' = '{name}'"))
+        connector.map_or(operator.kind.name().into(), |name| format!("'connector' = '{name}'"))
     })
 }
 
@@ -77,7 +78,7 @@ fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) 
     let [old, new] = both.map(|job| {
         job.graph.iter().map(|operator| {
             (
-                operator.name,
+                operator.kind,
                 &operator.key,
                 &operator.states,
                 &operator.shape,
@@ -94,7 +95,7 @@ fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) 
     });
     for (operator, is) in new {
         let same = old.clone().filter(|(earlier, was)| {
-            earlier.name == operator.name && (was.name == is.name || was.place == is.place)
+            earlier.kind == operator.kind && (was.name == is.name || was.place == is.place)
         });
         let Some((saved, was)) = same.min_by_key(|(_, was)| was.name != is.name) else { continue };
         let keys = was.options.iter().chain(&is.options).map(|option| &option.key);

@@ -5,10 +5,10 @@
 //! `fault` with `action`, `target` and `trigger`, `chaos`, `operation`, `alternative` (every
 //! combination that a seed may draw) and `topology` (per-component settings).
 
+use stormglass_flink_rules::HazardKind;
 use stormglass_sim::settings::{SettingsValue, TreeNode, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Share, Size, Text};
-use stormglass_sql::HazardKind;
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
 use crate::scenario::{

@@ -33,7 +33,7 @@ struct EmittedStatus {
 }
 
 impl SpoutWatermarks {
-    pub fn new(component: &Component, log: &InputLog) -> Self {
+    pub(crate) fn new(component: &Component, log: &InputLog) -> Self {
         let tasks = vec![EmittedStatus::default(); component.parallelism.into()];
         let end = usize::from(component.partitions.end).min(log.partitions.len());
         let seals =
@@ -49,7 +49,7 @@ impl SpoutWatermarks {
 
     /// Takes over the partition state of the previous run. Tasks emit their watermarks again, and
     /// no partition is idle.
-    pub fn inherit(&mut self, from: &SpoutWatermarks) {
+    pub(crate) fn inherit(&mut self, from: &SpoutWatermarks) {
         self.partitions = from.partitions.iter().map(|(highest, _)| (*highest, false)).collect();
         self.seals.clone_from(&from.seals);
         let ticks = from.tasks.iter().map(|task| task.ticks).max().unwrap_or(0);
@@ -167,7 +167,11 @@ const IDLE: i64 = 1;
 const CATCHING_UP: i64 = 2;
 
 impl WatermarkMerger {
-    pub fn new(topology: &Topology, component: &Component, partitions: usize) -> WatermarkMerger {
+    pub(crate) fn new(
+        topology: &Topology,
+        component: &Component,
+        partitions: usize,
+    ) -> WatermarkMerger {
         let timed = component.inputs.iter().filter(|input| topology.is_watermark_input(input));
         let mut all: Vec<_> = timed
             .map(|input| {

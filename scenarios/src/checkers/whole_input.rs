@@ -17,14 +17,14 @@ use stormglass_api::topology::{
     WholeRun,
 };
 use stormglass_api::value::{Value, fingerprint};
+use stormglass_flink_rules::HazardKind;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_inputs::rows::RowField;
-use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::dataflow::{Dataflow, last_write_wins};
 use stormglass_reference::event_time::LateEntry;
 use stormglass_reference::order_free::event_times;
 use stormglass_reference::results::SinkResults;
-use stormglass_sql::HazardKind;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::expectations::TableDifference;
 use stormglass_verdict::finding::{Finding, OutputRow, UserText};
@@ -33,7 +33,6 @@ use stormglass_verdict::report::Findings;
 use crate::checkers::checker::RunDescription;
 use crate::checkers::recovery::mechanism::RecoveryChecker;
 use crate::outcome::DuplicateFacts;
-use stormglass_reference::dataflow::last_write_wins;
 
 pub(super) mod hazards;
 

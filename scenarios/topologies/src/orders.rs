@@ -23,8 +23,8 @@ use stormglass_connectors::postgres::model::publication::ChangeKind;
 use stormglass_connectors::postgres::model::record::ChangeRecord;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::settings::Settings;
-use stormglass_sql::formats::debezium::DebeziumJsonFormat;
-use stormglass_sql::formats::{FormatColumn, RowFormat, SqlType};
+use stormglass_sql_formats::debezium::DebeziumJsonFormat;
+use stormglass_sql_formats::{FormatColumn, RowFormat, SqlType};
 
 use super::rows::KnownRows;
 

@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
+use stormglass_flink::hazard_search::search_hazards;
+use stormglass_flink_rules::HazardKind;
 use stormglass_generators::jobs::GeneratedJob;
-use stormglass_sql::HazardKind;
 use stormglass_tests::generated::{self, SEEDS};
 use stormglass_tests::runs::range_from_env;
 
@@ -44,7 +45,8 @@ fn wrong_rows_of_generated_scripts_have_causes() {
         let scenario = job.scenario(&[""; 0]).unwrap();
         let (parsed, asked) = (scenario.origin.script().unwrap(), HazardKind::ALL);
         let asked = if seed % 5 == 0 { asked } else { &[] };
-        let sinks = parsed.script().check(parsed.text(), &(0..15), asked, &|_, _| ()).unwrap();
+        let sinks =
+            search_hazards(parsed.script(), parsed.text(), &(0..15), asked, &|_, _| ()).unwrap();
         if sinks.iter().flat_map(|sink| &sink.findings).any(|finding| finding.cause.is_none()) {
             unexplained.push(format!("-- job {seed}\n{}", parsed.text()));
         }

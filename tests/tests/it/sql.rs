@@ -14,6 +14,7 @@ use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sql::SqlPlan;
+use stormglass_sql_reference::with_reference;
 use stormglass_tests::runs::{assert_holds, scenario};
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::Warning;
@@ -95,7 +96,7 @@ fn nexmark_survives_a_storm() {
 fn a_query_gives_an_upsert_stream() {
     let query = "CREATE TABLE words (word STRING);
                  SELECT word, COUNT(*) AS n FROM words GROUP BY word";
-    let mut builder = SqlPlan::read(query).unwrap().topology("counts").unwrap();
+    let mut builder = SqlPlan::read(query).unwrap().plan("counts").map(with_reference).unwrap();
     let upserts = ToUpsert::new(&["word"], &["n"]);
     builder.bolt("upserts", upserts, 1).fields("group", &["word"]);
     builder.sink("rows", 1).fields("upserts", &["word"]);
@@ -149,7 +150,7 @@ fn a_keyed_sink_holds_the_result_of_a_query() {
 
 /// Returns the kinds of the changes that a keyed sink gets for these records of table `t`.
 fn keyed_changes(sql: &str, records: &[&str]) -> String {
-    let builder = SqlPlan::read(sql).unwrap().upsert_topology("keyed").unwrap();
+    let builder = SqlPlan::read(sql).unwrap().plan_upserts("keyed").map(with_reference).unwrap();
     let mut topology = TopologyHarness::new(&builder.build().unwrap());
     for &record in records {
         topology.record("t", record).unwrap();
@@ -187,7 +188,8 @@ fn a_keyed_sink_loses_the_old_key_of_a_change_event() {
 #[test]
 fn the_csv_format_finds_its_columns_by_the_header() {
     let sql = "CREATE TABLE t (a INT, b INT) WITH ('format' = 'csv'); SELECT * FROM t";
-    let topology = SqlPlan::read(sql).unwrap().topology("t").unwrap().build().unwrap();
+    let topology =
+        SqlPlan::read(sql).unwrap().plan("t").map(with_reference).unwrap().build().unwrap();
     let ComponentKind::Spout(spout) = &topology.find("t").unwrap().kind else { panic!() };
     assert_eq!(spout.record_layout(), Some(RecordLayout::Columns(vec!["a".into(), "b".into()])));
 }

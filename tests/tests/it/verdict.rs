@@ -16,7 +16,7 @@ use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
-use stormglass_sql::bugs::{FIRST_ROW_BY_ARRIVAL, RANK_FORGETS_OTHERS};
+use stormglass_sql_operators::bugs::{FIRST_ROW_BY_ARRIVAL, RANK_FORGETS_OTHERS};
 use stormglass_studies::planted_bugs::find_engine_bug;
 use stormglass_tests::runs::{self, assert_holds, draw, range_from_env};
 use stormglass_topologies::Registry;

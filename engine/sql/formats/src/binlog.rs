@@ -4,8 +4,8 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 
-use super::json::{JsonFormat, elements, find_fields};
-use super::{DecodedRows, FormatColumn, RowFormat, error, utf8};
+use crate::json::{JsonFormat, elements, find_fields};
+use crate::{DecodedRows, FormatColumn, RowFormat, error, utf8};
 
 /// Flink's formats `canal-json` and `maxwell-json`. An event has the new values in `data`; an
 /// update also has the old values of the columns that changed in `old`.

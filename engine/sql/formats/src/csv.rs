@@ -7,9 +7,10 @@ use stormglass_api::component::csv::{CsvFields, RecordLayout};
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_functions::{cast, datetime};
 
-use super::{DecodedRows, FormatColumn, RowFormat, SqlType, error, text, utf8};
-use crate::{cast, datetime};
+use crate::{DecodedRows, FormatColumn, RowFormat, error, text, utf8};
 
 /// Length above which Jackson, and therefore Flink, puts any text between quotes.
 const MAX_UNQUOTED: usize = 24;

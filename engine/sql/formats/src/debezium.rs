@@ -4,8 +4,8 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 
-use super::json::{JsonFormat, find_fields, names_in};
-use super::{DecodedRows, FormatColumn, RowFormat, error, utf8};
+use crate::json::{JsonFormat, find_fields, names_in};
+use crate::{DecodedRows, FormatColumn, RowFormat, error, utf8};
 
 /// Flink's `debezium-json` format. A snapshot row (`r`) and a create (`c`) are inserts, an update
 /// (`u`) is two rows, and a delete (`d`) is one. A tombstone has no row; neither has the text

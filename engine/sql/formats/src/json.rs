@@ -8,9 +8,10 @@ use serde_json::value::RawValue;
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::types::SqlType;
 
-use super::{DecodedRows, FormatColumn, RowFormat, SqlType, error, text, utf8};
-use crate::cast;
+use crate::{DecodedRows, FormatColumn, RowFormat, error, text, utf8};
 
 /// Flink's `json` format: a record is an object, or an array of objects. A column is the field with
 /// exactly its name; other fields are left out. Numbers and strings are converted to the column's
@@ -113,7 +114,7 @@ fn malformed(error: serde_json::Error) -> ComponentError {
 }
 
 /// Returns the fields with these names, as they are written. Ignores what follows the object.
-pub(crate) fn find_fields<'a, 'n>(
+pub fn find_fields<'a, 'n>(
     json: &'a str,
     names: impl ExactSizeIterator<Item = &'n str> + Clone,
 ) -> Result<Vec<Option<&'a str>>, ComponentError> {
@@ -159,7 +160,7 @@ fn compact(json: &str) -> String {
 
 impl JsonFormat {
     /// Converts one value. Returns `None` if it does not fit the type.
-    pub(crate) fn parse_field(&self, json: &str, ty: SqlType) -> Option<Value> {
+    pub fn parse_field(&self, json: &str, ty: SqlType) -> Option<Value> {
         let parse = |text: &str| text::parse(text, ty, self.has_iso_timestamps);
         match json.as_bytes()[0] {
             b'n' => Some(Value::Null),
@@ -284,7 +285,7 @@ impl JsonFormat {
         self.write_value(out, value, ty).map(|()| out.push(','))
     }
 
-    pub(crate) fn write_value(&self, out: &mut String, value: &Value, ty: SqlType) -> Outcome {
+    pub fn write_value(&self, out: &mut String, value: &Value, ty: SqlType) -> Outcome {
         let text = || text::write(value, ty, self.has_iso_timestamps);
         match (value, ty) {
             (Value::Null, _) => *out += "null",

@@ -1,12 +1,14 @@
 //! Formats turn the value of a record into rows of typed, named columns, and back.
 //!
 //! [`csv`], [`json`], [`raw`], [`debezium`] and [`binlog`] (Canal and Maxwell) follow Flink's
-//! formats. Tables of SQL use them, and so can a spout:
+//! formats; they share the conversion of `text`, and [`options`] chooses one by its name. A [`table`]
+//! spreads its columns over key, value and metadata of a record, or writes lines with `print`.
+//! [`function_calls`] are JSON, too. A spout can also use a format:
 //!
 //! ```
 //! use stormglass_api::operators::changes::RowKind;
-//! use stormglass_sql::formats::json::JsonFormat;
-//! use stormglass_sql::formats::{FormatColumn, RowFormat, SqlType};
+//! use stormglass_sql_formats::json::JsonFormat;
+//! use stormglass_sql_formats::{FormatColumn, RowFormat, SqlType};
 //!
 //! let columns = [FormatColumn::new("id", SqlType::Int), FormatColumn::new("to", SqlType::STRING)];
 //! let (format, mut rows) = (JsonFormat::default(), Vec::new());
@@ -23,15 +25,17 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 
-pub use crate::types::{RowType, SqlType};
+pub use stormglass_sql_functions::types::{RowType, SqlType};
 
 pub mod binlog;
 pub mod csv;
 pub mod debezium;
+pub mod function_calls;
 pub mod json;
-pub(crate) mod options;
-pub(crate) mod print;
+pub mod options;
+mod print;
 pub mod raw;
+pub mod table;
 #[cfg(test)]
 mod tests;
 mod text;

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sql_functions::types::SqlType;
 
-use super::binlog::BinlogJsonFormat;
-use super::csv::CsvFormat;
-use super::debezium::DebeziumJsonFormat;
-use super::json::{JsonFormat, NullMapKeys};
-use super::raw::RawFormat;
-use super::{FormatColumn, RowFormat, SqlType};
-use crate::description::{TableDescription, TableFormat};
+use crate::binlog::BinlogJsonFormat;
+use crate::csv::CsvFormat;
+use crate::debezium::DebeziumJsonFormat;
+use crate::json::{JsonFormat, NullMapKeys};
+use crate::raw::RawFormat;
+use crate::table::description::{TableDescription, TableFormat};
+use crate::{FormatColumn, RowFormat};
 
 /// Options of all formats that are based on JSON.
 const JSON_OPTIONS: &str = "ignore-parse-errors timestamp-format.standard map-null-key.mode \
@@ -32,7 +33,7 @@ fn known_options(format: &str) -> impl Iterator<Item = &'static str> + Clone {
 }
 
 /// Returns the format of records as databases and spreadsheets export them.
-pub(crate) fn exported_csv() -> Arc<dyn RowFormat> {
+pub fn exported_csv() -> Arc<dyn RowFormat> {
     Arc::new(CsvFormat { is_export: true, ..CsvFormat::default() })
 }
 
@@ -124,7 +125,7 @@ fn delimiter(text: &str) -> Result<u8, &'static str> {
 }
 
 /// Builds a format of a table from the options under the format's prefix.
-pub(crate) fn build_format(
+pub fn build_format(
     table: &TableDescription,
     format: &TableFormat,
 ) -> Result<Arc<dyn RowFormat>, SettingsError> {
@@ -165,10 +166,7 @@ fn is_too_deep(ty: SqlType) -> bool {
 }
 
 /// Checks that the format with this name can represent the columns. Returns a message and a remedy.
-pub(crate) fn check_columns(
-    format: &str,
-    columns: &[FormatColumn],
-) -> Result<(), (String, &'static str)> {
+pub fn check_columns(format: &str, columns: &[FormatColumn]) -> Result<(), (String, &'static str)> {
     let (is_refused, help): (fn(SqlType) -> bool, _) = match format {
         "raw" => {
             let help = "declare one STRING column, and compute the others from it";

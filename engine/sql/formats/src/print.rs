@@ -2,9 +2,8 @@
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-
-use crate::cast;
-use crate::types::SqlType;
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::types::SqlType;
 
 /// Formats a change: `-U[eu, 1, null]`.
 pub(crate) fn line(kind: RowKind, types: impl Iterator<Item = SqlType>, row: &[Value]) -> String {

@@ -3,8 +3,9 @@
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::types::SqlType;
 
-use super::{DecodedRows, FormatColumn, RowFormat, SqlType, utf8};
+use crate::{DecodedRows, FormatColumn, RowFormat, utf8};
 
 /// Flink's `raw` format, for one column. A string is UTF-8, a number is binary and big-endian,
 /// bytes stay as they are, and a tombstone is null.

@@ -2,18 +2,19 @@
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::types::{STRING, SqlType};
 
-use super::binlog::BinlogJsonFormat;
-use super::csv::CsvFormat;
-use super::debezium::DebeziumJsonFormat;
-use super::json::JsonFormat;
-use super::raw::RawFormat;
-use super::{FormatColumn, RowFormat, SqlType};
+use crate::binlog::BinlogJsonFormat;
+use crate::csv::CsvFormat;
+use crate::debezium::DebeziumJsonFormat;
+use crate::json::JsonFormat;
+use crate::raw::RawFormat;
+use crate::{FormatColumn, RowFormat};
 
 fn columns(declared: &str) -> Vec<FormatColumn> {
     let column = |text: &str| {
         let (name, ty) = text.split_once(' ').unwrap();
-        FormatColumn::new(name, crate::syntax::parse_type(ty).unwrap())
+        FormatColumn::new(name, stormglass_sql_syntax::parse_type(ty).unwrap())
     };
     declared.split("; ").map(column).collect()
 }

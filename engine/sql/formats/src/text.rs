@@ -3,9 +3,8 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use stormglass_api::value::Value;
-
-use crate::types::SqlType;
-use crate::{cast, datetime, decimal};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_functions::{cast, datetime, decimal};
 
 /// Parses a text as a value of type `ty`. With `is_iso`, a `T` separates date and time.
 pub(super) fn parse(text: &str, ty: SqlType, is_iso: bool) -> Option<Value> {

@@ -7,13 +7,13 @@ use stormglass_api::value::Value;
 
 use crate::environment::FixedEnvironment;
 use crate::expression::{Expression, eval_arithmetic};
-use crate::functions::json;
+use crate::scalar::json;
 use crate::types::{Arithmetic, STRING, SqlType};
 use crate::{cast, decimal};
 
 /// An aggregate function, or a ranking function that requires `OVER`.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) enum Aggregate {
+pub enum Aggregate {
     Count,
     Sum,
     Average,
@@ -45,18 +45,18 @@ pub(crate) enum Aggregate {
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct AggregateCall {
-    pub(crate) function: Aggregate,
+pub struct AggregateCall {
+    pub function: Aggregate,
     /// The arguments. For `LISTAGG`, the second is the separator.
-    pub(crate) args: Vec<Expression>,
-    pub(crate) distinct: bool,
-    pub(crate) filter: Option<Expression>,
-    pub(crate) ty: SqlType,
+    pub args: Vec<Expression>,
+    pub distinct: bool,
+    pub filter: Option<Expression>,
+    pub ty: SqlType,
 }
 
 impl Aggregate {
     /// Returns a name that functions share only if their accumulators are the same.
-    pub(crate) fn accumulator_name(self) -> &'static str {
+    pub fn accumulator_name(self) -> &'static str {
         match self {
             Aggregate::Count => "COUNT",
             Aggregate::Sum => "SUM",
@@ -79,7 +79,7 @@ impl Aggregate {
     }
 
     /// Returns the function with this name, and its minimum and maximum number of arguments.
-    pub(crate) fn find(name: &str) -> Option<(Aggregate, usize, usize)> {
+    pub fn find(name: &str) -> Option<(Aggregate, usize, usize)> {
         let variance = |root, sample| Aggregate::Variance { root, sample };
         Some(match name.to_ascii_uppercase().as_str() {
             "COUNT" => (Aggregate::Count, 0, 1),
@@ -107,7 +107,7 @@ impl Aggregate {
     }
 
     /// Whether the function is valid only with `OVER`.
-    pub(crate) fn is_ranking(self) -> bool {
+    pub fn is_ranking(self) -> bool {
         matches!(
             self,
             Aggregate::RowNumber | Aggregate::Rank | Aggregate::DenseRank | Aggregate::Lag(_)
@@ -115,13 +115,13 @@ impl Aggregate {
     }
 
     /// Whether the result is built from a list of all values.
-    pub(crate) fn collects(self) -> bool {
+    pub fn collects(self) -> bool {
         use Aggregate::{ArrayAgg, Collect, JsonArray, JsonObject};
         matches!(self, ArrayAgg | Collect | JsonArray | JsonObject)
     }
 
     /// Returns the result type, or `None` if the function does not accept the argument type.
-    pub(crate) fn result_type(self, arg: Option<SqlType>) -> Option<SqlType> {
+    pub fn result_type(self, arg: Option<SqlType>) -> Option<SqlType> {
         match (self, arg) {
             (Aggregate::Count, _) => Some(SqlType::BigInt),
             (Aggregate::RowNumber | Aggregate::Rank | Aggregate::DenseRank, _) => {
@@ -146,16 +146,16 @@ impl Aggregate {
 
 /// The aggregate calls of an operator, with the logic that updates their state.
 #[derive(Clone, Debug)]
-pub(crate) struct Accumulators {
-    pub(crate) calls: Arc<[AggregateCall]>,
+pub struct Accumulators {
+    pub calls: Arc<[AggregateCall]>,
     /// Whether the input has retractions. If so, `MIN`, `MAX`, `FIRST_VALUE`, `LAST_VALUE` and
     /// `LISTAGG` store all values.
-    pub(crate) has_retractions: bool,
+    pub has_retractions: bool,
 }
 
 /// Returns the list in `state`, first replacing any other value with an empty list.
 #[inline]
-pub(crate) fn list_mut(state: &mut Value) -> &mut Vec<Value> {
+pub fn list_mut(state: &mut Value) -> &mut Vec<Value> {
     if !matches!(state, Value::List(_)) {
         *state = Value::List(Arc::default());
     }
@@ -205,12 +205,12 @@ fn check_new_key(members: &[Value], member: &Value) -> Result<(), ComponentError
 
 impl Accumulators {
     /// Returns the accumulator states before the first row.
-    pub(crate) fn initial_states(&self) -> Vec<Value> {
+    pub fn initial_states(&self) -> Vec<Value> {
         vec![Value::Null; self.calls.len()]
     }
 
     /// Accumulates a row, or retracts it if `adds` is false.
-    pub(crate) fn update(
+    pub fn update(
         &self,
         states: &mut [Value],
         row: &[Value],
@@ -357,11 +357,7 @@ impl Accumulators {
     }
 
     /// Adds the rows of other accumulators. See [`AggregateCall::merges_slices`].
-    pub(crate) fn merge(
-        &self,
-        states: &mut [Value],
-        others: &[Value],
-    ) -> Result<(), ComponentError> {
+    pub fn merge(&self, states: &mut [Value], others: &[Value]) -> Result<(), ComponentError> {
         let int = |value: &Value| value.as_int().unwrap_or(0);
         for ((call, state), other) in self.calls.iter().zip(states).zip(others) {
             let parts = cast::items(other);
@@ -401,7 +397,7 @@ impl Accumulators {
 
     /// Forgets a value of a `DISTINCT` call, or of `MIN` or `MAX` with retractions, without
     /// changing the result. Returns false if the value stays because it is the result.
-    pub(crate) fn forget(&self, call: &AggregateCall, state: &mut Value, value: &Value) -> bool {
+    pub fn forget(&self, call: &AggregateCall, state: &mut Value, value: &Value) -> bool {
         let counts = match state {
             Value::Null => return true,
             _ if call.distinct => list_mut(&mut list_mut(state)[1]),
@@ -415,7 +411,7 @@ impl Accumulators {
     }
 
     /// Returns the current result of each call.
-    pub(crate) fn results(&self, states: &[Value]) -> Vec<Value> {
+    pub fn results(&self, states: &[Value]) -> Vec<Value> {
         let mut results = Vec::with_capacity(states.len());
         self.push_results(states, &mut results);
         results
@@ -423,7 +419,7 @@ impl Accumulators {
 
     /// Appends the current result of each call to `row`.
     #[inline]
-    pub(crate) fn push_results(&self, states: &[Value], row: &mut Vec<Value>) {
+    pub fn push_results(&self, states: &[Value], row: &mut Vec<Value>) {
         self.calls.iter().zip(states).for_each(|(call, state)| self.push_result(call, state, row));
     }
 
@@ -438,7 +434,7 @@ impl Accumulators {
     }
 
     /// Appends the result of each call over some rows to `row`.
-    pub(crate) fn push_results_over<'a>(
+    pub fn push_results_over<'a>(
         &self,
         rows: impl Iterator<Item = &'a [Value]> + Clone,
         row: &mut Vec<Value>,
@@ -522,7 +518,7 @@ impl Accumulators {
 
 impl AggregateCall {
     /// Whether the result is independent of the order of rows.
-    pub(crate) fn is_commutative(&self) -> bool {
+    pub fn is_commutative(&self) -> bool {
         match self.function {
             Aggregate::Count | Aggregate::Minimum | Aggregate::Maximum => true,
             Aggregate::Collect | Aggregate::JsonObject => true,
@@ -532,18 +528,18 @@ impl AggregateCall {
     }
 
     /// Whether the accumulators of slices can be merged into that of a window.
-    pub(crate) fn merges_slices(&self) -> bool {
+    pub fn merges_slices(&self) -> bool {
         use Aggregate::{Average, Count, Maximum, Minimum, Sum};
         matches!(self.function, Count | Sum | Average | Minimum | Maximum)
     }
 
     /// Whether Flink can aggregate in two phases.
-    pub(crate) fn can_merge(&self) -> bool {
+    pub fn can_merge(&self) -> bool {
         !matches!(self.function, Aggregate::FirstValue | Aggregate::LastValue)
     }
 
     /// Returns the type in which values are summed.
-    pub(crate) fn sum_type(&self) -> SqlType {
+    pub fn sum_type(&self) -> SqlType {
         match (self.function, self.args[0].ty) {
             (Aggregate::Average, ty) if ty.is_integer() => SqlType::BigInt,
             (Aggregate::Average, SqlType::Decimal(_, scale)) => SqlType::Decimal(38, scale),

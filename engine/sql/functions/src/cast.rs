@@ -9,7 +9,7 @@ use stormglass_api::value::Value;
 use crate::types::{MAX_VARCHAR, SqlType};
 use crate::{datetime, decimal};
 
-pub(crate) fn can_cast(from: SqlType, to: SqlType) -> bool {
+pub fn can_cast(from: SqlType, to: SqlType) -> bool {
     let is_time = |ty: SqlType| ty.is_timestamp() || matches!(ty, SqlType::Date | SqlType::Time(_));
     let is_number_or_bool = |ty: SqlType| ty.is_number() || ty == SqlType::Boolean;
     match (from, to) {
@@ -36,7 +36,7 @@ pub(crate) fn can_cast(from: SqlType, to: SqlType) -> bool {
 }
 
 /// Returns the elements of an array, the fields of a row or the entries of a map.
-pub(crate) fn items(value: &Value) -> &[Value] {
+pub fn items(value: &Value) -> &[Value] {
     match value {
         Value::List(items) => items,
         _ => &[],
@@ -44,12 +44,12 @@ pub(crate) fn items(value: &Value) -> &[Value] {
 }
 
 /// Builds an array, a row or a map.
-pub(crate) fn list(items: impl IntoIterator<Item = Value>) -> Value {
+pub fn list(items: impl IntoIterator<Item = Value>) -> Value {
     Value::List(Arc::new(items.into_iter().collect()))
 }
 
 /// Returns the key and the value of each entry of a map.
-pub(crate) fn entries(map: &Value) -> impl Iterator<Item = (&Value, &Value)> {
+pub fn entries(map: &Value) -> impl Iterator<Item = (&Value, &Value)> {
     items(map).iter().filter_map(|entry| match items(entry) {
         [key, value] => Some((key, value)),
         _ => None,
@@ -57,7 +57,7 @@ pub(crate) fn entries(map: &Value) -> impl Iterator<Item = (&Value, &Value)> {
 }
 
 /// Builds a map. Of several entries with one key, the last value counts.
-pub(crate) fn map_of(entries: impl IntoIterator<Item = (Value, Value)>) -> Value {
+pub fn map_of(entries: impl IntoIterator<Item = (Value, Value)>) -> Value {
     let mut distinct: Vec<[Value; 2]> = Vec::new();
     for (key, value) in entries {
         match distinct.iter_mut().find(|entry| entry[0] == key) {
@@ -69,7 +69,7 @@ pub(crate) fn map_of(entries: impl IntoIterator<Item = (Value, Value)>) -> Value
 }
 
 /// Converts a number to a double.
-pub(crate) fn to_float(value: &Value, ty: SqlType) -> f64 {
+pub fn to_float(value: &Value, ty: SqlType) -> f64 {
     match (value, ty) {
         (Value::Float(number), _) => *number,
         // Going through text rounds only once.
@@ -82,7 +82,7 @@ pub(crate) fn to_float(value: &Value, ty: SqlType) -> f64 {
 }
 
 /// Converts a double to a value of type `ty`.
-pub(crate) fn from_float(number: f64, ty: SqlType) -> Value {
+pub fn from_float(number: f64, ty: SqlType) -> Value {
     match ty {
         SqlType::BigInt => Value::Int(number as i64),
         ty if ty.is_integer() => Value::Int(ty.wrap(i64::from(number as i32))),
@@ -97,7 +97,7 @@ pub(crate) fn from_float(number: f64, ty: SqlType) -> Value {
 
 /// Converts `units` with this scale to an integer or decimal type. On overflow a decimal becomes
 /// null and an integer wraps around.
-pub(crate) fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) -> Value {
+pub fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) -> Value {
     let (units, scale) = (units.into(), scale.into());
     match ty {
         SqlType::Decimal(digits, to) => decimal::rescale(units, scale, to.into())
@@ -127,7 +127,7 @@ fn float_text(number: f64) -> String {
 }
 
 /// Formats an element or a field.
-pub(crate) fn to_text_or_null(value: &Value, ty: SqlType) -> String {
+pub fn to_text_or_null(value: &Value, ty: SqlType) -> String {
     if *value == Value::Null { "NULL".into() } else { to_text(value, ty) }
 }
 
@@ -149,7 +149,7 @@ fn nested_text(value: &Value, ty: SqlType) -> String {
 }
 
 /// Formats a value as `CAST(... AS STRING)` does.
-pub(crate) fn to_text(value: &Value, ty: SqlType) -> String {
+pub fn to_text(value: &Value, ty: SqlType) -> String {
     match (value, ty) {
         (Value::Str(text), _) => text.to_string(),
         (Value::Bool(flag), _) => if *flag { "TRUE" } else { "FALSE" }.to_string(),
@@ -168,7 +168,7 @@ pub(crate) fn to_text(value: &Value, ty: SqlType) -> String {
 }
 
 /// Parses text as a value of type `ty`. Returns `None` if the text is invalid.
-pub(crate) fn parse(text: &str, ty: SqlType) -> Option<Value> {
+pub fn parse(text: &str, ty: SqlType) -> Option<Value> {
     let trimmed = text.trim();
     Some(match ty {
         SqlType::Boolean => match trimmed.to_ascii_lowercase().as_str() {
@@ -226,7 +226,7 @@ fn parse_incomplete(text: &str, ty: SqlType) -> Option<Value> {
 }
 
 /// Casts a value. Integers wrap around. Returns `None` if a string cannot be parsed.
-pub(crate) fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
+pub fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
     Some(match (value, to) {
         (Value::Null, _) => Value::Null,
         (value, to) if from == to => value.clone(),
@@ -284,7 +284,7 @@ fn to_precision(time: i64, ty: SqlType) -> i64 {
 
 /// Compares two values of type `ty`. Null sorts first.
 #[inline(always)]
-pub(crate) fn compare(a: &Value, b: &Value, ty: SqlType) -> Ordering {
+pub fn compare(a: &Value, b: &Value, ty: SqlType) -> Ordering {
     match (a, b) {
         (Value::Int(a), Value::Int(b)) => a.cmp(b),
         _ => compare_slow(a, b, ty),

@@ -7,16 +7,16 @@ use smol_str::SmolStr;
 
 use crate::types::SqlType;
 
-pub(crate) mod pattern;
-pub(crate) mod zone;
+pub mod pattern;
+pub mod zone;
 
 /// Milliseconds per day.
-pub(crate) const DAY: i64 = 86_400_000;
+pub const DAY: i64 = 86_400_000;
 /// Maximum distance of a computed time from 1970 in milliseconds: a million years. Sums of such
 /// times and intervals cannot overflow.
-pub(crate) const MAX_TIME_MS: i64 = 1_000_000 * 365 * DAY;
+pub const MAX_TIME_MS: i64 = 1_000_000 * 365 * DAY;
 /// Range of the years 0 to 9999, in milliseconds since 1970.
-pub(crate) const FOUR_DIGIT_YEARS: std::ops::Range<i64> = -719_528 * DAY..2_932_897 * DAY;
+pub const FOUR_DIGIT_YEARS: std::ops::Range<i64> = -719_528 * DAY..2_932_897 * DAY;
 
 const EPOCH: Date = date(1970, 1, 1);
 /// Number of days in 400 years, after which dates and weekdays repeat. `jiff` ends with the year
@@ -38,7 +38,7 @@ fn days_from_civil(year: i64, month: i8, day: i8) -> Option<i64> {
 
 /// A calendar field that can be extracted from a timestamp.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Unit {
+pub enum Unit {
     Year,
     Quarter,
     Month,
@@ -52,7 +52,7 @@ pub(crate) enum Unit {
 }
 
 impl Unit {
-    pub(crate) fn parse(name: &str) -> Option<Unit> {
+    pub fn parse(name: &str) -> Option<Unit> {
         let name = name.to_ascii_uppercase();
         Some(match name.strip_suffix('S').unwrap_or(&name) {
             "YEAR" => Unit::Year,
@@ -68,7 +68,7 @@ impl Unit {
     }
 
     /// Returns the length in milliseconds, if it is fixed.
-    pub(crate) fn length(self) -> Option<i64> {
+    pub fn length(self) -> Option<i64> {
         Some(match self {
             Unit::Week => 7 * DAY,
             Unit::DayOfMonth | Unit::DayOfYear | Unit::DayOfWeek => DAY,
@@ -79,7 +79,7 @@ impl Unit {
         })
     }
     /// Returns the length in months, for month-based units.
-    pub(crate) fn months(self) -> Option<i64> {
+    pub fn months(self) -> Option<i64> {
         Some(match self {
             Unit::Year => 12,
             Unit::Quarter => 3,
@@ -90,7 +90,7 @@ impl Unit {
 
     /// Rounds a timestamp down, or up if `up` is set, to a boundary of this unit. Weeks begin on
     /// Sunday, as in Flink's `FLOOR`.
-    pub(crate) fn round(self, timestamp: i64, up: bool) -> Option<i64> {
+    pub fn round(self, timestamp: i64, up: bool) -> Option<i64> {
         let (start, next) = match (self.length(), self.months()) {
             (Some(length), _) => {
                 let sunday = if self == Unit::Week { 3 * DAY } else { 0 };
@@ -108,7 +108,7 @@ impl Unit {
     }
 
     /// Extracts this field from a timestamp.
-    pub(crate) fn extract(self, timestamp: i64) -> i64 {
+    pub fn extract(self, timestamp: i64) -> i64 {
         let time = timestamp.rem_euclid(DAY);
         let civil = || civil_from_days(timestamp.div_euclid(DAY));
         match self {
@@ -128,7 +128,7 @@ impl Unit {
 
 /// Adds months to a timestamp, clamping to the last day of the month. Returns `None` beyond
 /// [`MAX_TIME_MS`].
-pub(crate) fn add_months(timestamp: i64, months: i64) -> Option<i64> {
+pub fn add_months(timestamp: i64, months: i64) -> Option<i64> {
     let (year, date) = civil_from_days(timestamp.div_euclid(DAY));
     let (year, months) = (year + months.div_euclid(4_800) * 400, months.rem_euclid(4_800));
     let later = date.checked_add(jiff::Span::new().months(months)).ok()?;
@@ -141,7 +141,7 @@ pub(crate) fn add_months(timestamp: i64, months: i64) -> Option<i64> {
 
 /// Returns the number of whole months between two timestamps. As in Flink, the time of day matters
 /// only if those months lead exactly to the date of `to`.
-pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
+pub fn months_between(from: i64, to: i64) -> Option<i64> {
     let midnight = |moment: i64| moment - moment.rem_euclid(DAY);
     let month_index = |moment: i64| Unit::Year.extract(moment) * 12 + Unit::Month.extract(moment);
     let (first, last) = (midnight(from.min(to)), midnight(from.max(to)));
@@ -152,7 +152,7 @@ pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
 }
 
 /// Formats a date, time or timestamp.
-pub(crate) fn to_text(value: i64, ty: SqlType) -> SmolStr {
+pub fn to_text(value: i64, ty: SqlType) -> SmolStr {
     let end = match ty {
         SqlType::Date => 10,
         SqlType::Time(digits) | SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => {
@@ -189,7 +189,7 @@ fn write_digits(digits: &mut [u8], mut number: u32) {
 /// Reads `2026-01-31 10:00:00`, with three more digits if a point follows, from the start of a
 /// text. Returns the timestamp and its length. All formats accept this form.
 #[inline]
-pub(crate) fn scan_timestamp(text: &[u8]) -> Option<(i64, usize)> {
+pub fn scan_timestamp(text: &[u8]) -> Option<(i64, usize)> {
     #[inline(always)]
     fn number(digits: &[u8]) -> Option<i64> {
         let (mut number, mut is_valid) = (0, true);
@@ -236,7 +236,7 @@ fn split(text: &str, separator: u8) -> Option<(&str, &str)> {
 }
 
 /// Parses a date such as `2026-01-31` into days since 1970. A trailing time is ignored.
-pub(crate) fn parse_date(text: &str) -> Option<i64> {
+pub fn parse_date(text: &str) -> Option<i64> {
     let text = text.trim();
     let (year, rest) = split(split(text, b' ').map_or(text, |(date, _)| date), b'-')?;
     let (month, day_of_month) = split(rest, b'-')?;
@@ -245,7 +245,7 @@ pub(crate) fn parse_date(text: &str) -> Option<i64> {
 }
 
 /// Parses a time such as `10:00:00.123` into milliseconds. Further digits are truncated.
-pub(crate) fn parse_time(text: &str) -> Option<i64> {
+pub fn parse_time(text: &str) -> Option<i64> {
     let text = text.trim();
     let (time, fraction) = split(text, b'.').unwrap_or((text, "0"));
     let (hour, rest) = split(time, b':')?;
@@ -258,17 +258,31 @@ pub(crate) fn parse_time(text: &str) -> Option<i64> {
 }
 
 /// Parses a timestamp such as `2026-01-31 10:00:00.123`, or a date alone.
-pub(crate) fn parse_timestamp(text: &str) -> Option<i64> {
+pub fn parse_timestamp(text: &str) -> Option<i64> {
     let text = text.trim();
     let (date, time) = split(text, b' ').unwrap_or((text, "00:00:00"));
     Some(parse_date(date)? * DAY + parse_time(time)?)
 }
 
 /// Parses a timestamp of ISO 8601 such as `2026-01-31T10:00`. One with an offset becomes UTC.
-pub(crate) fn parse_iso_timestamp(text: &str) -> Option<i64> {
+pub fn parse_iso_timestamp(text: &str) -> Option<i64> {
     let since_1970 = match text.parse::<Timestamp>() {
         Ok(instant) => instant.as_duration(),
         Err(_) => text.parse::<DateTime>().ok()?.duration_since(EPOCH.to_datetime(Time::MIN)),
     };
     i64::try_from(since_1970.as_nanos().div_euclid(1_000_000)).ok()
 }
+
+/// Formats an event time as a SQL timestamp: `2026-01-31 12:00:00.000`.
+pub fn timestamp_text(milliseconds: i64) -> String {
+    crate::cast::to_text(&milliseconds.into(), SqlType::Timestamp(3))
+}
+
+/// Parses a timestamp of SQL or ISO 8601 to milliseconds since 1970. Without an offset it is UTC.
+pub fn timestamp_millis(text: &str) -> Option<i64> {
+    parse_timestamp(text).or_else(|| parse_iso_timestamp(text))
+}
+
+/// Maximum watermark delay and pattern duration in milliseconds: a hundred years. The engine stores
+/// both in nanoseconds.
+pub const MAX_DELAY_MS: i64 = 36_525 * DAY;

@@ -10,7 +10,7 @@ use ethnum::{I256, U256};
 use stormglass_api::value::Value;
 
 /// Encodes an unscaled number as a value.
-pub(crate) fn pack(units: i128) -> Value {
+pub fn pack(units: i128) -> Value {
     match i64::try_from(units) {
         Ok(units) => Value::Int(units),
         Err(_) => Value::Bytes(Arc::from(units.to_be_bytes())),
@@ -18,7 +18,7 @@ pub(crate) fn pack(units: i128) -> Value {
 }
 
 /// Decodes the unscaled number in a value.
-pub(crate) fn unpack(value: &Value) -> i128 {
+pub fn unpack(value: &Value) -> i128 {
     match value {
         Value::Int(units) => i128::from(*units),
         Value::Bytes(bytes) => bytes.first_chunk().map_or(0, |bytes| i128::from_be_bytes(*bytes)),
@@ -27,12 +27,12 @@ pub(crate) fn unpack(value: &Value) -> i128 {
 }
 
 /// Like [`pack`], for a number of any size.
-pub(crate) fn pack_wide(units: I256) -> Value {
+pub fn pack_wide(units: I256) -> Value {
     i128::try_from(units).map_or_else(|_| Value::Bytes(Arc::from(units.to_be_bytes())), pack)
 }
 
 /// Like [`unpack`], for a number of any size.
-pub(crate) fn unpack_wide(value: &Value) -> I256 {
+pub fn unpack_wide(value: &Value) -> I256 {
     match value {
         Value::Bytes(bytes) if let Some(bytes) = bytes.first_chunk() => I256::from_be_bytes(*bytes),
         _ => unpack(value).into(),
@@ -43,7 +43,7 @@ pub(crate) fn unpack_wide(value: &Value) -> I256 {
 const WIDE_PRECISION: u32 = 76;
 
 /// Whether a number has at most this many digits.
-pub(crate) fn fits(units: I256, digits: u8) -> bool {
+pub fn fits(units: I256, digits: u8) -> bool {
     pow10_wide(digits.into()).is_some_and(|limit| units.abs() < limit)
 }
 
@@ -55,12 +55,12 @@ fn pow10_wide(exponent: u32) -> Option<I256> {
 }
 
 /// Returns a power of ten, or `None` on overflow.
-pub(crate) fn pow10(exponent: u8) -> Option<i128> {
+pub fn pow10(exponent: u8) -> Option<i128> {
     10_i128.checked_pow(exponent.into())
 }
 
 /// Changes the scale of a number, rounding half up. Returns `None` on overflow.
-pub(crate) fn rescale(units: I256, from: i32, to: i32) -> Option<I256> {
+pub fn rescale(units: I256, from: i32, to: i32) -> Option<I256> {
     if from == to || units == 0 {
         return Some(units);
     }
@@ -73,7 +73,7 @@ pub(crate) fn rescale(units: I256, from: i32, to: i32) -> Option<I256> {
 
 /// Divides by a number other than 0, and returns the quotient with its scale. As in Flink's
 /// `DecimalDataUtils.divide`, it is rounded half up to 38 significant digits.
-pub(crate) fn divide(a: i128, b: i128) -> (I256, i32) {
+pub fn divide(a: i128, b: i128) -> (I256, i32) {
     let digits = |units: i128| units.unsigned_abs().checked_ilog10().unwrap_or(0);
     // The dividend has at most 77 digits, and the quotient 39 or 40.
     let shift = 39 + digits(b) - digits(a);
@@ -84,7 +84,7 @@ pub(crate) fn divide(a: i128, b: i128) -> (I256, i32) {
 }
 
 /// Formats a number in plain decimal notation.
-pub(crate) fn to_text(units: i128, scale: u8) -> String {
+pub fn to_text(units: i128, scale: u8) -> String {
     let digits = format!("{:0width$}", units.unsigned_abs(), width = usize::from(scale) + 1);
     let (whole, fraction) = digits.split_at(digits.len() - usize::from(scale));
     let sign = if units < 0 { "-" } else { "" };
@@ -93,7 +93,7 @@ pub(crate) fn to_text(units: i128, scale: u8) -> String {
 }
 
 /// Like [`parse_wide`], for a number that fits into 128 bits.
-pub(crate) fn parse(text: &str) -> Option<(i128, u8)> {
+pub fn parse(text: &str) -> Option<(i128, u8)> {
     let (units, scale) = parse_wide(text)?;
     let units = rescale(units, scale, scale.max(0))?;
     Some((units.try_into().ok()?, scale.max(0).try_into().ok()?))
@@ -101,7 +101,7 @@ pub(crate) fn parse(text: &str) -> Option<(i128, u8)> {
 
 /// Parses a number with an optional exponent into its unscaled value and scale. Digits beyond
 /// [`WIDE_PRECISION`] are dropped.
-pub(crate) fn parse_wide(text: &str) -> Option<(I256, i32)> {
+pub fn parse_wide(text: &str) -> Option<(I256, i32)> {
     let (number, exponent) = match text.split_once(['e', 'E']) {
         Some((number, exponent)) => (number, exponent.parse::<i32>().ok()?),
         None => (text, 0),

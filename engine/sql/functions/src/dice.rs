@@ -1,16 +1,16 @@
-//! Random numbers for generated rows: a hash of the seed, the purpose and the number of the draw.
+//! Random numbers outside of a run: a hash of the seed, the purpose and the number of the draw.
 //! The distributions of `rand` may change with its version, and saved cases must not.
 
 use stormglass_sim::hash::Mixer;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Dice {
+pub struct Dice {
     key: u64,
     draws: u64,
 }
 
 impl Dice {
-    pub(crate) fn new(seed: u64, purpose: &[u64]) -> Dice {
+    pub fn new(seed: u64, purpose: &[u64]) -> Dice {
         let mut mixer = Mixer::new();
         mixer.pair(seed, purpose.len() as u64);
         purpose.iter().for_each(|word| mixer.word(*word));
@@ -18,17 +18,17 @@ impl Dice {
     }
 
     /// Returns a number in `0..count`, or 0 if that range is empty.
-    pub(crate) fn below(&mut self, count: u64) -> u64 {
+    pub fn below(&mut self, count: u64) -> u64 {
         self.between(0, count.saturating_sub(1))
     }
 
     /// Returns one of `values`, which must not be empty.
-    pub(crate) fn pick<'a, T>(&mut self, values: &'a [T]) -> &'a T {
+    pub fn pick<'a, T>(&mut self, values: &'a [T]) -> &'a T {
         &values[self.below(values.len() as u64) as usize]
     }
 
     /// Returns a number in `min..=max`.
-    pub(crate) fn between(&mut self, min: u64, max: u64) -> u64 {
+    pub fn between(&mut self, min: u64, max: u64) -> u64 {
         self.draws += 1;
         let mut mixer = Mixer::new();
         mixer.pair(self.key, self.draws);

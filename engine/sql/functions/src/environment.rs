@@ -6,14 +6,14 @@ use stormglass_api::component::Collector;
 use stormglass_api::value::Value;
 
 /// The inputs of an expression besides its row.
-pub(crate) trait Environment {
+pub trait Environment {
     /// Returns the wall clock in milliseconds since 1970.
     fn now(&self) -> i64;
     fn random(&self) -> u64;
 }
 
 /// The environment outside of a task, where nothing may depend on the clock or on chance.
-pub(crate) struct FixedEnvironment;
+pub struct FixedEnvironment;
 
 impl Environment for FixedEnvironment {
     fn now(&self) -> i64 {
@@ -25,18 +25,18 @@ impl Environment for FixedEnvironment {
 }
 
 /// The environment of one row in a task. The engine records its answers for the oracle.
-pub(crate) struct TaskEnvironment<'a, C: ?Sized> {
+pub struct TaskEnvironment<'a, C: ?Sized> {
     collector: RefCell<&'a mut C>,
     /// The clock is read at most once per row.
     now: Cell<Option<i64>>,
 }
 
 impl<'a, C: Collector + ?Sized> TaskEnvironment<'a, C> {
-    pub(crate) fn new(collector: &'a mut C) -> Self {
+    pub fn new(collector: &'a mut C) -> Self {
         TaskEnvironment { collector: RefCell::new(collector), now: Cell::new(None) }
     }
 
-    pub(crate) fn emit(&self, tuple: &[Value]) {
+    pub fn emit(&self, tuple: &[Value]) {
         self.collector.borrow_mut().emit(tuple);
     }
 }
@@ -55,7 +55,7 @@ impl<C: Collector + ?Sized> Environment for TaskEnvironment<'_, C> {
 
 /// A value that comes from the [`Environment`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Reading {
+pub enum Reading {
     Now,
     /// A double from 0 up to 1.
     Rand,
@@ -64,7 +64,7 @@ pub(crate) enum Reading {
 }
 
 impl Reading {
-    pub(crate) fn read(self, environment: &dyn Environment) -> Value {
+    pub fn read(self, environment: &dyn Environment) -> Value {
         match self {
             Reading::Now => environment.now().into(),
             Reading::Rand => ((environment.random() >> 11) as f64 / (1_u64 << 53) as f64).into(),

@@ -1,30 +1,31 @@
 //! Typed expressions over the columns of a row, and their evaluation.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 use std::sync::Arc;
 
 use ethnum::I256;
 use stormglass_api::component::ComponentError;
 use stormglass_api::value::Value;
+use stormglass_sim::settings::SettingsError;
 
-use crate::datetime::Unit;
 use crate::datetime::zone::Zone;
+use crate::datetime::{self, Unit};
 use crate::environment::{Environment, FixedEnvironment, Reading};
-use crate::functions::BoundFunction;
-use crate::syntax::Ident;
+use crate::scalar::BoundFunction;
 use crate::types::{Arithmetic, SqlType};
 use crate::user_function::UserFunction;
-use crate::{cast, datetime, decimal, regex, stand_in};
+use crate::{cast, decimal, regex, stand_in};
 
 /// An expression with resolved names and types.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Expression {
-    pub(crate) node: Node,
-    pub(crate) ty: SqlType,
+pub struct Expression {
+    pub node: Node,
+    pub ty: SqlType,
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) enum Node {
+pub enum Node {
     Column(usize),
     /// A column of the outer query.
     Outer(usize),
@@ -33,7 +34,7 @@ pub(crate) enum Node {
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) enum Operation {
+pub enum Operation {
     And,
     Or,
     Not,
@@ -74,27 +75,32 @@ pub(crate) enum Operation {
         to_local: bool,
     },
     /// A user-defined function. Its type is `NULL` until the context gives it one.
-    StandIn(StandInName),
-    /// `TRY_CAST` of a text that is to equal a number, as Flink did until 1.12. The name is the
-    /// mistake that later releases see.
-    TextAsNumber(StandInName),
+    StandIn(Box<UserCall>),
+    /// `TRY_CAST` of a text that is to equal a number, as Flink did until 1.12. Holds the
+    /// error that later releases see.
+    TextAsNumber(Box<SettingsError>),
 }
 
-/// The name in a call of a user-defined function, and its code if that is given. The location does
-/// not count in comparisons.
+/// A call of a user-defined function. The location does not count in comparisons.
 #[derive(Clone, Debug)]
-pub(crate) struct StandInName(pub(crate) Box<Ident>, pub(crate) Option<Arc<UserFunction>>);
+pub struct UserCall {
+    pub name: String,
+    /// Byte range of the name in the script.
+    pub location: Range<usize>,
+    /// `None` if a stand-in computes the result.
+    pub function: Option<Arc<UserFunction>>,
+}
 
-impl PartialEq for StandInName {
+impl PartialEq for UserCall {
     fn eq(&self, other: &Self) -> bool {
-        self.0.name.eq_ignore_ascii_case(&other.0.name)
+        self.name.eq_ignore_ascii_case(&other.name)
     }
 }
 
 /// Maximum of [`Expression::size`].
-pub(crate) const MAX_EXPRESSION_SIZE: usize = 50_000;
+pub const MAX_EXPRESSION_SIZE: usize = 50_000;
 
-pub(crate) const EQUAL: Operation = Operation::Compare([false, true, false]);
+pub const EQUAL: Operation = Operation::Compare([false, true, false]);
 
 fn error(message: impl Into<String>) -> ComponentError {
     ComponentError(message.into())
@@ -105,28 +111,28 @@ fn out_of_range() -> ComponentError {
 }
 
 impl Expression {
-    pub(crate) fn new(node: Node, ty: SqlType) -> Expression {
+    pub fn new(node: Node, ty: SqlType) -> Expression {
         Expression { node, ty }
     }
-    pub(crate) fn column(index: usize, ty: SqlType) -> Expression {
+    pub fn column(index: usize, ty: SqlType) -> Expression {
         Expression::new(Node::Column(index), ty)
     }
-    pub(crate) fn literal(value: impl Into<Value>, ty: SqlType) -> Expression {
+    pub fn literal(value: impl Into<Value>, ty: SqlType) -> Expression {
         Expression::new(Node::Literal(value.into()), ty)
     }
-    pub(crate) fn call(operation: Operation, args: Vec<Expression>, ty: SqlType) -> Expression {
+    pub fn call(operation: Operation, args: Vec<Expression>, ty: SqlType) -> Expression {
         Expression::new(Node::Call(operation, args), ty)
     }
     /// Builds `NOW()`.
-    pub(crate) fn now() -> Expression {
+    pub fn now() -> Expression {
         Expression::call(Operation::Read(Reading::Now), Vec::new(), SqlType::TimestampLtz(3))
     }
     /// Builds a boolean call.
-    pub(crate) fn predicate(operation: Operation, args: Vec<Expression>) -> Expression {
+    pub fn predicate(operation: Operation, args: Vec<Expression>) -> Expression {
         Expression::call(operation, args, SqlType::Boolean)
     }
     /// Casts the expression to `to`, if its type differs.
-    pub(crate) fn cast(self, to: SqlType) -> Expression {
+    pub fn cast(self, to: SqlType) -> Expression {
         if self.ty == to {
             return self;
         }
@@ -141,16 +147,16 @@ impl Expression {
     }
 
     /// Gives the expression the type `ty` if it has none.
-    pub(crate) fn typed_if_null(self, ty: SqlType) -> Expression {
+    pub fn typed_if_null(self, ty: SqlType) -> Expression {
         if self.ty == SqlType::Null { Expression { ty, ..self } } else { self }
     }
 
     /// Returns the number of nodes.
-    pub(crate) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         self.size_with(&|_| 1)
     }
     /// Returns the number of nodes, if `column` returns the number that replaces each column.
-    pub(crate) fn size_with(&self, column: &dyn Fn(usize) -> usize) -> usize {
+    pub fn size_with(&self, column: &dyn Fn(usize) -> usize) -> usize {
         match &self.node {
             Node::Call(_, args) => 1 + args.iter().map(|arg| arg.size_with(column)).sum::<usize>(),
             Node::Column(at) => column(*at),
@@ -158,13 +164,13 @@ impl Expression {
         }
     }
 
-    pub(crate) fn as_column(&self) -> Option<usize> {
+    pub fn as_column(&self) -> Option<usize> {
         match self.node {
             Node::Column(at) => Some(at),
             _ => None,
         }
     }
-    pub(crate) fn as_literal(&self) -> Option<&Value> {
+    pub fn as_literal(&self) -> Option<&Value> {
         match &self.node {
             Node::Literal(value) => Some(value),
             _ => None,
@@ -172,7 +178,7 @@ impl Expression {
     }
 
     /// Splits a condition into the operands of its top-level `AND`s.
-    pub(crate) fn conjuncts(self) -> Vec<Expression> {
+    pub fn conjuncts(self) -> Vec<Expression> {
         match self.node {
             Node::Call(Operation::And, args) => {
                 args.into_iter().flat_map(Expression::conjuncts).collect()
@@ -181,7 +187,7 @@ impl Expression {
         }
     }
     /// Combines conditions with `AND`. Returns `None` if there are none.
-    pub(crate) fn conjunction(conditions: Vec<Expression>) -> Option<Expression> {
+    pub fn conjunction(conditions: Vec<Expression>) -> Option<Expression> {
         match conditions.len() {
             0 | 1 => conditions.into_iter().next(),
             _ => Some(Expression::predicate(Operation::And, conditions)),
@@ -189,10 +195,7 @@ impl Expression {
     }
 
     /// Replaces, top-down, each node for which `replace` returns an expression.
-    pub(crate) fn transform(
-        &self,
-        replace: &dyn Fn(&Node, SqlType) -> Option<Expression>,
-    ) -> Expression {
+    pub fn transform(&self, replace: &dyn Fn(&Node, SqlType) -> Option<Expression>) -> Expression {
         if let Some(changed) = replace(&self.node, self.ty) {
             return changed;
         }
@@ -206,14 +209,14 @@ impl Expression {
         Expression { node, ty: self.ty }
     }
     /// Replaces each column reference with the expression at its index in `row`.
-    pub(crate) fn substitute(&self, row: &[Expression]) -> Expression {
+    pub fn substitute(&self, row: &[Expression]) -> Expression {
         self.transform(&|node, _| match node {
             Node::Column(at) => Some(row[*at].clone()),
             _ => None,
         })
     }
     /// Rewrites the expression over a row of `keys`. Returns `None` if it reads another column.
-    pub(crate) fn over_keys(&self, keys: &[Expression]) -> Option<Expression> {
+    pub fn over_keys(&self, keys: &[Expression]) -> Option<Expression> {
         match (keys.iter().position(|key| key == self), &self.node) {
             (Some(at), _) => Some(Expression::column(at, self.ty)),
             (None, Node::Call(operation, args)) => {
@@ -224,31 +227,31 @@ impl Expression {
         }
     }
     /// Renumbers the column references.
-    pub(crate) fn remap_columns(&self, new_index: &dyn Fn(usize) -> usize) -> Expression {
+    pub fn remap_columns(&self, new_index: &dyn Fn(usize) -> usize) -> Expression {
         self.transform(&|node, ty| match node {
             Node::Column(at) => Some(Expression::column(new_index(*at), ty)),
             _ => None,
         })
     }
     /// Whether `predicate` holds for any column reference or literal in the expression.
-    pub(crate) fn any_leaf(&self, predicate: &dyn Fn(&Node) -> bool) -> bool {
+    pub fn any_leaf(&self, predicate: &dyn Fn(&Node) -> bool) -> bool {
         match &self.node {
             Node::Call(_, args) => args.iter().any(|arg| arg.any_leaf(predicate)),
             node => predicate(node),
         }
     }
     /// Whether `predicate` holds for the expression or any part of it.
-    pub(crate) fn any_part(&self, predicate: &dyn Fn(&Expression) -> bool) -> bool {
+    pub fn any_part(&self, predicate: &dyn Fn(&Expression) -> bool) -> bool {
         predicate(self)
             || matches!(&self.node, Node::Call(_, args) if args.iter().any(|arg| arg.any_part(predicate)))
     }
     /// Whether the expression reads neither the clock nor random numbers.
-    pub(crate) fn is_deterministic(&self) -> bool {
+    pub fn is_deterministic(&self) -> bool {
         !self.any_part(&|part| matches!(part.node, Node::Call(Operation::Read(_), _)))
     }
     /// Whether the outermost call converts between an instant and a local time. Until
     /// `resolve` has inserted the zone of the session, it does so in UTC.
-    pub(crate) fn needs_zone(&self) -> bool {
+    pub fn needs_zone(&self) -> bool {
         let is_instant = |ty| matches!(ty, SqlType::TimestampLtz(_));
         match &self.node {
             Node::Call(Operation::Cast { .. }, args) => {
@@ -259,7 +262,7 @@ impl Expression {
         }
     }
     /// Whether the expression reads a column of the outer query.
-    pub(crate) fn is_correlated(&self) -> bool {
+    pub fn is_correlated(&self) -> bool {
         self.any_leaf(&|node| matches!(node, Node::Outer(_)))
     }
 
@@ -291,7 +294,7 @@ impl Expression {
 
     /// Whether a condition never evaluates to `truth` when the columns selected by `null_columns`
     /// are null.
-    pub(crate) fn cannot_be(&self, truth: bool, null_columns: &dyn Fn(usize) -> bool) -> bool {
+    pub fn cannot_be(&self, truth: bool, null_columns: &dyn Fn(usize) -> bool) -> bool {
         match &self.node {
             Node::Call(Operation::Not, args) => args[0].cannot_be(!truth, null_columns),
             Node::Call(Operation::IsNull, args) => !truth && args[0].is_null_given(null_columns),
@@ -314,7 +317,7 @@ impl Expression {
     ///
     /// # Errors
     /// If a literal makes the call fail for every row.
-    pub(crate) fn fold_constants(self) -> Result<Expression, ComponentError> {
+    pub fn fold_constants(self) -> Result<Expression, ComponentError> {
         let Node::Call(operation, args) = &self.node else { return Ok(self) };
         if self.needs_zone()
             || matches!(
@@ -348,11 +351,11 @@ impl Expression {
     }
 
     /// Whether the condition is true for a row. Null counts as false.
-    pub(crate) fn holds(&self, row: &[Value]) -> Result<bool, ComponentError> {
+    pub fn holds(&self, row: &[Value]) -> Result<bool, ComponentError> {
         self.holds_in(row, &FixedEnvironment)
     }
 
-    pub(crate) fn holds_in(
+    pub fn holds_in(
         &self,
         row: &[Value],
         environment: &dyn Environment,
@@ -393,7 +396,7 @@ impl Expression {
 
     /// Evaluates an expression that [is deterministic](Expression::is_deterministic).
     #[inline]
-    pub(crate) fn eval(&self, row: &[Value]) -> Result<Value, ComponentError> {
+    pub fn eval(&self, row: &[Value]) -> Result<Value, ComponentError> {
         self.eval_in(row, &FixedEnvironment)
     }
 
@@ -402,7 +405,7 @@ impl Expression {
     /// # Errors
     /// If a cast or a function fails, on division by zero, or if a time is out of range.
     #[inline(always)]
-    pub(crate) fn eval_in(
+    pub fn eval_in(
         &self,
         row: &[Value],
         environment: &dyn Environment,
@@ -415,7 +418,7 @@ impl Expression {
 
     /// Like [`Expression::eval_in`], but copies no column or literal. Another result is in `spare`.
     #[inline(always)]
-    pub(crate) fn eval_ref<'a>(
+    pub fn eval_ref<'a>(
         &'a self,
         row: &'a [Value],
         environment: &dyn Environment,
@@ -429,7 +432,7 @@ impl Expression {
 
     /// Like [`Expression::eval_in`], but appends the result to `values`.
     #[inline(always)]
-    pub(crate) fn eval_onto(
+    pub fn eval_onto(
         &self,
         row: &[Value],
         environment: &dyn Environment,
@@ -572,13 +575,15 @@ impl Expression {
                 _ => Value::Null,
             },
             // Only constant rows are computed before `resolve` has replaced this.
-            Operation::TextAsNumber(mistake) => return Err(ComponentError(mistake.0.name.clone())),
-            Operation::StandIn(name) => {
+            Operation::TextAsNumber(mistake) => {
+                return Err(ComponentError(mistake.message.clone()));
+            }
+            Operation::StandIn(call) => {
                 let values = args.iter().map(|arg| Ok((eval(arg)?, arg.ty)));
                 let values = values.collect::<Result<Vec<_>, ComponentError>>()?;
-                match &name.1 {
+                match &call.function {
                     Some(function) => function.eval(&values)?,
-                    None => stand_in::eval(&name.0.name.to_lowercase(), &values, self.ty),
+                    None => stand_in::eval(&call.name.to_lowercase(), &values, self.ty),
                 }
             }
             Operation::Function(function) if args.len() == 1 => match eval(&args[0])? {
@@ -602,7 +607,7 @@ impl Expression {
 
 /// Applies an arithmetic operator to two non-null values. Integers wrap around; a time out of range
 /// is an error.
-pub(crate) fn eval_arithmetic(
+pub fn eval_arithmetic(
     op: Arithmetic,
     a: &Value,
     a_type: SqlType,

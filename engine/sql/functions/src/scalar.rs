@@ -6,32 +6,31 @@ use std::sync::Arc;
 use smol_str::{SmolStr, StrExt};
 use stormglass_api::value::Value;
 
-use crate::datetime::Unit;
+pub use self::registry::{find, names};
 use crate::datetime::pattern::{DatePattern, PatternUse};
+use crate::datetime::{self, Unit};
 use crate::expression::Expression;
 use crate::regex::{self, Regex};
 use crate::types::{STRING, SqlType, check_length};
-use crate::{cast, datetime, decimal};
+use crate::{cast, decimal};
 
-pub(crate) mod collections;
-pub(crate) mod json;
+pub mod collections;
+pub mod json;
 mod registry;
-pub(crate) mod text;
-pub(crate) mod time;
-
-pub(crate) use registry::{find, names};
+pub mod text;
+pub mod time;
 
 /// An argument with its type.
-pub(crate) type Argument = (Value, SqlType);
+pub type Argument = (Value, SqlType);
 
-pub(crate) struct ScalarFunction {
-    pub(crate) name: &'static str,
+pub struct ScalarFunction {
+    pub name: &'static str,
     /// Minimum and maximum number of arguments.
-    pub(crate) arity: (usize, usize),
+    pub arity: (usize, usize),
     /// Whether any null argument makes the result null.
-    pub(crate) is_strict: bool,
+    pub is_strict: bool,
     /// Whether the arguments are first cast to their common type.
-    pub(crate) coerces_args: bool,
+    pub coerces_args: bool,
     result_type: TypeRule,
     body: FunctionBody,
 }
@@ -50,7 +49,7 @@ type CompiledFn = Arc<dyn Fn(&[Argument]) -> Result<Value, String> + Send + Sync
 
 /// A function within one call.
 #[derive(Clone)]
-pub(crate) struct BoundFunction {
+pub struct BoundFunction {
     function: &'static ScalarFunction,
     /// Present if the pattern is the same for all rows, and valid.
     compiled: Option<CompiledFn>,
@@ -60,7 +59,7 @@ pub(crate) struct BoundFunction {
 impl ScalarFunction {
     /// Returns the types of the arguments and of the result, or `None` if the former are invalid.
     /// `NULL` stands for any type that the function takes.
-    pub(crate) fn signature(&self, types: &[SqlType]) -> Option<(Vec<SqlType>, SqlType)> {
+    pub fn signature(&self, types: &[SqlType]) -> Option<(Vec<SqlType>, SqlType)> {
         const CANDIDATES: [SqlType; 3] = [STRING, SqlType::Int, SqlType::Timestamp(3)];
         // Functions with more than three arguments take one type for all of them.
         let choices = (0..27).map(|choice| [choice % 3, choice / 3 % 3, choice / 9]);
@@ -76,13 +75,13 @@ impl ScalarFunction {
     }
 
     /// Whether the function reads the calendar fields of a time, which depend on the zone.
-    pub(crate) fn reads_local_time(&self) -> bool {
+    pub fn reads_local_time(&self) -> bool {
         const NAMES: &str = "DATE_FORMAT YEAR QUARTER MONTH WEEK DAYOFYEAR DAYOFMONTH DAYOFWEEK \
                              ISODOW HOUR MINUTE SECOND";
         NAMES.split(' ').any(|name| name == self.name)
     }
 
-    pub(crate) fn bind(&'static self, args: &[Expression]) -> BoundFunction {
+    pub fn bind(&'static self, args: &[Expression]) -> BoundFunction {
         let compiled = match (&self.body, args.get(1).map(Expression::as_literal)) {
             (FunctionBody::WithPattern(compile), None) => compile(None).ok(),
             (FunctionBody::WithPattern(compile), Some(Some(Value::Str(pattern)))) => {
@@ -96,16 +95,16 @@ impl ScalarFunction {
 }
 
 impl BoundFunction {
-    pub(crate) fn name(&self) -> &'static str {
+    pub fn name(&self) -> &'static str {
         self.function.name
     }
 
-    pub(crate) fn is_strict(&self) -> bool {
+    pub fn is_strict(&self) -> bool {
         self.function.is_strict
     }
 
     /// Whether an error with any values for the arguments that are no literals is the literals'.
-    pub(crate) fn fails_regardless_of_rows(&self, args: &[Expression]) -> bool {
+    pub fn fails_regardless_of_rows(&self, args: &[Expression]) -> bool {
         let are_options_fixed = args.iter().skip(1).all(|arg| arg.as_literal().is_some());
         match self.function.name {
             "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" => {
@@ -116,7 +115,7 @@ impl BoundFunction {
         }
     }
 
-    pub(crate) fn eval(&self, args: &[Argument], ty: SqlType) -> Result<Value, String> {
+    pub fn eval(&self, args: &[Argument], ty: SqlType) -> Result<Value, String> {
         match (&self.compiled, &self.function.body) {
             (Some(compiled), _) => compiled(args),
             (None, FunctionBody::Plain(eval)) => eval(args, ty),
@@ -150,7 +149,7 @@ impl fmt::Debug for BoundFunction {
 }
 
 /// Whether a pattern for times reads an offset from UTC.
-pub(crate) fn has_offset(pattern: &str) -> bool {
+pub fn has_offset(pattern: &str) -> bool {
     let pattern = DatePattern::new(pattern, PatternUse::Parse);
     pattern.is_ok_and(|pattern| "XxZ".chars().any(|letter| pattern.has_letter(letter)))
 }
@@ -422,13 +421,12 @@ fn to_date(pattern: Option<&str>) -> Result<CompiledFn, String> {
 }
 
 /// Translates the pattern and the optional escape character of `SIMILAR TO` for [`REGEXP`].
-pub(crate) const SIMILAR_PATTERN: ScalarFunction =
-    strict("SIMILAR TO", (1, 2), TEXT_TO_TEXT, |a, _| {
-        let escape = a.get(1).map(|_| regex::escape_character(string_arg(a, 1))).transpose()?;
-        text_result(regex::from_similar(string_arg(a, 0), escape)?)
-    });
+pub const SIMILAR_PATTERN: ScalarFunction = strict("SIMILAR TO", (1, 2), TEXT_TO_TEXT, |a, _| {
+    let escape = a.get(1).map(|_| regex::escape_character(string_arg(a, 1))).transpose()?;
+    text_result(regex::from_similar(string_arg(a, 0), escape)?)
+});
 
-pub(crate) const REGEXP: ScalarFunction = with_pattern(
+pub const REGEXP: ScalarFunction = with_pattern(
     "REGEXP",
     (2, 2),
     |t| texts_then_ints(2, t).then_some(SqlType::Boolean),

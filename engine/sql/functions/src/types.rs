@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::PoisonError;
 
+use SqlType::*;
+
 /// Maximum length of a `VARCHAR`, which is the length of `STRING`.
-pub(crate) const MAX_VARCHAR: u32 = i32::MAX as u32;
+pub const MAX_VARCHAR: u32 = i32::MAX as u32;
 /// Maximum length of a string that a function returns or that a `CHAR` is padded to.
 const MAX_RESULT_LENGTH: usize = 1 << 24;
 /// Maximum precision of a `DECIMAL`.
-pub(crate) const MAX_PRECISION: u8 = 38;
+pub const MAX_PRECISION: u8 = 38;
 
 /// The type of a column or an expression.
 ///
@@ -75,12 +77,10 @@ impl<T: Ord> Interner<T> {
     }
 }
 
-use SqlType::*;
-
-pub(crate) const STRING: SqlType = Varchar(MAX_VARCHAR);
+pub const STRING: SqlType = Varchar(MAX_VARCHAR);
 
 /// Rejects a string longer than [`MAX_RESULT_LENGTH`].
-pub(crate) fn check_length(length: usize) -> Result<(), String> {
+pub fn check_length(length: usize) -> Result<(), String> {
     match length > MAX_RESULT_LENGTH {
         true => Err(format!("a text would have a length of {length}: at most {MAX_RESULT_LENGTH}")),
         false => Ok(()),
@@ -89,7 +89,7 @@ pub(crate) fn check_length(length: usize) -> Result<(), String> {
 
 /// A binary arithmetic operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Arithmetic {
+pub enum Arithmetic {
     Plus,
     Minus,
     Times,
@@ -117,7 +117,7 @@ impl SqlType {
         Row(ROWS.intern(RowType { fields: fields.into_iter().collect() }))
     }
     /// Returns the type of an array's elements, or of a row's field with this index.
-    pub(crate) fn item_type(self, at: usize) -> SqlType {
+    pub fn item_type(self, at: usize) -> SqlType {
         match self {
             Array(element) => *element,
             Row(row) => row.fields.get(at).map_or(Null, |field| field.1),
@@ -125,12 +125,12 @@ impl SqlType {
         }
     }
     /// Whether this is a `ROW`, `ARRAY` or `MAP`.
-    pub(crate) fn is_nested(self) -> bool {
+    pub fn is_nested(self) -> bool {
         matches!(self, Array(_) | Map(_) | Row(_))
     }
 
     /// Parses a scalar type such as `DECIMAL(10, 2)`.
-    pub(crate) fn parse(text: &str) -> Option<SqlType> {
+    pub fn parse(text: &str) -> Option<SqlType> {
         let text = text.trim().to_ascii_uppercase();
         let (name, rest) = text.split_once('(').unwrap_or((&text, ""));
         let numbers: Vec<u32> = rest
@@ -178,25 +178,25 @@ impl SqlType {
         })
     }
 
-    pub(crate) fn is_integer(self) -> bool {
+    pub fn is_integer(self) -> bool {
         matches!(self, TinyInt | SmallInt | Int | BigInt)
     }
-    pub(crate) fn is_float(self) -> bool {
+    pub fn is_float(self) -> bool {
         matches!(self, Float | Double)
     }
-    pub(crate) fn is_number(self) -> bool {
+    pub fn is_number(self) -> bool {
         self.is_integer() || self.is_float() || matches!(self, Decimal(..))
     }
-    pub(crate) fn is_text(self) -> bool {
+    pub fn is_text(self) -> bool {
         matches!(self, Char(_) | Varchar(_))
     }
     /// Whether this is `TIMESTAMP` or `TIMESTAMP_LTZ`.
-    pub(crate) fn is_timestamp(self) -> bool {
+    pub fn is_timestamp(self) -> bool {
         matches!(self, Timestamp(_) | TimestampLtz(_))
     }
 
     /// Returns precision and scale of an integer or decimal type.
-    pub(crate) fn precision_scale(self) -> Option<(u8, u8)> {
+    pub fn precision_scale(self) -> Option<(u8, u8)> {
         Some(match self {
             TinyInt => (3, 0),
             SmallInt => (5, 0),
@@ -208,7 +208,7 @@ impl SqlType {
     }
 
     /// Truncates an integer to the width of the type, like a narrowing cast in Java.
-    pub(crate) fn wrap(self, number: i64) -> i64 {
+    pub fn wrap(self, number: i64) -> i64 {
         match self {
             TinyInt => i64::from(number as i8),
             SmallInt => i64::from(number as i16),
@@ -219,7 +219,7 @@ impl SqlType {
 
     /// Returns the narrowest type that holds the values of both types. A decimal that would get too
     /// long loses digits after the point.
-    pub(crate) fn common_type(self, other: SqlType) -> Option<SqlType> {
+    pub fn common_type(self, other: SqlType) -> Option<SqlType> {
         Some(match (self, other) {
             (a, b) if a == b => a,
             (Null, ty) | (ty, Null) => ty,
@@ -258,7 +258,7 @@ impl SqlType {
 
     /// Returns the type in which two values are compared. Unlike [`SqlType::common_type`] it loses
     /// no digits, so its precision can exceed [`MAX_PRECISION`].
-    pub(crate) fn comparison_type(self, other: SqlType) -> Option<SqlType> {
+    pub fn comparison_type(self, other: SqlType) -> Option<SqlType> {
         match (self.common_type(other)?, self.precision_scale(), other.precision_scale()) {
             (Decimal(..), Some((p, s)), Some((q, t))) => {
                 Some(Decimal((p - s).max(q - t) + s.max(t), s.max(t)))
@@ -268,7 +268,7 @@ impl SqlType {
     }
 
     /// Returns the result type of an arithmetic operation on two numeric types.
-    pub(crate) fn arithmetic_type(self, op: Arithmetic, other: SqlType) -> Option<SqlType> {
+    pub fn arithmetic_type(self, op: Arithmetic, other: SqlType) -> Option<SqlType> {
         if !self.is_number() || !other.is_number() {
             return None;
         }

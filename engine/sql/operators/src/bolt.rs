@@ -13,44 +13,23 @@ use stormglass_api::time::{BEGINNING, END, Timer};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::datetime::MAX_TIME_MS;
 
-use self::chain::Chain;
-use crate::datetime::MAX_TIME_MS;
-use crate::relation::Step;
-
-pub(crate) mod chain;
-pub(crate) mod clock_windows;
-pub(crate) mod conflicts;
-pub(crate) mod deduplicate;
-pub(crate) mod expiry;
-pub(crate) mod group;
-pub(crate) mod interval_join;
-pub(crate) mod join;
-pub(crate) mod lookup_join;
-pub(crate) mod match_recognize;
-pub(crate) mod mini_batch;
-pub(crate) mod over;
-pub(crate) mod paged_rows;
-pub(crate) mod rank;
-pub(crate) mod row_index;
-pub(crate) mod slices;
-pub(crate) mod sorted;
-pub(crate) mod temporal_join;
-pub(crate) mod upserts;
+use crate::step::chain::Chain;
 
 /// Encodes a row kind as the first value of a tuple between operators.
-pub(crate) fn encode_kind(kind: RowKind) -> Value {
+pub fn encode_kind(kind: RowKind) -> Value {
     Value::Int(kind as i64)
 }
 
 /// Decodes the first value of a tuple between operators.
-pub(crate) fn decode_kind(value: &Value) -> RowKind {
+pub fn decode_kind(value: &Value) -> RowKind {
     let at = value.as_int().and_then(|at| usize::try_from(at).ok()).unwrap_or(0);
     RowKind::ALL.get(at).copied().unwrap_or(RowKind::Insert)
 }
 
 /// A SQL operator that processes the changes of its inputs.
-pub(crate) trait StreamOperator: Clone + Debug + Send + Sync + 'static {
+pub trait StreamOperator: Debug + Send + Sync + 'static {
     /// Declares states and timers.
     fn declare(&self, _declarer: &mut Declarer) {}
     /// Processes a change on input `side`.
@@ -68,7 +47,7 @@ pub(crate) trait StreamOperator: Clone + Debug + Send + Sync + 'static {
 }
 
 /// Returns the first slot of keyed state that an operator does not use.
-fn next_slot(operator: &impl StreamOperator) -> u16 {
+pub fn next_slot(operator: &dyn StreamOperator) -> u16 {
     let mut declarer = Declarer::default();
     operator.declare(&mut declarer);
     declarer.next_slot()
@@ -76,7 +55,7 @@ fn next_slot(operator: &impl StreamOperator) -> u16 {
 
 /// Forwards all changes unmodified.
 #[derive(Clone, Debug)]
-pub(crate) struct PassThrough;
+pub struct PassThrough;
 
 impl StreamOperator for PassThrough {
     fn on_row(
@@ -92,7 +71,7 @@ impl StreamOperator for PassThrough {
 
 /// Replaces the last column of each row by the watermark, or by null before the first one.
 #[derive(Clone, Debug)]
-pub(crate) struct CurrentWatermark;
+pub struct CurrentWatermark;
 
 impl StreamOperator for CurrentWatermark {
     fn declare(&self, declarer: &mut Declarer) {
@@ -117,20 +96,20 @@ impl StreamOperator for CurrentWatermark {
 
 /// A bolt that runs one operator and its chained steps.
 #[derive(Clone, Debug)]
-pub(crate) struct SqlBolt<W> {
-    pub(crate) operator: W,
+pub struct SqlBolt {
+    pub operator: Arc<dyn StreamOperator>,
     /// The operator input that each subscription feeds.
-    pub(crate) sides: Arc<[usize]>,
+    pub sides: Arc<[usize]>,
     /// Milliseconds by which rows can be behind the watermark without being late, because an
     /// upstream interval join emits older rows.
-    pub(crate) delay: i64,
-    pub(crate) steps: Chain,
+    pub delay: i64,
+    pub steps: Chain,
     /// See [`OperatorContext::with_buffer`].
-    pub(crate) buffer: Vec<Value>,
-    pub(crate) fields: Arc<[String]>,
+    pub buffer: Vec<Value>,
+    pub fields: Arc<[String]>,
 }
 
-impl<W: StreamOperator> Bolt for SqlBolt<W> {
+impl Bolt for SqlBolt {
     fn declare(&self, declarer: &mut Declarer) {
         let fields: Vec<&str> = self.fields.iter().map(String::as_str).collect();
         self.operator.declare(declarer.stream(&fields));
@@ -159,18 +138,18 @@ impl<W: StreamOperator> Bolt for SqlBolt<W> {
 }
 
 /// State, time and output of an operator.
-pub(crate) struct OperatorContext<'a> {
-    pub(crate) bolt: &'a mut dyn BoltContext,
+pub struct OperatorContext<'a> {
+    pub bolt: &'a mut dyn BoltContext,
     steps: &'a mut Chain,
     buffer: &'a mut Vec<Value>,
     delay: i64,
     /// The output so far, while a mini-batch is processed.
-    held: Option<Vec<(RowKind, Vec<Value>)>>,
+    pub held: Option<Vec<(RowKind, Vec<Value>)>>,
 }
 
 impl OperatorContext<'_> {
     /// Applies the chained steps to a row and emits the results.
-    pub(crate) fn emit(&mut self, change: RowKind, row: &[Value]) -> Outcome {
+    pub fn emit(&mut self, change: RowKind, row: &[Value]) -> Outcome {
         if let Some(held) = &mut self.held {
             held.push((change, row.to_vec()));
             return Ok(());
@@ -181,7 +160,7 @@ impl OperatorContext<'_> {
     /// Lends an empty vector that keeps its capacity, for results that are built while state is
     /// borrowed.
     #[inline(always)]
-    pub(crate) fn with_buffer(
+    pub fn with_buffer(
         &mut self,
         work: impl FnOnce(&mut Self, &mut Vec<Value>) -> Outcome,
     ) -> Outcome {
@@ -192,46 +171,42 @@ impl OperatorContext<'_> {
         outcome
     }
     /// Emits consecutive rows of `width` values as inserts.
-    pub(crate) fn insert_all(&mut self, rows: &[Value], width: usize) -> Outcome {
+    pub fn insert_all(&mut self, rows: &[Value], width: usize) -> Outcome {
         rows.chunks(width).try_for_each(|row| self.emit(RowKind::Insert, row))
     }
 
     /// Returns the watermark minus `delay`. Rows with a time at or before it are late.
-    pub(crate) fn watermark(&self) -> i64 {
+    pub fn watermark(&self) -> i64 {
         match self.bolt.watermark() {
             END => END,
             now => now.saturating_sub(self.delay),
         }
     }
     /// Returns the processing time in milliseconds.
-    pub(crate) fn processing_time(&mut self) -> i64 {
+    pub fn processing_time(&mut self) -> i64 {
         self.bolt.stamp().div_euclid(1_000_000)
     }
-    pub(crate) fn set_timer(&mut self, at: i64) {
+    pub fn set_timer(&mut self, at: i64) {
         self.bolt.set_timer(at.saturating_add(self.delay));
     }
     /// See [`BoltContext::feeds_timers`].
-    pub(crate) fn feeds_timers(&mut self, times: impl Fn() -> [i64; 2]) {
+    pub fn feeds_timers(&mut self, times: impl Fn() -> [i64; 2]) {
         let delay = self.delay;
         self.bolt.feeds_timers(&|| {
             let [first, last] = times().map(|at| at.saturating_add(delay));
             first..=last
         });
     }
-    pub(crate) fn delete_timer(&mut self, at: i64) {
+    pub fn delete_timer(&mut self, at: i64) {
         self.bolt.delete_timer(at.saturating_add(self.delay));
     }
 
     /// Returns the list in the current key's state; empty if there is none.
-    pub(crate) fn list(&self, cell: &Cell) -> &[Value] {
+    pub fn list(&self, cell: &Cell) -> &[Value] {
         self.bolt.cell(cell).map_or(&[], unpack_row)
     }
     /// Changes the list in the current key's state in place. An empty list is not stored.
-    pub(crate) fn update_list<T>(
-        &mut self,
-        cell: &Cell,
-        change: impl FnOnce(&mut Vec<Value>) -> T,
-    ) -> T {
+    pub fn update_list<T>(&mut self, cell: &Cell, change: impl FnOnce(&mut Vec<Value>) -> T) -> T {
         let (mut change, mut result) = (Some(change), None);
         self.bolt.update(cell, &mut |value| {
             if !matches!(value, Value::List(_)) {
@@ -247,7 +222,7 @@ impl OperatorContext<'_> {
         result.expect("an update calls its change once")
     }
     /// Removes and returns the list in the current key's state; empty if there is none.
-    pub(crate) fn take_list(&mut self, cell: &Cell) -> Vec<Value> {
+    pub fn take_list(&mut self, cell: &Cell) -> Vec<Value> {
         let mut taken = Value::Null;
         self.bolt.update(cell, &mut |value| taken = std::mem::replace(value, Value::Null));
         match taken {
@@ -256,7 +231,7 @@ impl OperatorContext<'_> {
         }
     }
     /// Stores a list in the current key's state. Does nothing if the list is empty.
-    pub(crate) fn put_list(&mut self, cell: &Cell, items: Vec<Value>) {
+    pub fn put_list(&mut self, cell: &Cell, items: Vec<Value>) {
         if items.is_empty() {
             return;
         }
@@ -266,18 +241,14 @@ impl OperatorContext<'_> {
 }
 
 /// Wraps a row in a list value.
-pub(crate) fn pack_row(row: &[Value]) -> Value {
+pub fn pack_row(row: &[Value]) -> Value {
     Value::List(Arc::new(row.to_vec()))
 }
 
 /// Returns the row in a list value; empty for any other value.
-pub(crate) fn unpack_row(value: &Value) -> &[Value] {
+pub fn unpack_row(value: &Value) -> &[Value] {
     match value {
         Value::List(row) => row,
         _ => &[],
     }
-}
-
-pub(crate) fn drops_update_before(steps: &[Step]) -> bool {
-    steps.iter().any(|step| matches!(step, Step::DropUpdateBefore))
 }

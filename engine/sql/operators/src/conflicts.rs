@@ -1,16 +1,17 @@
 //! `ON CONFLICT DO NOTHING` and `DO ERROR`.
 
 use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::column::Column;
 
-use super::upserts::is_same_row;
-use super::{
-    OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+use crate::bolt::{
+    OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
-use crate::cast;
-use crate::relation::Column;
+use crate::upserts::is_same_row;
 
 /// The row that the sink has for the key.
 const WRITTEN: ValueState = ValueState::new(0, "written");
@@ -20,11 +21,11 @@ const WAITING: ValueState = ValueState::new(1, "waiting");
 /// Holds the changes of a sink's key until the watermark rises, and then writes their net effect.
 /// Of several live rows the first wins, and the others are forgotten.
 #[derive(Clone, Debug)]
-pub(crate) struct FirstRowWins {
+pub struct FirstRowWins {
     /// The upsert key of the input, if it has one.
-    pub(crate) row_key: Option<Vec<usize>>,
+    pub row_key: Option<Vec<usize>>,
     /// With `DO ERROR`: the name of the table and the columns of its key.
-    pub(crate) fails: Option<(String, Vec<Column>)>,
+    pub fails: Option<(String, Vec<Column>)>,
 }
 
 impl StreamOperator for FirstRowWins {

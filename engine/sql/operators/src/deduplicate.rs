@@ -1,13 +1,14 @@
 //! Deduplication: keeps the first or the last row of each key.
 
 use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::expression::Expression;
 
-use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
-use crate::expression::Expression;
 
 const ROW: ValueState = ValueState::new(0, "row");
 
@@ -16,13 +17,13 @@ const EMITTED: Value = Value::Bool(true);
 
 /// Keeps the latest row of each key. Over upserts, this is Flink's `ChangelogNormalize`.
 #[derive(Clone, Debug)]
-pub(crate) struct KeepLastRow {
+pub struct KeepLastRow {
     /// The event-time column that orders rows; `None` for arrival order.
-    pub(crate) time: Option<usize>,
+    pub time: Option<usize>,
     /// A row that fails this condition deletes its key.
-    pub(crate) filter: Option<Expression>,
+    pub filter: Option<Expression>,
     /// Whether an equal row is emitted as an update, which renews a time to live downstream.
-    pub(crate) repeats: bool,
+    pub repeats: bool,
 }
 
 impl StreamOperator for KeepLastRow {
@@ -74,8 +75,8 @@ impl StreamOperator for KeepLastRow {
 /// Keeps the first row of each key. With event time, the row is emitted when the watermark reaches
 /// it.
 #[derive(Clone, Debug)]
-pub(crate) struct KeepFirstRow {
-    pub(crate) time: Option<usize>,
+pub struct KeepFirstRow {
+    pub time: Option<usize>,
 }
 
 impl StreamOperator for KeepFirstRow {

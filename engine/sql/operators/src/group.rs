@@ -1,16 +1,17 @@
 //! `GROUP BY`, without windows or with windows that cannot be sliced.
 
 use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{MapState, ValueState};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
+use stormglass_sql_functions::aggregate::{Accumulators, Aggregate};
+use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 
-use super::expiry::{deadline_after, has_passed, report_expiry};
-use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
-use crate::aggregate::{Accumulators, Aggregate};
+use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
-use crate::datetime::zone::{Zone, window_deadline};
+use crate::state::expiry::{deadline_after, has_passed, report_expiry};
 
 /// The row count, followed by the accumulator of each aggregate call.
 const GROUP: ValueState = ValueState::new(0, "group");
@@ -19,19 +20,19 @@ const DEADLINES: MapState = MapState::new(1, "values");
 
 /// Aggregates the rows of each key.
 #[derive(Clone, Debug)]
-pub(crate) struct GroupAggregate {
-    pub(crate) keys: Vec<usize>,
-    pub(crate) calls: Accumulators,
+pub struct GroupAggregate {
+    pub keys: Vec<usize>,
+    pub calls: Accumulators,
     /// The window-end column, if any. A windowed group is emitted once, when the watermark reaches
     /// its end.
-    pub(crate) window_end: Option<usize>,
+    pub window_end: Option<usize>,
     /// The zone of the window bounds, unless it is UTC.
-    pub(crate) zone: Option<Zone>,
+    pub zone: Option<Zone>,
     /// Time to live of each stored value. With one, unchanged results are emitted too.
-    pub(crate) ttl: Option<Span>,
+    pub ttl: Option<Span>,
     /// Whether a retraction for no group makes its count negative, as it does in Flink's two-phase
     /// aggregation. Otherwise it is ignored.
-    pub(crate) is_two_phase: bool,
+    pub is_two_phase: bool,
 }
 
 impl GroupAggregate {

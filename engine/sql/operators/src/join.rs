@@ -1,34 +1,89 @@
 //! Regular, semi, anti and window joins.
 
 use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::cell::Ttl;
 use stormglass_api::state::{ListState, MapState};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
+use stormglass_sql_functions::expression::Expression;
 
-use super::expiry::report_expired_entries;
-use super::upserts::is_same_row;
-use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
-use crate::datetime::zone::{Zone, window_deadline};
-use crate::expression::Expression;
-use crate::relation::JoinType;
+use crate::state::expiry::report_expired_entries;
+use crate::upserts::is_same_row;
+
+pub mod interval;
+pub mod lookup;
+pub mod temporal;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum JoinType {
+    Inner,
+    Left,
+    Right,
+    Full,
+    /// Left rows with a match.
+    Semi,
+    /// Left rows without a match.
+    Anti,
+}
+
+impl JoinType {
+    /// Returns the inner or outer join that keeps the unmatched rows of these sides.
+    pub fn keeping(left: bool, right: bool) -> JoinType {
+        match (left, right) {
+            (false, false) => JoinType::Inner,
+            (true, false) => JoinType::Left,
+            (false, true) => JoinType::Right,
+            (true, true) => JoinType::Full,
+        }
+    }
+
+    /// Whether left rows without a match are padded with nulls.
+    #[inline]
+    pub fn keeps_left(self) -> bool {
+        matches!(self, JoinType::Left | JoinType::Full)
+    }
+
+    /// Whether right rows without a match are padded with nulls.
+    #[inline]
+    pub fn keeps_right(self) -> bool {
+        matches!(self, JoinType::Right | JoinType::Full)
+    }
+
+    /// The same for the input with this index.
+    #[inline]
+    pub fn keeps(self, side: usize) -> bool {
+        if side == 0 { self.keeps_left() } else { self.keeps_right() }
+    }
+
+    #[inline]
+    pub fn has_right_columns(self) -> bool {
+        !matches!(self, JoinType::Semi | JoinType::Anti)
+    }
+
+    pub fn name(self) -> &'static str {
+        ["inner", "left", "right", "full", "semi", "anti"][self as usize]
+    }
+}
 
 /// Keys and condition of a join. Both inputs are partitioned by their keys.
 #[derive(Clone, Debug)]
-pub(crate) struct JoinSpec {
+pub struct JoinSpec {
     /// The key columns of each side.
-    pub(crate) keys: [Vec<usize>; 2],
+    pub keys: [Vec<usize>; 2],
     /// Per key column: whether null equals null.
-    pub(crate) null_safe: Vec<bool>,
+    pub null_safe: Vec<bool>,
     /// The non-equi condition, over the columns of both sides.
-    pub(crate) on: Option<Expression>,
-    pub(crate) widths: [usize; 2],
+    pub on: Option<Expression>,
+    pub widths: [usize; 2],
 }
 
 impl JoinSpec {
     /// Whether a row can match at all: none of its keys is null, except null-safe ones.
-    pub(crate) fn can_match(&self, side: usize, row: &[Value]) -> bool {
+    pub fn can_match(&self, side: usize, row: &[Value]) -> bool {
         self.keys[side]
             .iter()
             .zip(&self.null_safe)
@@ -36,14 +91,14 @@ impl JoinSpec {
     }
 
     /// Concatenates two rows, left side first. A missing row is padded with nulls.
-    pub(crate) fn concat(&self, side: usize, row: &[Value], other: Option<&[Value]>) -> Vec<Value> {
+    pub fn concat(&self, side: usize, row: &[Value], other: Option<&[Value]>) -> Vec<Value> {
         let mut both = Vec::with_capacity(self.widths[0] + self.widths[1]);
         self.push_both(side, row, other, &mut both);
         both
     }
 
     /// Appends the result of [`JoinSpec::concat`] to `values`.
-    pub(crate) fn push_both(
+    pub fn push_both(
         &self,
         side: usize,
         row: &[Value],
@@ -59,7 +114,7 @@ impl JoinSpec {
     }
 
     /// Whether two rows with equal keys satisfy the non-equi condition.
-    pub(crate) fn matches(
+    pub fn matches(
         &self,
         side: usize,
         row: &[Value],
@@ -74,7 +129,7 @@ impl JoinSpec {
 
 /// The stored rows of one side of a regular or semi join.
 #[derive(Clone, Debug)]
-pub(crate) struct JoinSide {
+pub struct JoinSide {
     /// A map from each row to its number of copies (upper 32 bits) and of matches (lower 32 bits).
     rows: MapState,
     /// The upsert key, if a change can differ from the stored row that it replaces.
@@ -82,7 +137,7 @@ pub(crate) struct JoinSide {
 }
 
 impl JoinSide {
-    pub(crate) fn new(side: usize, ttl: Option<Ttl>, row_key: Option<Vec<usize>>) -> JoinSide {
+    pub fn new(side: usize, ttl: Option<Ttl>, row_key: Option<Vec<usize>>) -> JoinSide {
         let rows = MapState::new(side as u16, ["left", "right"][side]);
         JoinSide { rows: ttl.map_or(rows, |ttl| rows.ttl(ttl)), row_key }
     }
@@ -122,7 +177,7 @@ fn find_matches(
     let candidates: Vec<MatchedRow> = sides[1 - side].rows.entries(cx.bolt).map(decode).collect();
     let mut found = Vec::new();
     for candidate in candidates {
-        if spec.matches(side, row, super::unpack_row(&candidate.row))? {
+        if spec.matches(side, row, unpack_row(&candidate.row))? {
             found.push(candidate);
         }
     }
@@ -170,13 +225,12 @@ impl MatchedRow {
 
 /// Unbounded inner or outer join, which stores all rows of both sides.
 #[derive(Clone, Debug)]
-pub(crate) struct RegularJoin {
-    pub(crate) spec: JoinSpec,
-    /// Per side: whether unmatched rows are emitted, padded with nulls.
-    pub(crate) outer: [bool; 2],
-    pub(crate) sides: [JoinSide; 2],
+pub struct RegularJoin {
+    pub spec: JoinSpec,
+    pub join_type: JoinType,
+    pub sides: [JoinSide; 2],
     /// Whether the inputs are upserts: there is no `-U`, and a `-D` may have only its key.
-    pub(crate) takes_upserts: bool,
+    pub takes_upserts: bool,
 }
 
 impl StreamOperator for RegularJoin {
@@ -197,7 +251,7 @@ impl StreamOperator for RegularJoin {
         let input = match &replaced {
             _ if change.adds() || !self.takes_upserts => input,
             Some(stored) => unpack_row(stored),
-            None if self.outer[other] => return Ok(()),
+            None if self.join_type.keeps(other) => return Ok(()),
             None => input,
         };
         let found = find_matches(spec, &self.sides, side, input, cx)?;
@@ -206,11 +260,11 @@ impl StreamOperator for RegularJoin {
             &self.sides[side],
             input,
             change.adds(),
-            if self.outer[side] { match_count } else { 0 },
+            if self.join_type.keeps(side) { match_count } else { 0 },
             cx,
         );
         if found.is_empty() {
-            return match self.outer[side] {
+            return match self.join_type.keeps(side) {
                 true => {
                     let change = if change.adds() { RowKind::Insert } else { RowKind::Delete };
                     cx.emit(change, &spec.concat(side, input, None))
@@ -220,11 +274,11 @@ impl StreamOperator for RegularJoin {
         }
         // Outer joins emit inserts and deletes, because an update may gain or lose its match.
         let kind = match change.adds() {
-            true if self.outer[side] || self.outer[other] => RowKind::Insert,
-            false if self.outer[side] => RowKind::Delete,
+            true if self.join_type.keeps(side) || self.join_type.keeps(other) => RowKind::Insert,
+            false if self.join_type.keeps(side) => RowKind::Delete,
             _ => change,
         };
-        if self.outer[other] && change.adds() {
+        if self.join_type.keeps(other) && change.adds() {
             for matched in &found {
                 // A new version of a row is no further match. Flink counts it (FLINK-40681).
                 if replaced.is_some() && matched.match_count > 0 {
@@ -247,7 +301,7 @@ impl StreamOperator for RegularJoin {
                 cx.emit(kind, &spec.concat(side, input, Some(unpack_row(&matched.row))))?;
             }
         }
-        if self.outer[other] && !change.adds() {
+        if self.join_type.keeps(other) && !change.adds() {
             for matched in &found {
                 matched.emit_if_count(
                     1,
@@ -264,10 +318,10 @@ impl StreamOperator for RegularJoin {
 
 /// Semi or anti join: emits the left rows that have a match, or those that have none.
 #[derive(Clone, Debug)]
-pub(crate) struct SemiJoin {
-    pub(crate) spec: JoinSpec,
-    pub(crate) is_anti: bool,
-    pub(crate) sides: [JoinSide; 2],
+pub struct SemiJoin {
+    pub spec: JoinSpec,
+    pub is_anti: bool,
+    pub sides: [JoinSide; 2],
 }
 
 impl StreamOperator for SemiJoin {
@@ -310,13 +364,13 @@ const WINDOW: [ListState; 2] = [ListState::new(0, "left"), ListState::new(1, "ri
 
 /// Joins rows within the same window, which is part of the key.
 #[derive(Clone, Debug)]
-pub(crate) struct WindowJoin {
-    pub(crate) spec: JoinSpec,
-    pub(crate) join_type: JoinType,
+pub struct WindowJoin {
+    pub spec: JoinSpec,
+    pub join_type: JoinType,
     /// The window-end column of each side.
-    pub(crate) window_ends: [usize; 2],
+    pub window_ends: [usize; 2],
     /// The zone of the window bounds, unless it is UTC.
-    pub(crate) zone: Option<Zone>,
+    pub zone: Option<Zone>,
 }
 
 impl StreamOperator for WindowJoin {
@@ -352,13 +406,13 @@ impl StreamOperator for WindowJoin {
                 let other = unpack_row(other);
                 if spec.can_match(0, left_row) && spec.matches(0, left_row, other)? {
                     (is_unmatched, joined[at]) = (false, true);
-                    if matches!(self.join_type, JoinType::InnerOrOuter(_)) {
+                    if self.join_type.has_right_columns() {
                         cx.emit(RowKind::Insert, &spec.concat(0, left_row, Some(other)))?;
                     }
                 }
             }
             match self.join_type {
-                JoinType::InnerOrOuter([true, _]) if is_unmatched => {
+                JoinType::Left | JoinType::Full if is_unmatched => {
                     cx.emit(RowKind::Insert, &spec.concat(0, left_row, None))?;
                 }
                 JoinType::Semi if !is_unmatched => cx.emit(RowKind::Insert, left_row)?,
@@ -366,7 +420,7 @@ impl StreamOperator for WindowJoin {
                 _ => {}
             }
         }
-        if matches!(self.join_type, JoinType::InnerOrOuter([_, true])) {
+        if self.join_type.keeps_right() {
             for (other, _) in right.iter().zip(joined).filter(|(_, joined)| !joined) {
                 cx.emit(RowKind::Insert, &spec.concat(1, unpack_row(other), None))?;
             }

@@ -4,22 +4,22 @@
 use std::sync::Arc;
 
 use stormglass_api::component::Outcome;
-use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt};
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use super::{OperatorContext, RowKind, StreamOperator, unpack_row};
-use crate::match_recognize::MatchSpec;
-use crate::syntax::SkipTo;
+use crate::bolt::{OperatorContext, StreamOperator, unpack_row};
+use crate::pattern::{MatchSpec, stage_name};
 
 impl MatchSpec {
     fn stage_name(&self, at: usize) -> String {
-        format!("variable-{}", self.stages[at].name)
+        stage_name(&self.stages[at].name)
     }
 
     /// Builds the bolt that detects the pattern. `fields` are its input fields: the row kind, then
     /// the columns.
-    pub(crate) fn pattern_bolt(&self, fields: &[String]) -> PatternBolt {
+    pub fn pattern_bolt(&self, fields: &[String]) -> PatternBolt {
         let columns: Arc<[String]> = fields[1..].into();
         let names: Arc<[String]> = (0..self.stages.len()).map(|at| self.stage_name(at)).collect();
         let mut pattern: Option<Pattern> = None;
@@ -63,13 +63,7 @@ impl MatchSpec {
         if let Some(within) = self.within {
             pattern = pattern.within(Span::millis(within.max(0) as u64));
         }
-        let skip = |name: &str| format!("variable-{name}").into();
-        let pattern = pattern.skip(match &self.skip {
-            SkipTo::NextRow => Skip::ToNext,
-            SkipTo::PastLastRow => Skip::PastLast,
-            SkipTo::First(name) => Skip::ToFirst(skip(&name.name)),
-            SkipTo::Last(name) => Skip::ToLast(skip(&name.name)),
-        });
+        let pattern = pattern.skip(self.skip.clone());
         let keys: Vec<&str> = self.key_fields().map(|at| fields[at].as_str()).collect();
         let columns: Vec<&str> = columns.iter().map(String::as_str).collect();
         let bolt = pattern.detect(&keys, &fields[self.time_column + 1], &columns);
@@ -78,11 +72,11 @@ impl MatchSpec {
 
     /// Returns the indices of the input fields to group by. The first is the row kind, which is the
     /// same for all rows.
-    pub(crate) fn key_fields(&self) -> impl Iterator<Item = usize> {
+    pub fn key_fields(&self) -> impl Iterator<Item = usize> {
         [0].into_iter().chain(self.partition.iter().map(|at| at + 1))
     }
     /// Returns the output fields of the pattern bolt, given its input fields.
-    pub(crate) fn output_fields(&self, fields: &[String]) -> Vec<String> {
+    pub fn output_fields(&self, fields: &[String]) -> Vec<String> {
         let keys = self.key_fields().map(|at| fields[at].clone());
         let stages = (0..self.stages.len()).map(|at| self.stage_name(at));
         keys.chain(["match_time".to_string()]).chain(stages).collect()
@@ -105,10 +99,10 @@ fn matched_rows(event: &Candidate<'_>, stage: &str, columns: &[String]) -> Vec<V
 
 /// Computes the `MEASURES` of each match.
 #[derive(Clone, Debug)]
-pub(crate) struct MatchMeasures {
-    pub(crate) spec: Arc<MatchSpec>,
+pub struct MatchMeasures {
+    pub spec: Arc<MatchSpec>,
     /// Number of columns of the rows that were matched.
-    pub(crate) width: usize,
+    pub width: usize,
 }
 
 impl StreamOperator for MatchMeasures {

@@ -1,23 +1,24 @@
 //! Mini-batch (`table.exec.mini-batch.*`): an operator emits only the net effect of several rows.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use super::{
-    OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, next_slot, pack_row,
-    unpack_row,
+use crate::bolt::{
+    OperatorContext, StreamOperator, decode_kind, encode_kind, next_slot, pack_row, unpack_row,
 };
 
 type RowChange = (RowKind, Vec<Value>);
 
 /// The result of an operator for one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum KeyResult {
+pub enum KeyResult {
     Rows,
     /// At most one row. With a time to live, an update is emitted even if the row stays the same.
     OneRow {
@@ -30,8 +31,8 @@ pub(crate) enum KeyResult {
 /// Buffers the rows of each key until the latency has passed, the key has `size` rows, or a
 /// checkpoint begins. Flink counts the rows of all keys of a task.
 #[derive(Clone, Debug)]
-pub(crate) struct MiniBatch<W> {
-    operator: W,
+pub struct MiniBatch {
+    operator: Arc<dyn StreamOperator>,
     latency: Span,
     size: u64,
     result: KeyResult,
@@ -68,9 +69,14 @@ fn net_update(changes: &[RowChange], repeats: bool) -> Vec<RowChange> {
     }
 }
 
-impl<W: StreamOperator> MiniBatch<W> {
-    pub(crate) fn new(operator: W, latency: Span, size: u64, result: KeyResult) -> Self {
-        let buffer = ValueState::new(next_slot(&operator), "mini-batch");
+impl MiniBatch {
+    pub fn new(
+        operator: Arc<dyn StreamOperator>,
+        latency: Span,
+        size: u64,
+        result: KeyResult,
+    ) -> Self {
+        let buffer = ValueState::new(next_slot(&*operator), "mini-batch");
         MiniBatch { operator, latency, size, result, buffer }
     }
 
@@ -90,7 +96,7 @@ impl<W: StreamOperator> MiniBatch<W> {
     }
 }
 
-impl<W: StreamOperator> StreamOperator for MiniBatch<W> {
+impl StreamOperator for MiniBatch {
     fn declare(&self, declarer: &mut Declarer) {
         self.operator.declare(declarer);
         declarer.state(self.buffer).flush_timers();

@@ -3,14 +3,24 @@
 use std::cmp::Ordering;
 
 use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{ListState, ValueState};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, list_mut};
 
-use super::paged_rows::{PagedRows, RowCursor};
-use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
-use crate::aggregate::{Accumulators, Aggregate, list_mut};
-use crate::relation::{Frame, Order, compare_rows};
+use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::sort::{Order, compare_rows};
+use crate::state::paged_rows::{PagedRows, RowCursor};
+
+/// The frame of an `OVER` window, which always ends at the current row.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Frame {
+    /// Whether the frame is `ROWS` rather than `RANGE`.
+    pub by_rows: bool,
+    /// Number of preceding rows or milliseconds; `None` for `UNBOUNDED PRECEDING`.
+    pub preceding: Option<i64>,
+}
 
 /// Rows that wait for the watermark, as [`PagedRows`] in the order of time.
 const WAITING: ValueState = ValueState::new(0, "pending");
@@ -18,7 +28,7 @@ const WAITING: ValueState = ValueState::new(0, "pending");
 /// and the last emitted time. For each row that is still needed follow its time and its values.
 const PARTITION: ValueState = ValueState::new(1, "seen");
 /// Number of values in [`PARTITION`] before the rows.
-pub(crate) const HEADER: usize = 4;
+pub const HEADER: usize = 4;
 
 /// Fills in the results of `ROW_NUMBER`, `RANK`, `DENSE_RANK` and `LAG` for one row. `rows` and
 /// `groups` count the rows and peer groups before the row's own peer group. `earlier` returns the
@@ -48,12 +58,12 @@ fn fill_rankings<'a>(
 
 /// `OVER` aggregation ordered by event time, or by arrival if `time` is `None`.
 #[derive(Clone, Debug)]
-pub(crate) struct OverTime {
+pub struct OverTime {
     /// Number of input columns.
-    pub(crate) width: usize,
-    pub(crate) time: Option<usize>,
-    pub(crate) calls: Accumulators,
-    pub(crate) frame: Frame,
+    pub width: usize,
+    pub time: Option<usize>,
+    pub calls: Accumulators,
+    pub frame: Frame,
 }
 
 impl OverTime {
@@ -213,11 +223,11 @@ const ROWS: ListState = ListState::new(0, "rows");
 
 /// `OVER` aggregation ordered by ordinary columns. A change updates the results of all later rows.
 #[derive(Clone, Debug)]
-pub(crate) struct OverValue {
-    pub(crate) order: Vec<Order>,
-    pub(crate) calls: Accumulators,
+pub struct OverValue {
+    pub order: Vec<Order>,
+    pub calls: Accumulators,
     /// Whether the frame is `ROWS`, so that tied rows get separate results.
-    pub(crate) by_rows: bool,
+    pub by_rows: bool,
 }
 
 impl OverValue {

@@ -1,53 +1,53 @@
 //! The bound form of `MATCH_RECOGNIZE`: pattern, conditions and measures.
 
 use stormglass_api::component::ComponentError;
+use stormglass_api::operators::pattern::Skip;
 use stormglass_api::value::Value;
-
-use crate::aggregate::{Accumulators, AggregateCall};
-use crate::expression::Expression;
-use crate::syntax::SkipTo;
+use stormglass_sql_functions::aggregate::{Accumulators, AggregateCall};
+use stormglass_sql_functions::expression::Expression;
 
 /// A bound `MATCH_RECOGNIZE` clause.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct MatchSpec {
-    pub(crate) partition: Vec<usize>,
-    pub(crate) time_column: usize,
+pub struct MatchSpec {
+    pub partition: Vec<usize>,
+    pub time_column: usize,
     /// False if rows are matched in processing time.
-    pub(crate) is_event_time: bool,
-    pub(crate) stages: Vec<Stage>,
-    pub(crate) skip: SkipTo,
+    pub is_event_time: bool,
+    pub stages: Vec<Stage>,
+    /// Names variables by [`stage_name`].
+    pub skip: Skip,
     /// Maximum duration of a match in milliseconds.
-    pub(crate) within: Option<i64>,
-    pub(crate) measures: Vec<MatchExpr>,
+    pub within: Option<i64>,
+    pub measures: Vec<MatchExpr>,
 }
 
 /// A variable of the pattern.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Stage {
-    pub(crate) name: String,
+pub struct Stage {
+    pub name: String,
     /// Minimum and maximum number of rows.
-    pub(crate) times: (usize, Option<usize>),
-    pub(crate) greedy: bool,
+    pub times: (usize, Option<usize>),
+    pub greedy: bool,
     /// The `DEFINE` condition; `None` matches any row.
-    pub(crate) condition: Option<MatchExpr>,
+    pub condition: Option<MatchExpr>,
 }
 
 /// An expression over the current row's columns, followed by one extra column per entry of `refs`.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct MatchExpr {
-    pub(crate) expression: Expression,
-    pub(crate) refs: Vec<MatchRef>,
+pub struct MatchExpr {
+    pub expression: Expression,
+    pub refs: Vec<MatchRef>,
 }
 
 /// A value derived from the rows of one pattern variable, or from all rows if `variable` is `None`.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct MatchRef {
-    pub(crate) variable: Option<usize>,
-    pub(crate) selector: MatchSelector,
+pub struct MatchRef {
+    pub variable: Option<usize>,
+    pub selector: MatchSelector,
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) enum MatchSelector {
+pub enum MatchSelector {
     /// `FIRST`: evaluated at this offset after the first row.
     First(usize, Expression),
     /// `LAST`: evaluated at this offset before the last row.
@@ -60,7 +60,7 @@ pub(crate) enum MatchSelector {
 impl MatchExpr {
     /// Evaluates the expression for the `current` row. `rows` returns the rows matched by a
     /// variable.
-    pub(crate) fn eval(
+    pub fn eval(
         &self,
         mut current: Vec<Value>,
         time: i64,
@@ -90,4 +90,9 @@ impl MatchExpr {
         }
         self.expression.eval(&current)
     }
+}
+
+/// Returns the name that the pattern bolt has for a variable.
+pub fn stage_name(variable: &str) -> String {
+    format!("variable-{variable}")
 }

@@ -1,18 +1,19 @@
 //! Top-N.
 
 use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::cell::Ttl;
 use stormglass_api::state::{MapState, ValueState};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 
-use super::expiry::report_expired_entries;
-use super::paged_rows::{PagedRows, RowCursor, rows_in};
-use super::row_index::{RowIndex, first_rows};
-use super::{OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, pack_row};
+use crate::bolt::{OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row};
 use crate::bugs;
-use crate::datetime::zone::{Zone, window_deadline};
-use crate::relation::{Order, compare_rows};
+use crate::sort::{Order, compare_rows};
+use crate::state::expiry::report_expired_entries;
+use crate::state::paged_rows::{PagedRows, RowCursor, rows_in};
+use crate::state::row_index::{RowIndex, first_rows};
 
 /// The stored rows of a key, as sorted [`PagedRows`]. If the key has an [`INDEX`], these are only
 /// its first rows (more than N, if it has as many), and each is followed by its arrival number.
@@ -30,7 +31,7 @@ const ROWS_PER_SPARE: usize = 32;
 
 /// Top-N strategy. The kinds of changes in the input determine which rows must be stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum RankStrategy {
+pub enum RankStrategy {
     /// The input has only inserts. Stores the top N.
     AppendOnly,
     /// Any row can be retracted. Stores all rows.
@@ -43,25 +44,25 @@ pub(crate) enum RankStrategy {
 
 /// Emits the rows of each key that are ranked `from..=to`, with the row number appended.
 #[derive(Clone, Debug)]
-pub(crate) struct TopN {
-    pub(crate) order: Vec<Order>,
+pub struct TopN {
+    pub order: Vec<Order>,
     /// Whether ties are broken in favor of the later row.
-    pub(crate) newest_first: bool,
+    pub newest_first: bool,
     /// Number of input columns.
-    pub(crate) width: usize,
-    pub(crate) from: i64,
-    pub(crate) to: i64,
+    pub width: usize,
+    pub from: i64,
+    pub to: i64,
     /// Whether the row number is needed. Otherwise it is null.
-    pub(crate) needs_row_number: bool,
-    pub(crate) strategy: RankStrategy,
+    pub needs_row_number: bool,
+    pub strategy: RankStrategy,
     /// The window-end column, if any. A windowed top-N is emitted once, when the watermark reaches
     /// its end.
-    pub(crate) window_end: Option<usize>,
+    pub window_end: Option<usize>,
     /// The zone of the window bounds, unless it is UTC.
-    pub(crate) zone: Option<Zone>,
+    pub zone: Option<Zone>,
     /// Time to live of the rows of each sort value. An expired row keeps its rank, but is no longer
     /// emitted or retracted.
-    pub(crate) ttl: Option<Ttl>,
+    pub ttl: Option<Ttl>,
 }
 
 impl TopN {

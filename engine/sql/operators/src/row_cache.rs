@@ -9,23 +9,23 @@ use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::RecordRange;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::environment::FixedEnvironment;
 
-use crate::catalog::Table;
-use crate::environment::FixedEnvironment;
-use crate::operators::encode_kind;
+use crate::bolt::encode_kind;
 
 /// Number of cached segments. An oracle that is further behind the tasks parses again.
 const CAPACITY: usize = 64;
 
 /// The changes in the records of a segment, up to the first record that does not fit the table.
-pub(crate) struct ParsedSegment {
+pub struct ParsedSegment {
     first: Root,
     records: Arc<Vec<Record>>,
     /// For each change its encoded kind, then its row.
     tuples: Vec<Value>,
     /// Start of each parsed record in `tuples`, and the end of the last.
     starts: Vec<usize>,
-    pub(crate) error: Option<ComponentError>,
+    pub error: Option<ComponentError>,
 }
 
 impl ParsedSegment {
@@ -52,14 +52,14 @@ impl ParsedSegment {
     }
 
     /// Whether these records are part of the segment.
-    pub(crate) fn contains(&self, partition: Partition, records: &RecordRange) -> bool {
+    pub fn contains(&self, partition: Partition, records: &RecordRange) -> bool {
         let (offset, all) = records.segment();
         self.first == Root::new(partition, offset) && Arc::ptr_eq(&self.records, all)
     }
 
     /// Returns the tuples of a record, if it is one of this segment and was parsed.
     #[inline]
-    pub(crate) fn tuples_of(&self, record: &Record, offset: u64) -> Option<&[Value]> {
+    pub fn tuples_of(&self, record: &Record, offset: u64) -> Option<&[Value]> {
         let at = offset.checked_sub(self.first.offset())? as usize;
         let end = *self.starts.get(at + 1)?;
         std::ptr::eq(record, &self.records[at]).then(|| &self.tuples[self.starts[at]..end])
@@ -78,11 +78,11 @@ type Shared<T> = Arc<std::sync::Mutex<T>>;
 
 /// The segments of one table that were parsed last, newest first. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RowCache(Shared<VecDeque<Arc<ParsedSegment>>>);
+pub struct RowCache(Shared<VecDeque<Arc<ParsedSegment>>>);
 
 impl RowCache {
     /// Returns the parsed segment of some records. The clock and random numbers read as 0.
-    pub(crate) fn get(
+    pub fn get(
         &self,
         table: &Table,
         partition: Partition,

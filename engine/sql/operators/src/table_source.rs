@@ -10,27 +10,28 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
+use stormglass_sql_formats::DecodedRows;
+use stormglass_sql_formats::table::description::ChangelogMode;
+use stormglass_sql_formats::table::{Table, TableCodec};
+use stormglass_sql_functions::environment::{FixedEnvironment, TaskEnvironment};
 
-use crate::catalog::{ChangelogMode, Table, TableCodec};
-use crate::environment::{FixedEnvironment, TaskEnvironment};
-use crate::formats::DecodedRows;
-use crate::operators::chain::Chain;
 use crate::row_cache::{ParsedSegment, RowCache};
+use crate::step::chain::Chain;
 
 /// Spout that parses the records of a table and applies `steps` to each row.
 #[derive(Clone, Debug)]
-pub(crate) struct TableSpout {
-    pub(crate) table: Arc<Table>,
-    pub(crate) steps: Chain,
+pub struct TableSpout {
+    pub table: Arc<Table>,
+    pub steps: Chain,
     /// `None` if only a task can compute the rows.
-    pub(crate) cache: Option<RowCache>,
+    pub cache: Option<RowCache>,
     /// By partition: the segment that is being read.
-    pub(crate) parsed: Vec<Option<Arc<ParsedSegment>>>,
-    pub(crate) fields: Arc<[String]>,
+    pub parsed: Vec<Option<Arc<ParsedSegment>>>,
+    pub fields: Arc<[String]>,
     /// Buffer for the rows of one record.
-    pub(crate) rows: DecodedRows,
+    pub rows: DecodedRows,
     /// Whether an update that changes the primary key becomes a delete and an insert.
-    pub(crate) splits_key_changes: bool,
+    pub splits_key_changes: bool,
 }
 
 impl Spout for TableSpout {

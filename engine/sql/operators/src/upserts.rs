@@ -1,28 +1,29 @@
 //! Conversion of a changelog to the upserts and deletions of a keyed sink.
 
 use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 
-use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
 
 /// The live rows of a key, in the order in which they were added.
 const ROWS: ValueState = ValueState::new(0, "rows");
 
 /// Emits no `-U`: each row replaces that of its key, and `-D` deletes it.
 #[derive(Clone, Debug)]
-pub(crate) struct Upserts {
+pub struct Upserts {
     /// Whether the `+U` of the same key follows each `-U`, which is then not written as a deletion.
-    pub(crate) drops_update_before: bool,
+    pub drops_update_before: bool,
     /// Whether the operator keeps the rows of each key, as Flink's `SinkUpsertMaterializer` does.
-    pub(crate) materializes: bool,
+    pub materializes: bool,
     /// The upsert key of the input, by which the materializer finds rows.
-    pub(crate) row_key: Option<Vec<usize>>,
+    pub row_key: Option<Vec<usize>>,
 }
 
 /// Whether two rows have the same upsert key or, without one, are equal.
-pub(crate) fn is_same_row(key: Option<&[usize]>, packed: &Value, row: &[Value]) -> bool {
+pub fn is_same_row(key: Option<&[usize]>, packed: &Value, row: &[Value]) -> bool {
     let other = unpack_row(packed);
     key.map_or_else(|| other == row, |key| key.iter().all(|at| other[*at] == row[*at]))
 }

@@ -4,21 +4,26 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::catalog::Table;
-use crate::relation::Relation;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
+use stormglass_sql_functions::datetime::MAX_DELAY_MS;
+use stormglass_sql_operators::step::constraints::SinkConstraints;
+use stormglass_sql_syntax::{Ident, OnConflict, Query};
+
+use crate::relation::pruning::prune_columns;
+use crate::relation::{Relation, is_streamed};
+use crate::script::set::is_per_insert;
 use crate::settings::{FlinkVersion, ScriptSettings};
-pub use crate::syntax::OnConflict;
-use crate::syntax::{Ident, Query};
 
 #[derive(Debug)]
-pub(crate) struct WrittenQuery {
-    pub(crate) query: Query,
+pub struct WrittenQuery {
+    pub query: Query,
     /// The tables and views that it reads, by the position of their name in the script.
-    pub(crate) sources: BTreeMap<usize, WrittenSource>,
+    pub sources: BTreeMap<usize, WrittenSource>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum WrittenSource {
+pub enum WrittenSource {
     /// Index in [`Job::tables`].
     Table(usize),
     /// The query of a view, and the names that it gives to the columns.
@@ -27,32 +32,160 @@ pub(crate) enum WrittenSource {
 
 /// An `INSERT`, or a query without one.
 #[derive(Clone, Debug)]
-pub(crate) struct Insert {
+pub struct Insert {
     /// The query. With a target, its columns are the target's written columns.
-    pub(crate) relation: Relation,
+    pub relation: Relation,
     /// The query as it is written, if the sink takes its columns in their order.
-    pub(crate) written: Option<Arc<WrittenQuery>>,
+    pub written: Option<Arc<WrittenQuery>>,
     /// Index of the target in [`Job::tables`].
-    pub(crate) target: Option<usize>,
+    pub target: Option<usize>,
     /// Name of the sink. Inserts into the same table share it.
-    pub(crate) sink: String,
-    pub(crate) on_conflict: Option<OnConflict>,
+    pub sink: String,
+    pub on_conflict: Option<OnConflict>,
     /// Whether a query without a target is published as upserts by its upsert key.
-    pub(crate) is_keyed: bool,
+    pub is_keyed: bool,
     /// The settings at this statement.
-    pub(crate) settings: ScriptSettings,
+    pub settings: ScriptSettings,
     /// Number of the statement, from 1.
-    pub(crate) statement: usize,
-    pub(crate) location: Range<usize>,
+    pub statement: usize,
+    pub location: Range<usize>,
 }
 
 /// All inserts of a script, which run as one topology.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Job {
+pub struct Job {
     /// All tables that were declared, including those that no insert uses.
-    pub(crate) tables: Vec<Table>,
-    pub(crate) inserts: Vec<Insert>,
+    pub tables: Vec<Table>,
+    pub inserts: Vec<Insert>,
     /// The settings at the last insert.
-    pub(crate) settings: ScriptSettings,
-    pub(crate) version: FlinkVersion,
+    pub settings: ScriptSettings,
+    pub version: FlinkVersion,
+}
+
+impl Insert {
+    /// Whether `ON CONFLICT` keeps the first row of a key, for which it waits for the watermark.
+    pub fn keeps_first_row(&self) -> bool {
+        matches!(self.on_conflict, Some(OnConflict::Nothing | OnConflict::Error))
+    }
+
+    /// Returns the checks that the insert's settings ask for in front of its target, if any.
+    pub fn constraints(&self, target: &TableDescription) -> Option<SinkConstraints> {
+        SinkConstraints::new(target, self.settings.length_enforcer, self.settings.drops_nulls)
+    }
+}
+
+impl Job {
+    /// Returns the job of these inserts, with its tables fitted to their use.
+    pub(crate) fn new(tables: &[Table], inserts: Vec<Insert>, version: FlinkVersion) -> Job {
+        let mut job =
+            Job { tables: tables.to_vec(), settings: merged_settings(&inserts), inserts, version };
+        let used_columns = job.prune_columns();
+        for (at, used) in used_columns.into_iter().enumerate() {
+            job.fit_watermark(at);
+            job.fit_changelog_mode(at);
+            job.tables[at].set_used_columns(used);
+        }
+        job.shorten_table_names();
+        job.name_sinks();
+        job
+    }
+
+    /// Returns the inserts whose queries read a table.
+    pub(crate) fn readers(&self, table: usize) -> impl Iterator<Item = &Insert> {
+        self.inserts.iter().filter(move |insert| insert.relation.scanned_tables().contains(&table))
+    }
+
+    /// Whether a query reads a table as a stream, and not only by look-ups.
+    pub(crate) fn is_streamed(&self, table: usize) -> bool {
+        self.inserts.iter().any(|insert| is_streamed(&insert.relation, table))
+    }
+
+    fn is_read(&self, table: usize) -> bool {
+        self.readers(table).next().is_some()
+    }
+
+    fn is_written(&self, table: usize) -> bool {
+        self.inserts.iter().any(|insert| insert.target == Some(table))
+    }
+
+    /// Prunes the queries. Returns for each column of each table whether a query needs it.
+    fn prune_columns(&mut self) -> Vec<Vec<bool>> {
+        let mut used: Vec<_> =
+            self.tables.iter().map(|table| vec![false; table.columns.len()]).collect();
+        for insert in &mut self.inserts {
+            let needed = vec![true; insert.relation.width()];
+            prune_columns(&mut insert.relation, &needed, &mut used);
+        }
+        used
+    }
+
+    /// Removes the watermark of a table unless a reader waits for it, and sets its idle timeout.
+    fn fit_watermark(&mut self, at: usize) {
+        let waits = |insert: &Insert| insert.relation.uses_event_time() || insert.keeps_first_row();
+        let is_needed = self.readers(at).any(waits);
+        let is_batch = self
+            .readers(at)
+            .all(|insert| insert.settings.is_batch || !is_streamed(&insert.relation, at));
+        let idle_timeout = self.readers(at).find_map(|insert| insert.settings.idle_timeout);
+        let table = &mut self.tables[at];
+        table.idle_timeout = table.idle_timeout.or(idle_timeout);
+        table.watermark = match table.watermark {
+            _ if !is_needed => None,
+            // No row of a batch is late: its watermark waits for the end of the input.
+            Some((time, _)) if is_batch => Some((time, MAX_DELAY_MS)),
+            declared => declared,
+        };
+    }
+
+    /// Look-ups see the updates and deletes of a database, of which a scan has only a snapshot.
+    fn fit_changelog_mode(&mut self, at: usize) {
+        let is_only_looked_up = !self.is_streamed(at) && !self.is_written(at);
+        let table = &mut self.tables[at];
+        let is_database = table.description.connector == TableConnector::Jdbc;
+        if is_database && !table.key.is_empty() && is_only_looked_up {
+            table.mode = ChangelogMode::Upsert;
+        }
+    }
+
+    /// A table that is declared again swaps names with its first declaration that is not used.
+    fn shorten_table_names(&mut self) {
+        let is_used = |at: &usize| self.is_read(*at) || self.is_written(*at);
+        let (used, mut unused): (Vec<_>, Vec<_>) = (0..self.tables.len()).partition(is_used);
+        for at in used {
+            let declared = |at: usize| &self.tables[at].description.declared_name;
+            let is_earlier = |other: &usize| *other < at && declared(*other) == declared(at);
+            let Some(found) = unused.iter().position(is_earlier) else { continue };
+            let earlier = unused.remove(found);
+            let (long, short) = (self.tables[at].name.clone(), self.tables[earlier].name.clone());
+            self.tables[at].rename(short);
+            self.tables[earlier].rename(long);
+        }
+    }
+
+    /// A sink has the name of its table, unless the table's spout has that name.
+    fn name_sinks(&mut self) {
+        for index in 0..self.inserts.len() {
+            let Some(at) = self.inserts[index].target else { continue };
+            let suffix = if self.is_read(at) { "-sink" } else { "" };
+            self.inserts[index].sink = self.tables[at].name.clone() + suffix;
+        }
+    }
+
+    pub(crate) fn sources(&self) -> Vec<&TableDescription> {
+        let read = self.inserts.iter().flat_map(|insert| insert.relation.scanned_tables());
+        let read: std::collections::BTreeSet<usize> = read.collect();
+        read.into_iter().map(|at| &*self.tables[at].description).collect()
+    }
+}
+
+/// Returns the settings at the last insert, which also list what applied to earlier ones only.
+fn merged_settings(inserts: &[Insert]) -> ScriptSettings {
+    let mut settings = inserts.last().map(|last| last.settings.clone()).unwrap_or_default();
+    let applied = inserts.iter().flat_map(|insert| &insert.settings.applied);
+    for setting in applied.filter(|(key, _)| is_per_insert(key)) {
+        if !settings.applied.contains(setting) {
+            settings.applied.push(setting.clone());
+        }
+    }
+    settings
 }

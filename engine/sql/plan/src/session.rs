@@ -5,22 +5,22 @@ use std::sync::Arc;
 
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
+use stormglass_sql_syntax::Ident;
 
 use crate::relation::Relation;
 use crate::settings::{FlinkVersion, ScriptSettings};
-use crate::syntax::Ident;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Session {
-    pub(crate) version: FlinkVersion,
+pub struct Session {
+    pub version: FlinkVersion,
     /// Whether a note can take the place of a mistake: notes are shown, and no release is chosen.
-    pub(crate) is_lenient: bool,
-    pub(crate) settings: ScriptSettings,
+    pub is_lenient: bool,
+    pub settings: ScriptSettings,
     /// Classes of the user-defined functions, by lower-case name.
-    pub(crate) functions: BTreeMap<String, String>,
+    pub functions: BTreeMap<String, String>,
     /// For each name of a table in the current statement, by its offset: whether it is qualified,
     /// and the table or view that it refers to.
-    pub(crate) resolved: BTreeMap<usize, (bool, Result<Arc<Relation>, SettingsError>)>,
+    pub resolved: BTreeMap<usize, (bool, Result<Arc<Relation>, SettingsError>)>,
     /// The hints `STATE_TTL` of the current statement, by the offset of their `SELECT`.
-    pub(crate) state_ttl: BTreeMap<usize, Vec<(Ident, Span)>>,
+    pub state_ttl: BTreeMap<usize, Vec<(Ident, Span)>>,
 }

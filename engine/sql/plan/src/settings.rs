@@ -5,6 +5,9 @@ use std::ops::Range;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text as _;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::ChangelogMode;
+use stormglass_sql_operators::step::constraints::LengthEnforcer;
 
 /// Time since 1970 at which the clocks of a script's job start: 2026-01-01.
 pub const SCRIPT_EPOCH: Span = Span::secs(20_454 * 86_400);
@@ -22,7 +25,7 @@ pub enum FlinkVersion {
 impl FlinkVersion {
     /// Handles a mistake that does not keep the job from running: it is only a note, unless a
     /// release is chosen.
-    pub(crate) fn tolerate(self, error: SettingsError) -> Result<ScriptNote, SettingsError> {
+    pub fn tolerate(self, error: SettingsError) -> Result<ScriptNote, SettingsError> {
         if self != FlinkVersion::Any {
             return Err(error);
         }
@@ -57,15 +60,6 @@ pub enum UpsertMaterialize {
     #[default]
     Auto,
     Force,
-}
-
-/// Values of `table.exec.sink.type-length-enforcer`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum LengthEnforcer {
-    #[default]
-    Ignore,
-    TrimPad,
-    Error,
 }
 
 /// The settings that take effect. `None` and `false` are Flink's defaults.
@@ -128,6 +122,12 @@ pub struct ScriptSettings {
 }
 
 impl ScriptSettings {
+    /// Whether a change of a table replaces the row of its key, whatever old row the record has.
+    pub fn normalizes(&self, table: &Table) -> bool {
+        let may_repeat = self.cdc_events_duplicate && !table.key.is_empty();
+        table.mode == ChangelogMode::Upsert || table.mode == ChangelogMode::All && may_repeat
+    }
+
     /// Returns the maximum latency and number of rows of a mini-batch, if these are enabled.
     pub fn mini_batch(&self) -> Option<(Span, u64)> {
         self.mini_batch_latency.zip(self.mini_batch_size).filter(|_| self.has_mini_batch)

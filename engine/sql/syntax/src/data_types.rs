@@ -1,10 +1,10 @@
 //! Parser for data types.
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::types::SqlType;
 
-use super::error_at;
-use super::tokens::{Parser, Token};
-use crate::types::SqlType;
+use crate::error_at;
+use crate::tokens::{Parser, Token};
 
 /// Help text that lists the supported types.
 const TYPES_HELP: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, \

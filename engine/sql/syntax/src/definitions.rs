@@ -1,11 +1,11 @@
 //! Parser for `CREATE` and `ALTER TABLE`.
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_formats::table::description::TableOption;
 
-use super::statements::{Definition, Modifiers, ObjectKind, ObjectName, Statement};
-use super::tokens::{Parser, Token};
-use super::{ColumnDef, CreateTable, Ident, error_at};
-use crate::description::TableOption;
+use crate::statements::{Definition, Modifiers, ObjectKind, ObjectName, Statement};
+use crate::tokens::{Parser, Token};
+use crate::{ColumnDef, CreateTable, Ident, error_at};
 
 type ParseResult<T> = Result<T, SettingsError>;
 

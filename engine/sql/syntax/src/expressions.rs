@@ -1,10 +1,10 @@
 //! Parser for expressions.
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::types::{Arithmetic, SqlType};
 
-use super::tokens::{Parser, Token};
-use super::{Expr, ExprKind, FunctionCall, Ident, Over, SortKey, TextRange, error_at};
-use crate::types::{Arithmetic, SqlType};
+use crate::tokens::{Parser, Token};
+use crate::{Expr, ExprKind, FunctionCall, Ident, Over, SortKey, TextRange, error_at};
 
 type ParseResult<T> = Result<T, SettingsError>;
 

@@ -2,8 +2,8 @@
 
 use stormglass_sim::settings::SettingsError;
 
-use super::tokens::{Parser, Token};
-use super::{Expr, TextRange, error_at};
+use crate::tokens::{Parser, Token};
+use crate::{Expr, TextRange, error_at};
 
 /// Grouping sets, as indices into the list of all keys.
 type Sets = Vec<Vec<usize>>;

@@ -1,11 +1,11 @@
 //! Parser for the JSON functions. Their clauses become plain arguments and calls.
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::types::SqlType;
 
-use super::expressions::plain_call;
-use super::tokens::Parser;
-use super::{Expr, ExprKind, TextRange, error_at};
-use crate::types::SqlType;
+use crate::expressions::plain_call;
+use crate::tokens::Parser;
+use crate::{Expr, ExprKind, TextRange, error_at};
 
 type ParseResult<T> = Result<T, SettingsError>;
 

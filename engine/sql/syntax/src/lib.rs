@@ -1,4 +1,7 @@
-//! The SQL syntax tree. The parser is in the modules below, from `tokens` to `statements`.
+//! The SQL syntax tree.
+//!
+//! The parser reads `tokens`, and then `statements`: `definitions` with their `data_types`, and
+//! `queries` with their `grouping`, `expressions` and `json_calls`. It resolves no name.
 //!
 //! `sqlparser` 0.64 with a small dialect reads 96 % of real queries, but not `ON CONFLICT DO
 //! DEDUPLICATE` and a quarter of the tables; its errors are texts without a range or a remedy, and
@@ -9,10 +12,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_formats::table::description::TableOption;
+use stormglass_sql_functions::types::{Arithmetic, SqlType};
+use stormglass_sql_functions::user_function::UserFunction;
 
-use crate::description::TableOption;
-use crate::types::{Arithmetic, SqlType};
-use crate::user_function::UserFunction;
+pub use crate::statements::{
+    Definition, InsertInto, Modifiers, ObjectKind, ObjectName, ParsedStatement, Statement,
+};
 
 mod data_types;
 mod definitions;
@@ -23,29 +29,25 @@ mod queries;
 mod statements;
 mod tokens;
 
-pub(crate) use statements::{
-    Definition, InsertInto, Modifiers, ObjectKind, ObjectName, ParsedStatement, Statement,
-};
-
 /// Byte range in the SQL text.
-pub(crate) type TextRange = Range<usize>;
+pub type TextRange = Range<usize>;
 
 /// An identifier with its location.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Ident {
-    pub(crate) name: String,
-    pub(crate) location: TextRange,
+pub struct Ident {
+    pub name: String,
+    pub location: TextRange,
 }
 
 /// An unbound expression with its location.
 #[derive(Clone, Debug)]
-pub(crate) struct Expr {
-    pub(crate) kind: ExprKind,
-    pub(crate) location: TextRange,
+pub struct Expr {
+    pub kind: ExprKind,
+    pub location: TextRange,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum ExprKind {
+pub enum ExprKind {
     /// A column name, optionally qualified by its table.
     Name(Vec<Ident>),
     Null,
@@ -96,48 +98,48 @@ pub(crate) enum ExprKind {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct FunctionCall {
-    pub(crate) name: Ident,
+pub struct FunctionCall {
+    pub name: Ident,
     /// Empty for `COUNT(*)`.
-    pub(crate) args: Vec<Expr>,
-    pub(crate) distinct: bool,
-    pub(crate) filter: Option<Expr>,
-    pub(crate) over: Option<Over>,
+    pub args: Vec<Expr>,
+    pub distinct: bool,
+    pub filter: Option<Expr>,
+    pub over: Option<Over>,
 }
 
 /// The window specification after `OVER`.
 #[derive(Clone, Debug)]
-pub(crate) struct Over {
+pub struct Over {
     /// The named window that this one is, or extends.
-    pub(crate) base: Option<Ident>,
-    pub(crate) partition: Vec<Expr>,
-    pub(crate) order: Vec<SortKey>,
+    pub base: Option<Ident>,
+    pub partition: Vec<Expr>,
+    pub order: Vec<SortKey>,
     /// Whether the frame is `ROWS` rather than `RANGE`, and its start: `None` for `UNBOUNDED
     /// PRECEDING`, a null literal for `CURRENT ROW`.
-    pub(crate) frame: Option<(bool, Option<Expr>)>,
+    pub frame: Option<(bool, Option<Expr>)>,
 }
 
 /// An item of `ORDER BY`.
 #[derive(Clone, Debug)]
-pub(crate) struct SortKey {
-    pub(crate) expr: Expr,
-    pub(crate) descending: bool,
-    pub(crate) nulls_first: bool,
+pub struct SortKey {
+    pub expr: Expr,
+    pub descending: bool,
+    pub nulls_first: bool,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Query {
+pub struct Query {
     /// Common table expressions: name, column aliases and query.
-    pub(crate) with: Vec<(Ident, Vec<Ident>, Query)>,
-    pub(crate) body: QueryBody,
-    pub(crate) order: Vec<SortKey>,
-    pub(crate) limit: Option<u32>,
-    pub(crate) offset: u32,
-    pub(crate) location: TextRange,
+    pub with: Vec<(Ident, Vec<Ident>, Query)>,
+    pub body: QueryBody,
+    pub order: Vec<SortKey>,
+    pub limit: Option<u32>,
+    pub offset: u32,
+    pub location: TextRange,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum QueryBody {
+pub enum QueryBody {
     Select(Box<Select>),
     Query(Box<Query>),
     Set { operator: SetOperator, all: bool, sides: Box<[QueryBody; 2]>, location: TextRange },
@@ -145,33 +147,33 @@ pub(crate) enum QueryBody {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum SetOperator {
+pub enum SetOperator {
     Union,
     Intersect,
     Except,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Select {
-    pub(crate) distinct: bool,
-    pub(crate) items: Vec<SelectItem>,
-    pub(crate) from: Vec<JoinClause>,
-    pub(crate) filter: Option<Expr>,
-    pub(crate) group: Vec<Expr>,
+pub struct Select {
+    pub distinct: bool,
+    pub items: Vec<SelectItem>,
+    pub from: Vec<JoinClause>,
+    pub filter: Option<Expr>,
+    pub group: Vec<Expr>,
     /// The sets of `GROUPING SETS`, `ROLLUP` and `CUBE`, as indices into `group`.
-    pub(crate) grouping_sets: Option<Vec<Vec<usize>>>,
-    pub(crate) having: Option<Expr>,
+    pub grouping_sets: Option<Vec<Vec<usize>>>,
+    pub having: Option<Expr>,
     /// Definitions of the `WINDOW` clause.
-    pub(crate) windows: Vec<(Ident, Over)>,
-    pub(crate) qualify: Option<Expr>,
+    pub windows: Vec<(Ident, Over)>,
+    pub qualify: Option<Expr>,
     /// Whether the query or one of its parts names `CURRENT_WATERMARK`.
-    pub(crate) reads_watermark: bool,
-    pub(crate) location: TextRange,
+    pub reads_watermark: bool,
+    pub location: TextRange,
 }
 
 /// An item of the select list.
 #[derive(Clone, Debug)]
-pub(crate) enum SelectItem {
+pub enum SelectItem {
     /// `*` or `table.*`.
     Wildcard(Option<Ident>, TextRange),
     Expr(Expr, Option<Ident>),
@@ -179,26 +181,28 @@ pub(crate) enum SelectItem {
 
 /// An item of `FROM`, and how it is joined with the preceding items.
 #[derive(Clone, Debug)]
-pub(crate) struct JoinClause {
-    pub(crate) source: TableRef,
-    /// Whether unmatched rows of the left and of the right side are kept.
-    pub(crate) outer: [bool; 2],
-    pub(crate) on: Option<Expr>,
+pub struct JoinClause {
+    pub source: TableRef,
+    /// Whether this is a `LEFT` or `FULL` join.
+    pub keeps_left: bool,
+    /// Whether this is a `RIGHT` or `FULL` join.
+    pub keeps_right: bool,
+    pub on: Option<Expr>,
     /// The columns of `USING`; empty for a `NATURAL` join.
-    pub(crate) using: Option<Vec<Ident>>,
+    pub using: Option<Vec<Ident>>,
 }
 
 /// A table reference in `FROM`, with optional table and column aliases.
 #[derive(Clone, Debug)]
-pub(crate) struct TableRef {
-    pub(crate) kind: TableRefKind,
-    pub(crate) alias: Option<Ident>,
-    pub(crate) columns: Vec<Ident>,
-    pub(crate) location: TextRange,
+pub struct TableRef {
+    pub kind: TableRefKind,
+    pub alias: Option<Ident>,
+    pub columns: Vec<Ident>,
+    pub location: TextRange,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum TableRefKind {
+pub enum TableRefKind {
     /// A table name, with an optional `FOR SYSTEM_TIME AS OF` expression.
     Table(Ident, Option<Expr>),
     Query {
@@ -215,29 +219,29 @@ pub(crate) enum TableRefKind {
 
 /// A call of `TUMBLE`, `HOP`, `CUMULATE` or `SESSION`.
 #[derive(Clone, Debug)]
-pub(crate) struct WindowCall {
-    pub(crate) name: Ident,
-    pub(crate) partition: Vec<Expr>,
-    pub(crate) time: Expr,
+pub struct WindowCall {
+    pub name: Ident,
+    pub partition: Vec<Expr>,
+    pub time: Expr,
     /// Interval arguments, each with its optional parameter name.
-    pub(crate) lengths: Vec<(Option<Ident>, Expr)>,
+    pub lengths: Vec<(Option<Ident>, Expr)>,
 }
 
 /// `MATCH_RECOGNIZE`.
 #[derive(Clone, Debug)]
-pub(crate) struct MatchRecognize {
-    pub(crate) partition: Vec<Expr>,
-    pub(crate) order: Vec<SortKey>,
-    pub(crate) measures: Vec<(Expr, Ident)>,
-    pub(crate) skip: SkipTo,
-    pub(crate) pattern: Vec<Variable>,
-    pub(crate) within: Option<Expr>,
-    pub(crate) define: Vec<(Ident, Expr)>,
+pub struct MatchRecognize {
+    pub partition: Vec<Expr>,
+    pub order: Vec<SortKey>,
+    pub measures: Vec<(Expr, Ident)>,
+    pub skip: SkipTo,
+    pub pattern: Vec<Variable>,
+    pub within: Option<Expr>,
+    pub define: Vec<(Ident, Expr)>,
 }
 
 /// The `AFTER MATCH SKIP` strategy.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum SkipTo {
+pub enum SkipTo {
     NextRow,
     PastLastRow,
     First(Ident),
@@ -246,12 +250,12 @@ pub(crate) enum SkipTo {
 
 /// A variable of a pattern.
 #[derive(Clone, Debug)]
-pub(crate) struct Variable {
-    pub(crate) name: Ident,
-    pub(crate) min: usize,
-    pub(crate) max: Option<usize>,
+pub struct Variable {
+    pub name: Ident,
+    pub min: usize,
+    pub max: Option<usize>,
     /// Whether the quantifier matches as few rows as possible.
-    pub(crate) reluctant: bool,
+    pub reluctant: bool,
 }
 
 /// The action after `ON CONFLICT DO`.
@@ -264,23 +268,23 @@ pub enum OnConflict {
 
 /// A `CREATE TABLE` statement.
 #[derive(Clone, Debug)]
-pub(crate) struct CreateTable {
+pub struct CreateTable {
     /// Catalog and database, once they are resolved.
-    pub(crate) database: String,
-    pub(crate) name: Ident,
-    pub(crate) columns: Vec<(Ident, ColumnDef)>,
+    pub database: String,
+    pub name: Ident,
+    pub columns: Vec<(Ident, ColumnDef)>,
     /// The event-time column and the watermark expression.
-    pub(crate) watermark: Option<(Ident, Expr)>,
-    pub(crate) key: Vec<Ident>,
+    pub watermark: Option<(Ident, Expr)>,
+    pub key: Vec<Ident>,
     /// The columns that are declared `NOT NULL`.
-    pub(crate) not_null: Vec<Ident>,
-    pub(crate) partitioned_by: Vec<Ident>,
-    pub(crate) options: Vec<TableOption>,
+    pub not_null: Vec<Ident>,
+    pub partitioned_by: Vec<Ident>,
+    pub options: Vec<TableOption>,
 }
 
 /// Definition of a physical or computed column.
 #[derive(Clone, Debug)]
-pub(crate) enum ColumnDef {
+pub enum ColumnDef {
     Type(SqlType),
     Metadata {
         ty: SqlType,
@@ -293,18 +297,57 @@ pub(crate) enum ColumnDef {
 
 /// A hint, which is a comment that begins with `/*+`.
 #[derive(Clone, Debug)]
-pub(crate) struct Hint {
+pub struct Hint {
     /// Name in upper case.
-    pub(crate) name: String,
-    pub(crate) options: Result<Vec<TableOption>, SettingsError>,
-    pub(crate) location: TextRange,
+    pub name: String,
+    pub options: Result<Vec<TableOption>, SettingsError>,
+    pub location: TextRange,
     /// Location of the token before the hint.
-    pub(crate) anchor: TextRange,
-    pub(crate) follows_select: bool,
+    pub anchor: TextRange,
+    pub follows_select: bool,
 }
 
 impl CreateTable {
-    pub(crate) fn named(name: Ident) -> CreateTable {
+    /// Removes the features that `LIKE` excludes.
+    pub fn without(mut self, excluded: &[&str]) -> CreateTable {
+        let keeps = |feature| !excluded.contains(&feature);
+        self.columns.retain(|(_, column)| match column {
+            ColumnDef::Type(_) => true,
+            ColumnDef::Metadata { .. } => keeps("METADATA"),
+            ColumnDef::Computed(_) => keeps("GENERATED"),
+        });
+        self.not_null
+            .retain(|name| self.columns.iter().any(|(column, _)| column.name == name.name));
+        self.key.retain(|_| keeps("CONSTRAINTS"));
+        self.partitioned_by.retain(|_| keeps("PARTITIONS"));
+        self.options.retain(|_| keeps("OPTIONS"));
+        self.watermark = self.watermark.filter(|_| keeps("WATERMARKS"));
+        self
+    }
+
+    /// Adds the parts of this definition to `base`, where they replace those of the same name.
+    pub fn over(self, mut base: CreateTable) -> CreateTable {
+        for (name, column) in self.columns {
+            match base.columns.iter_mut().find(|(other, _)| other.name == name.name) {
+                Some(old) => *old = (name, column),
+                None => base.columns.push((name, column)),
+            }
+        }
+        base.options.retain(|old| self.options.iter().all(|new| new.key != old.key));
+        let or = |new: Vec<Ident>, old| if new.is_empty() { old } else { new };
+        CreateTable {
+            name: self.name,
+            database: base.database,
+            columns: base.columns,
+            watermark: self.watermark.or(base.watermark),
+            key: or(self.key, base.key),
+            not_null: [base.not_null, self.not_null].concat(),
+            partitioned_by: or(self.partitioned_by, base.partitioned_by),
+            options: [base.options, self.options].concat(),
+        }
+    }
+
+    pub fn named(name: Ident) -> CreateTable {
         CreateTable {
             database: String::new(),
             name,
@@ -320,7 +363,7 @@ impl CreateTable {
 
 /// Parses statements separated by semicolons. `is_user_function` tells the names of user-defined
 /// functions that need no declaration.
-pub(crate) fn parse(
+pub fn parse(
     text: &str,
     is_user_function: Option<fn(&str) -> bool>,
     given: &[UserFunction],
@@ -341,7 +384,7 @@ pub fn parse_type(text: &str) -> Result<SqlType, SettingsError> {
 }
 
 /// Parses one query over tables that are in no database.
-pub(crate) fn parse_query(text: &str) -> Result<Query, SettingsError> {
+pub fn parse_query(text: &str) -> Result<Query, SettingsError> {
     let mut statements = Vec::new();
     for parsed in parse(text, None, &[]) {
         statements.push(parsed.statement?);
@@ -357,7 +400,7 @@ pub(crate) fn parse_query(text: &str) -> Result<Query, SettingsError> {
 }
 
 /// Builds an error at a location in the SQL text.
-pub(crate) fn error_at(
+pub fn error_at(
     location: &TextRange,
     message: impl Into<String>,
     help: impl Into<String>,
@@ -366,7 +409,7 @@ pub(crate) fn error_at(
 }
 
 /// Splits a condition into the operands of its top-level `AND`s.
-pub(crate) fn conjuncts(expr: &Expr) -> Vec<&Expr> {
+pub fn conjuncts(expr: &Expr) -> Vec<&Expr> {
     match &expr.kind {
         ExprKind::And(both) => [conjuncts(&both[0]), conjuncts(&both[1])].concat(),
         _ => vec![expr],

@@ -2,8 +2,8 @@
 
 use stormglass_sim::settings::SettingsError;
 
-use super::tokens::{Parser, Token};
-use super::{
+use crate::tokens::{Parser, Token};
+use crate::{
     Expr, ExprKind, Ident, JoinClause, MatchRecognize, Query, QueryBody, Select, SelectItem,
     SetOperator, SkipTo, TableRef, TableRefKind, Variable, WindowCall, error_at,
 };
@@ -187,8 +187,28 @@ impl Parser<'_> {
         if self.at_symbol("(") { self.paren_list(Self::expect_ident) } else { Ok(Vec::new()) }
     }
 
+    /// Reads the kind of a join. Returns whether it keeps unmatched left rows, and right rows.
+    fn kept_sides(&mut self) -> (bool, bool) {
+        for (keyword, kept) in
+            [("LEFT", (true, false)), ("RIGHT", (false, true)), ("FULL", (true, true))]
+        {
+            if self.eat_keyword(keyword) {
+                self.eat_keyword("OUTER");
+                return kept;
+            }
+        }
+        self.eat_keyword("INNER");
+        (false, false)
+    }
+
     fn join_clauses(&mut self) -> ParseResult<Vec<JoinClause>> {
-        let cross_join = |source| JoinClause { source, outer: [false; 2], on: None, using: None };
+        let cross_join = |source| JoinClause {
+            source,
+            keeps_left: false,
+            keeps_right: false,
+            on: None,
+            using: None,
+        };
         let mut clauses = vec![cross_join(self.table_ref()?)];
         let mut has_comma = false;
         loop {
@@ -203,19 +223,7 @@ impl Parser<'_> {
             let start = self.location();
             let is_natural = self.eat_keyword("NATURAL");
             let cross = self.eat_keyword("CROSS");
-            let outer = if cross {
-                [false, false]
-            } else if self.eat_keyword("LEFT") {
-                [true, false]
-            } else if self.eat_keyword("RIGHT") {
-                [false, true]
-            } else if self.eat_keyword("FULL") {
-                [true, true]
-            } else {
-                self.eat_keyword("INNER");
-                [false, false]
-            };
-            let _ = outer != [false, false] && self.eat_keyword("OUTER");
+            let (keeps_left, keeps_right) = if cross { (false, false) } else { self.kept_sides() };
             if !self.eat_keyword("JOIN") {
                 return match self.location() == start {
                     true => Ok(clauses),
@@ -223,7 +231,7 @@ impl Parser<'_> {
                 };
             }
             // Databases disagree on whether the comma or the join comes first.
-            if has_comma && outer[1] {
+            if has_comma && keeps_right {
                 let message = "RIGHT JOIN and FULL JOIN are not supported after a comma";
                 return Err(error_at(&start, message, "write CROSS JOIN, or join in a subquery"));
             }
@@ -242,7 +250,7 @@ impl Parser<'_> {
                 false if self.eat_keyword("ON") => Some(self.expr()?),
                 false => return self.expected("ON"),
             };
-            clauses.push(JoinClause { source, outer, on, using });
+            clauses.push(JoinClause { source, keeps_left, keeps_right, on, using });
         }
     }
 

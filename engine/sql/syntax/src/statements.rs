@@ -1,21 +1,20 @@
 //! Parser for statements. After a mistake it resumes at the next semicolon.
 
 use stormglass_sim::settings::{SettingsError, nearest};
+use stormglass_sql_formats::table::description::TableOption;
 
-use super::tokens::{Parser, Token};
-use super::{CreateTable, Hint, Ident, OnConflict, Query, TextRange, error_at};
-use crate::description::TableOption;
-use crate::syntax::Expr;
+use crate::tokens::{Parser, Token};
+use crate::{CreateTable, Expr, Hint, Ident, OnConflict, Query, TextRange, error_at};
 
 /// A name with its catalog and database, as far as these are written.
 #[derive(Clone, Debug)]
-pub(crate) struct ObjectName {
-    pub(crate) qualifiers: Vec<Ident>,
-    pub(crate) name: Ident,
+pub struct ObjectName {
+    pub qualifiers: Vec<Ident>,
+    pub name: Ident,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum ObjectKind {
+pub enum ObjectKind {
     Table,
     View,
     Function,
@@ -25,15 +24,15 @@ pub(crate) enum ObjectKind {
 
 /// The modifiers of `CREATE` and `DROP`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Modifiers {
-    pub(crate) is_temporary: bool,
+pub struct Modifiers {
+    pub is_temporary: bool,
     /// `IF NOT EXISTS` or `IF EXISTS`.
-    pub(crate) is_conditional: bool,
-    pub(crate) replaces: bool,
+    pub is_conditional: bool,
+    pub replaces: bool,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Definition {
+pub enum Definition {
     Table {
         table: Box<CreateTable>,
         /// The table after `LIKE`, and the features after `EXCLUDING`.
@@ -48,17 +47,17 @@ pub(crate) enum Definition {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct InsertInto {
-    pub(crate) target: ObjectName,
+pub struct InsertInto {
+    pub target: ObjectName,
     /// The columns after `PARTITION` that have a value.
-    pub(crate) partition: Vec<(Ident, Expr)>,
-    pub(crate) columns: Vec<Ident>,
-    pub(crate) query: Query,
-    pub(crate) on_conflict: Option<OnConflict>,
+    pub partition: Vec<(Ident, Expr)>,
+    pub columns: Vec<Ident>,
+    pub query: Query,
+    pub on_conflict: Option<OnConflict>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Statement {
+pub enum Statement {
     Create(ObjectName, Modifiers, Definition),
     Drop(ObjectKind, ObjectName, Modifiers),
     /// `ALTER TABLE` with the new name, and the parts that are added or replaced.
@@ -81,31 +80,31 @@ pub(crate) enum Statement {
 
 /// A statement or its first mistake, with what was found in it on the way.
 #[derive(Clone, Debug)]
-pub(crate) struct ParsedStatement {
+pub struct ParsedStatement {
     /// Number from 1. The inserts of `EXECUTE STATEMENT SET` share one.
-    pub(crate) number: usize,
-    pub(crate) location: TextRange,
-    pub(crate) statement: Result<Statement, SettingsError>,
-    pub(crate) is_explained: bool,
-    pub(crate) hints: Vec<Hint>,
-    pub(crate) findings: ParserFindings,
+    pub number: usize,
+    pub location: TextRange,
+    pub statement: Result<Statement, SettingsError>,
+    pub is_explained: bool,
+    pub hints: Vec<Hint>,
+    pub findings: ParserFindings,
 }
 
 /// The by-products of parsing a statement.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ParserFindings {
+pub struct ParserFindings {
     /// The table or view that is created.
-    pub(crate) created: Option<ObjectName>,
+    pub created: Option<ObjectName>,
     /// The tables and views that queries read.
-    pub(crate) read: Vec<ObjectName>,
+    pub read: Vec<ObjectName>,
     /// The user-defined functions that are called without a declaration, in lower case.
-    pub(crate) undeclared: Vec<String>,
+    pub undeclared: Vec<String>,
     /// Parts that have no effect.
-    pub(crate) passed_over: Vec<(TextRange, String)>,
+    pub passed_over: Vec<(TextRange, String)>,
     /// Mistakes that only Flink's parser refuses.
-    pub(crate) refused_by_flink: Vec<SettingsError>,
+    pub refused_by_flink: Vec<SettingsError>,
     /// Mistakes that only the validator of Flink refuses.
-    pub(crate) tolerated: Vec<SettingsError>,
+    pub tolerated: Vec<SettingsError>,
 }
 
 const PASSED_OVER: [&str; 10] = [

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::user_function::UserFunction;
 
-use super::statements::{ObjectName, ParserFindings};
-use super::{Hint, Ident, TextRange, error_at};
-use crate::user_function::UserFunction;
+use crate::statements::{ObjectName, ParserFindings};
+use crate::{Hint, Ident, TextRange, error_at};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Token {

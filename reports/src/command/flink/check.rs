@@ -6,9 +6,10 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use stormglass_flink::hazard_search::{search_hazards, state_sizes};
+use stormglass_flink_rules::{HazardKind, script_hazards};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sim::units::Rate;
-use stormglass_sql::HazardKind;
 
 use self::report::{CheckReport, Load, trial_words};
 use crate::cli::script::{self, ScriptArgs};
@@ -86,16 +87,15 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     let asked: Vec<HazardKind> = HazardKind::ALL.iter().copied().filter(is_asked).collect();
     let (script, status) = (parsed.script(), StatusLine::start());
     let on_trial = |sink: &str, trial| status.show(&format!("{sink}: {}", trial_words(trial)));
-    let sinks = script
-        .check(parsed.text(), &args.seeds, &asked, &on_trial)
+    let sinks = search_hazards(script, parsed.text(), &args.seeds, &asked, &on_trial)
         .map_err(|error| parsed.locate(error))?;
-    let sizes = script.state_sizes().map_err(|error| parsed.locate(error))?;
+    let sizes = state_sizes(script).map_err(|error| parsed.locate(error))?;
     drop(status);
     let load = Load { rate: args.rate, keys: args.keys };
     let mut report = CheckReport::new(parsed, &sinks, &sizes, load, &scenario.allow_hazards);
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
     let tried: Vec<_> =
-        trials.chain(script.hazards().into_iter().map(|hazard| hazard.kind)).collect();
+        trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();
     let was_tried = |name: &str| name == "all" || tried.iter().any(|kind| kind.name() == name);
     let idle = args.asked.iter().filter(|name| !was_tried(name));
     report.notes.extend(

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use clap::Args;
 use stormglass_api::component::Record;
+use stormglass_flink::upgrade::{StateEffect, UpgradeInput, UpgradeOptions};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, ScenarioScript};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
-use stormglass_sql::upgrade::{StateEffect, UpgradeInput, UpgradeOptions};
 use stormglass_topologies::Registry;
 
 use self::report::UpgradeReport;
@@ -144,7 +144,7 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
         is_native: args.native,
         ignores_unclaimed: args.ignore_unclaimed_state,
     };
-    let findings = stormglass_sql::upgrade::upgrade(scripts, &input, options);
+    let findings = stormglass_flink::upgrade::upgrade(scripts, &input, options);
     let report =
         UpgradeReport::new([&args.old, &args.new], loaded, &input, &findings, &args.allowed);
     let text = match args.json {

@@ -1,17 +1,19 @@
 //! Traces the expressions of a job back to the slots that they read, and records their demands.
 
 use stormglass_api::value::Value;
+use stormglass_sql::job::Job;
+use stormglass_sql::relation::{Operator, Relation, as_equi_join};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
+use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
+use stormglass_sql_operators::pattern::{MatchExpr, MatchSelector};
+use stormglass_sql_operators::step::Step;
 
-use super::patterns;
-use super::slots::{Access, Slots};
-use crate::aggregate::{Aggregate, AggregateCall};
-use crate::cast;
-use crate::catalog::Table;
-use crate::expression::{EQUAL, Expression, Node, Operation};
-use crate::job::Job;
-use crate::match_recognize::{MatchExpr, MatchSelector};
-use crate::relation::{Operator, Relation, Role, Step, as_equi_join};
-use crate::types::{Arithmetic, STRING, SqlType};
+use crate::patterns;
+use crate::slots::{Access, Slots};
 
 const TIMESTAMP: SqlType = SqlType::Timestamp(3);
 

@@ -2,30 +2,30 @@
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql::catalog::datagen::FieldOptions;
+use stormglass_sql::job::Job;
+use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 
-use super::analysis::Analysis;
-use super::options::FieldOptions;
-use super::values::{RowDraw, ValueSource};
-use super::{RowSource, Timeline, read_options};
-use crate::description::{ChangelogMode, TableConnector};
-use crate::job::Job;
+use crate::analysis::Analysis;
+use crate::values::{RowDraw, ValueSource};
+use crate::{RowSource, Timeline, read_options};
 
 /// An operation on a table. Any subset of a history is a valid history.
 #[derive(Clone, Debug)]
-pub(crate) struct TableEvent {
-    pub(crate) table: usize,
+pub struct TableEvent {
+    pub table: usize,
     /// Identity of the row that is inserted, replaced or deleted.
-    pub(crate) id: Vec<Value>,
+    pub id: Vec<Value>,
     /// The new row. For a delete, only its times and metadata count.
-    pub(crate) row: Vec<Value>,
-    pub(crate) deletes: bool,
+    pub row: Vec<Value>,
+    pub deletes: bool,
     /// Milliseconds since 1970.
-    pub(crate) time: i64,
+    pub time: i64,
     /// Whether the row exists before the job starts.
-    pub(crate) is_initial: bool,
+    pub is_initial: bool,
 }
 
-pub(crate) struct HistorySource<'a> {
+pub struct HistorySource<'a> {
     job: &'a Job,
     analysis: Analysis<'a>,
     options: Vec<Option<FieldOptions>>,
@@ -33,26 +33,26 @@ pub(crate) struct HistorySource<'a> {
 }
 
 impl<'a> HistorySource<'a> {
-    pub(crate) fn new(job: &'a Job) -> Result<Self, SettingsError> {
+    pub fn new(job: &'a Job) -> Result<Self, SettingsError> {
         let analysis = Analysis::of(job);
         let options = read_options(&job.tables, &analysis)?;
         Ok(HistorySource { job, timeline: Timeline::of(&analysis, &job.tables), analysis, options })
     }
 
     /// Returns the length of the job's windows or intervals in milliseconds.
-    pub(crate) fn period(&self) -> i64 {
+    pub fn period(&self) -> i64 {
         self.timeline.period
     }
 
     /// Returns the tables that read the same rows as `table`, including itself.
-    pub(crate) fn readers(&self, table: usize) -> impl Iterator<Item = usize> {
+    pub fn readers(&self, table: usize) -> impl Iterator<Item = usize> {
         let all = &self.analysis.tables;
         (0..all.len())
             .filter(move |at| all[*at].is_scanned && all[*at].original == all[table].original)
     }
 
     /// Draws the first rows, and at most one event after each gap, which is in milliseconds.
-    pub(crate) fn draw(&self, seed: u64, entities: u64, gaps: &[i64]) -> Vec<TableEvent> {
+    pub fn draw(&self, seed: u64, entities: u64, gaps: &[i64]) -> Vec<TableEvent> {
         let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), seed);
         let tables: Vec<usize> =
             (0..self.job.tables.len()).filter(|at| self.readers(*at).next() == Some(*at)).collect();
@@ -93,7 +93,7 @@ impl<'a> HistorySource<'a> {
     }
 
     /// Draws the insert of an entity that no history has.
-    pub(crate) fn stranger(&self, table: usize, time: i64) -> Option<TableEvent> {
+    pub fn stranger(&self, table: usize, time: i64) -> Option<TableEvent> {
         let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), 0);
         let event = self.event(&mut values, &[], table, 70 + 5 * table as u64, time)?;
         Some(TableEvent { id: vec![Value::Null], ..event })

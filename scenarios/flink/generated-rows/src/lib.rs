@@ -5,7 +5,8 @@
 //! are null, some rows are out of order or late, and tables with changes get updates and deletes.
 //!
 //! `analysis` finds the demands of the queries on `slots`; `values` draws values that meet them,
-//! within the `options` of `datagen` and `faker`; `patterns` draws texts for regular expressions.
+//! within the options of `datagen` and `faker`; `patterns` draws texts for regular expressions.
+//! [`history`] draws short histories of changes for the search for hazards.
 
 use std::collections::BTreeMap;
 
@@ -15,22 +16,21 @@ use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql::catalog::datagen::{FieldOptions, generator_rows};
+use stormglass_sql::{SCRIPT_EPOCH, Script};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
+use stormglass_sql_functions::datetime::DAY;
+use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_operators::step::Step;
 
-use self::analysis::{Analysis, TableUse};
-use self::options::FieldOptions;
-use self::values::{RowDraw, ValueSource};
-use crate::catalog::Table;
-use crate::datetime::DAY;
-use crate::description::{ChangelogMode, TableConnector, TableDescription};
-use crate::dice::Dice;
-use crate::environment::FixedEnvironment;
-use crate::relation::Step;
-use crate::script::Script;
-use crate::settings::SCRIPT_EPOCH;
+use crate::analysis::{Analysis, TableUse};
+use crate::values::{RowDraw, ValueSource};
 
 mod analysis;
-pub(crate) mod history;
-mod options;
+pub mod history;
+
 mod patterns;
 mod slots;
 mod values;
@@ -109,88 +109,89 @@ impl Timeline {
     }
 }
 
-impl Script {
-    /// Generates about `count` records for each table that is read, in the table's format. The
-    /// result depends only on the script and the arguments. Event times rise in step with the
-    /// position, so all tables are to be fed over the same duration.
-    ///
-    /// A table has fewer records if its options say so, or if its keys run out.
-    ///
-    /// # Errors
-    /// If an option of `datagen` or `faker` is invalid, or a format cannot write a table's rows.
-    pub fn generate(&self, seed: u64, count: usize) -> Result<Vec<GeneratedTable>, SettingsError> {
-        self.generate_where(seed, count, &|_| true)
-    }
+/// Generates about `count` records for each table that is read, in the table's format. The
+/// result depends only on the script and the arguments. Event times rise in step with the
+/// position, so all tables are to be fed over the same duration.
+///
+/// A table has fewer records if its options say so, or if its keys run out.
+///
+/// # Errors
+/// If an option of `datagen` or `faker` is invalid, or a format cannot write a table's rows.
+pub fn generate(
+    script: &Script,
+    seed: u64,
+    count: usize,
+) -> Result<Vec<GeneratedTable>, SettingsError> {
+    generate_where(script, seed, count, &|_| true)
+}
 
-    /// Generates the records of one table as [`Script::generate`] does. Records in JSON also have
-    /// the fields of the other tables with the same storage.
-    ///
-    /// # Errors
-    /// As [`Script::generate`].
-    pub fn generate_topic(
-        &self,
-        table: &TableDescription,
-        seed: u64,
-        count: usize,
-    ) -> Result<Vec<GeneratedRecord>, SettingsError> {
-        let mut all = self.generate_where(seed, count, &|other| other.storage == table.storage)?;
-        let own = all.iter().position(|other| other.table == table.name);
-        let mut records = own.map_or(Vec::new(), |at| all.remove(at).records);
-        for other in all {
-            let objects: Vec<Json> = other.records.iter().filter_map(parse).collect();
-            for (record, more) in records.iter_mut().zip(objects.iter().cycle()) {
-                if let Some(mut object) = parse(record)
-                    && add_fields(&mut object, more)
-                {
-                    record.value = Some(object.to_string().into_bytes());
-                }
+/// Generates the records of one table as [`generate`] does. Records in JSON also have
+/// the fields of the other tables with the same storage.
+///
+/// # Errors
+/// As [`generate`].
+pub fn generate_topic(
+    script: &Script,
+    table: &TableDescription,
+    seed: u64,
+    count: usize,
+) -> Result<Vec<GeneratedRecord>, SettingsError> {
+    let mut all = generate_where(script, seed, count, &|other| other.storage == table.storage)?;
+    let own = all.iter().position(|other| other.table == table.name);
+    let mut records = own.map_or(Vec::new(), |at| all.remove(at).records);
+    for other in all {
+        let objects: Vec<Json> = other.records.iter().filter_map(parse).collect();
+        for (record, more) in records.iter_mut().zip(objects.iter().cycle()) {
+            if let Some(mut object) = parse(record)
+                && add_fields(&mut object, more)
+            {
+                record.value = Some(object.to_string().into_bytes());
             }
         }
-        Ok(records)
     }
+    Ok(records)
+}
 
-    fn generate_where(
-        &self,
-        seed: u64,
-        count: usize,
-        is_wanted: &dyn Fn(&TableDescription) -> bool,
-    ) -> Result<Vec<GeneratedTable>, SettingsError> {
-        let tables = &self.job.tables;
-        let analysis = Analysis::of(&self.job);
-        let options = read_options(tables, &analysis)?;
-        let mut values = ValueSource::new(&analysis.slots, options, seed);
-        let timeline = Timeline::of(&analysis, tables);
-        let mut generated = Vec::new();
-        for (table, usage) in tables.iter().zip(&analysis.tables) {
-            if !usage.is_scanned || !is_wanted(&table.description) {
-                continue;
-            }
-            let at = usage.original;
-            values.random = Dice::new(seed, &[1, at as u64]);
-            let mut writer = TableWriter {
-                table,
-                usage: &analysis.tables[at],
-                values: &mut values,
-                timeline,
-                count: table.description.generator_rows()?.map_or(count, |rows| rows.min(count)),
-                entities: count.div_ceil(ROWS_PER_ENTITY),
-                is_static: usage.is_looked_up,
-                has_joined_key: table.description.key.iter().any(|column| {
-                    usage.slots[*column]
-                        .is_some_and(|slot| analysis.slots.demands(slot).is_identifier)
-                }),
-                records: Vec::new(),
-            };
-            let name = table.description.name.clone();
-            writer.write_all().map_err(|why| {
-                let message = format!("rows for `{name}` cannot be generated: {why}");
-                let help = "give the table a file with its records";
-                SettingsError::new(table.description.location.clone(), message, help)
-            })?;
-            generated.push(GeneratedTable { table: name, records: writer.records });
+fn generate_where(
+    script: &Script,
+    seed: u64,
+    count: usize,
+    is_wanted: &dyn Fn(&TableDescription) -> bool,
+) -> Result<Vec<GeneratedTable>, SettingsError> {
+    let tables = &script.job.tables;
+    let analysis = Analysis::of(&script.job);
+    let options = read_options(tables, &analysis)?;
+    let mut values = ValueSource::new(&analysis.slots, options, seed);
+    let timeline = Timeline::of(&analysis, tables);
+    let mut generated = Vec::new();
+    for (table, usage) in tables.iter().zip(&analysis.tables) {
+        if !usage.is_scanned || !is_wanted(&table.description) {
+            continue;
         }
-        Ok(generated)
+        let at = usage.original;
+        values.random = Dice::new(seed, &[1, at as u64]);
+        let mut writer = TableWriter {
+            table,
+            usage: &analysis.tables[at],
+            values: &mut values,
+            timeline,
+            count: generator_rows(&table.description)?.map_or(count, |rows| rows.min(count)),
+            entities: count.div_ceil(ROWS_PER_ENTITY),
+            is_static: usage.is_looked_up,
+            has_joined_key: table.description.key.iter().any(|column| {
+                usage.slots[*column].is_some_and(|slot| analysis.slots.demands(slot).is_identifier)
+            }),
+            records: Vec::new(),
+        };
+        let name = table.description.name.clone();
+        writer.write_all().map_err(|why| {
+            let message = format!("rows for `{name}` cannot be generated: {why}");
+            let help = "give the table a file with its records";
+            SettingsError::new(table.description.location.clone(), message, help)
+        })?;
+        generated.push(GeneratedTable { table: name, records: writer.records });
     }
+    Ok(generated)
 }
 
 /// Reads the options of each slot that belongs to a `datagen` or `faker` table.

@@ -1,9 +1,10 @@
-//! Texts that match a pattern.
+//! Texts that match a pattern, or a rule of `datagen` or `faker`.
 
-use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, Hir, HirKind};
-
-use crate::dice::Dice;
+use stormglass_sql::catalog::datagen::{FieldRule, TemplatePart};
+use stormglass_sql_functions::datetime;
+use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_functions::types::SqlType;
 
 /// Maximum length of a text in bytes, after which loops end.
 const MAX_LENGTH: usize = 4_096;
@@ -23,13 +24,6 @@ pub(super) fn from_like(like: &str, escape: Option<char>) -> String {
         }
     }
     regex
-}
-
-/// Parses a regular expression. Classes are ASCII.
-pub(super) fn parse(regex: &str) -> Option<Hir> {
-    let parse =
-        |is_unicode| ParserBuilder::new().unicode(is_unicode).utf8(false).build().parse(regex).ok();
-    parse(false).or_else(|| parse(true))
 }
 
 /// Draws a text that matches, except that anchors and word boundaries are not considered.
@@ -76,6 +70,36 @@ fn append(pattern: &Hir, random: &mut Dice, text: &mut String) {
         HirKind::Concat(all) => all.iter().for_each(|part| append(part, random, text)),
         HirKind::Alternation(all) => {
             append(&all[random.below(all.len() as u64) as usize], random, text);
+        }
+    }
+}
+
+/// Draws the text of a value for the row with this position and time.
+pub(super) fn draw_by_rule(
+    rule: &FieldRule,
+    position: usize,
+    time: i64,
+    random: &mut Dice,
+) -> String {
+    match rule {
+        FieldRule::Sequence(start, _) => start.saturating_add(position as i64).to_string(),
+        FieldRule::Range(min, max, digits) => {
+            let unit = libm::pow(10.0, f64::from(*digits));
+            let steps = ((max - min) * unit).round().min(1e15) as u64;
+            let number = (min + random.below(steps + 1) as f64 / unit).min(*max);
+            format!("{number:.0$}", usize::from(*digits))
+        }
+        FieldRule::TimeOffset(min, max) => {
+            let offset = min + random.below(max.abs_diff(*min) + 1) as i64;
+            datetime::to_text(time + offset, SqlType::Timestamp(3)).into()
+        }
+        FieldRule::Template(parts) => {
+            let draw_part = |part: &TemplatePart| match part {
+                TemplatePart::Pattern(pattern) => draw(pattern, random),
+                TemplatePart::Rule(rule) => draw_by_rule(rule, position, time, random),
+                TemplatePart::Word(name) => format!("{name}-{}", random.between(1, 6)),
+            };
+            parts.iter().map(draw_part).collect()
         }
     }
 }

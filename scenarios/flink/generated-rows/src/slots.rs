@@ -5,9 +5,8 @@
 //! succeeds. Slots that a join compares form a *class*, which has one set of values.
 
 use stormglass_api::value::Value;
-
-use crate::expression::Expression;
-use crate::types::SqlType;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
 
 /// The way from a value to one of its parts.
 #[derive(Clone, PartialEq, Debug)]

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use stormglass_api::value::Value;
+use stormglass_sql::catalog::datagen::{FieldOptions, FieldRule, parse_regex};
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::datetime::DAY;
+use stormglass_sql_functions::datetime::pattern::{DatePattern, PatternUse};
+use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_functions::types::{STRING, SqlType};
 
-use super::options::{FieldOptions, FieldRule};
-use super::patterns;
-use super::slots::{Access, Slots};
-use crate::cast;
-use crate::datetime::DAY;
-use crate::datetime::pattern::{DatePattern, PatternUse};
-use crate::dice::Dice;
-use crate::types::{STRING, SqlType};
+use crate::patterns;
+use crate::slots::{Access, Slots};
 
 /// Number of different values of a grouping key, and of a text without demands.
 const GROUPS: u64 = 6;
@@ -113,7 +113,7 @@ impl<'a> ValueSource<'a> {
         let mut random = Dice::new(seed, &[0, self.slots.class(slot) as u64]);
         let mut all: Vec<Value> = Vec::new();
         let mut candidates = demands.candidates.clone();
-        for pattern in demands.patterns.iter().filter_map(|regex| patterns::parse(regex)) {
+        for pattern in demands.patterns.iter().filter_map(|regex| parse_regex(regex)) {
             let text = |_| (patterns::draw(&pattern, &mut random).into(), STRING);
             candidates.extend((0..4).map(text));
         }
@@ -201,9 +201,11 @@ impl<'a> ValueSource<'a> {
             Some(FieldRule::Range(..)) if row.passes && self.can_pass(slot) => {
                 self.scalar(slot, row)
             }
-            Some(rule) => {
-                convert(&rule.draw(row.position, row.time, &mut self.random).into(), STRING, ty)
-            }
+            Some(rule) => convert(
+                &patterns::draw_by_rule(rule, row.position, row.time, &mut self.random).into(),
+                STRING,
+                ty,
+            ),
         }
     }
 

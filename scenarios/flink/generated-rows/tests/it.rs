@@ -3,8 +3,10 @@
 use stormglass_api::component::Record;
 use stormglass_api::harness::TopologyHarness;
 use stormglass_api::ids::Root;
+use stormglass_generated_rows::GeneratedTable;
+use stormglass_generated_rows::generate;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{GeneratedTable, Script, ScriptOptions};
+use stormglass_sql::{Script, ScriptOptions};
 
 const COUNT: usize = 240;
 
@@ -35,8 +37,8 @@ fn script(query: &str) -> Script {
 /// Returns the kinds of the published changes.
 fn run(query: &str, seed: u64) -> Vec<String> {
     let script = script(query);
-    let mut harness = TopologyHarness::new(&script.topology("test").unwrap().build().unwrap());
-    let tables = script.generate(seed, COUNT).unwrap();
+    let mut harness = TopologyHarness::new(&script.plan("test").unwrap().build().unwrap());
+    let tables = generate(&script, seed, COUNT).unwrap();
     for GeneratedTable { table, records } in &tables {
         for (position, generated) in records.iter().enumerate() {
             let mut record = Record::from_value(Instant::ZERO, generated.value.as_deref());
@@ -118,7 +120,7 @@ fn tables_with_changes_get_updates_and_deletes() {
 
 #[test]
 fn the_seed_decides() {
-    let generate = |seed| script("SELECT * FROM orders").generate(seed, 20).unwrap();
+    let generate = |seed| generate(&script("SELECT * FROM orders"), seed, 20).unwrap();
     assert_eq!(generate(1), generate(1));
     assert_ne!(generate(1), generate(2));
 }

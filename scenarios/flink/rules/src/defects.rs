@@ -5,14 +5,13 @@
 
 use std::ops::Range;
 
-use crate::catalog::ChangelogMode;
-use crate::constraints::SinkConstraints;
-use crate::job::{Insert, Job};
-use crate::physical::{traits_of, upsert_columns};
-use crate::relation::{JoinType, Operator, Relation, Step, as_equi_join};
-use crate::script::Script;
-use crate::settings::FlinkVersion;
-use crate::upsert_keys::{ColumnSet, UpsertKeys, projection};
+use stormglass_sql::job::{Insert, Job};
+use stormglass_sql::physical::{traits_of, upsert_columns};
+use stormglass_sql::relation::upsert_keys::{ColumnSet, UpsertKeys, projection};
+use stormglass_sql::relation::{Operator, Relation, as_equi_join};
+use stormglass_sql::{FlinkVersion, Script};
+use stormglass_sql_formats::table::description::ChangelogMode;
+use stormglass_sql_operators::step::Step;
 
 /// A defect of Flink that a job can meet.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -60,14 +59,14 @@ fn find_joins<'a>(
         UpsertKeys { tables: &job.tables, is_lenient: false }.can_omit_update_before(relation)
     };
     match (&part.operator, part.inputs.first().map(|input| &input.operator)) {
-        (Operator::Join { join_type: JoinType::InnerOrOuter(outer), on, location, .. }, _) => {
+        (Operator::Join { join_type, on, location, .. }, _) if join_type.has_right_columns() => {
             let has_condition = on
                 .iter()
                 .any(|condition| as_equi_join(condition, part.inputs[0].width()).is_none());
             if has_condition && (updates(0) || updates(1)) {
                 found.push((JOIN_CONDITION, location));
             }
-            if outer[0] && updates(1) || outer[1] && updates(0) {
+            if join_type.keeps_left() && updates(1) || join_type.keeps_right() && updates(0) {
                 found.push((OUTER_JOIN, location));
             }
         }
@@ -91,38 +90,35 @@ fn passes_tombstones(job: &Job, part: &Relation) -> bool {
     }
 }
 
-impl Script {
-    /// Returns the known defects of Flink whose shape the job has.
-    pub fn flink_defects(&self) -> Vec<FlinkDefect> {
-        let (job, mut defects) = (&self.job, Vec::new());
-        let keys = UpsertKeys { tables: &job.tables, is_lenient: true };
-        for insert in job.inserts.iter().filter(|insert| !insert.settings.is_batch) {
-            let Some(table) = insert.target.map(|at| &*job.tables[at].description) else {
-                continue;
-            };
-            let (query, key) = (&insert.relation, upsert_columns(table).map(ColumnSet::from_iter));
-            if !key.is_some_and(|key| keys.of(query).contains(&key))
-                || !keys.can_omit_update_before(query)
-            {
-                continue;
-            }
-            let mut found = Vec::new();
-            find_joins(job, insert, query, &mut found);
-            if job.version != FlinkVersion::V1_20
-                && passes_tombstones(job, query)
-                && SinkConstraints::of(table, &insert.settings)
-                    .is_some_and(|constraints| constraints.needs_whole_rows)
-            {
-                found.push((NOT_NULL, &table.location));
-            }
-            defects.extend(found.into_iter().map(|((issue, message), location)| FlinkDefect {
-                sink: insert.sink.clone(),
-                location: location.clone(),
-                release: "2.3.0",
-                issue,
-                message,
-            }));
+/// Returns the known defects of Flink whose shape the job has.
+pub fn flink_defects(script: &Script) -> Vec<FlinkDefect> {
+    let (job, mut defects) = (&script.job, Vec::new());
+    let keys = UpsertKeys { tables: &job.tables, is_lenient: true };
+    for insert in job.inserts.iter().filter(|insert| !insert.settings.is_batch) {
+        let Some(table) = insert.target.map(|at| &*job.tables[at].description) else {
+            continue;
+        };
+        let (query, key) = (&insert.relation, upsert_columns(table).map(ColumnSet::from_iter));
+        if !key.is_some_and(|key| keys.of(query).contains(&key))
+            || !keys.can_omit_update_before(query)
+        {
+            continue;
         }
-        defects
+        let mut found = Vec::new();
+        find_joins(job, insert, query, &mut found);
+        if job.version != FlinkVersion::V1_20
+            && passes_tombstones(job, query)
+            && insert.constraints(table).is_some_and(|constraints| constraints.needs_whole_rows)
+        {
+            found.push((NOT_NULL, &table.location));
+        }
+        defects.extend(found.into_iter().map(|((issue, message), location)| FlinkDefect {
+            sink: insert.sink.clone(),
+            location: location.clone(),
+            release: "2.3.0",
+            issue,
+            message,
+        }));
     }
+    defects
 }

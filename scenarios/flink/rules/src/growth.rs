@@ -1,15 +1,15 @@
 //! The limits of each operator's state, as they follow from the plan.
 
 use stormglass_sim::time::Span;
-
-use crate::aggregate::{Aggregate, AggregateCall};
-use crate::binder::MAX_DELAY_MS;
-use crate::catalog::Table;
-use crate::hazards::PlanHazard;
-use crate::relation::{Column, Operator, Relation, Role, Step, has_window};
-use crate::upsert_keys::{UpsertKeys, is_constant};
-
-const JOIN: &str = "join";
+use stormglass_sql::physical::facts::{Caveat, CaveatKind, PlannedJob, StatefulBolt};
+use stormglass_sql::relation::upsert_keys::{UpsertKeys, is_constant};
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::column::{Column, Role, has_window};
+use stormglass_sql_functions::datetime::MAX_DELAY_MS;
+use stormglass_sql_operators::sort::Order;
+use stormglass_sql_operators::step::Step;
 
 /// The way in which the state of an operator grows.
 #[derive(Clone, Debug)]
@@ -29,6 +29,168 @@ pub struct StateGrowth {
     pub has_one_key: bool,
 }
 
+impl StateGrowth {
+    /// Whether the size has a limit, whatever the number of keys.
+    pub fn is_bounded(&self) -> bool {
+        self.horizon.is_some() || self.has_one_key && self.entries_per_key.is_some()
+    }
+}
+
+/// Returns the growth of each operator that has state in Flink.
+pub fn state_growth(planned: &PlannedJob) -> Vec<StateGrowth> {
+    planned.stateful_bolts.iter().filter_map(|bolt| growth_of(bolt, planned)).collect()
+}
+
+fn growth_of(bolt: &StatefulBolt, planned: &PlannedJob) -> Option<StateGrowth> {
+    let mut growth = StateGrowth {
+        component: bolt.name.clone(),
+        operator: "sink materializer",
+        offset: bolt.offset,
+        horizon: None,
+        expires: false,
+        entries_per_key: Some(1),
+        has_one_key: false,
+    };
+    let mut is_regular_join = false;
+    if let Some(relation) = &bolt.relation {
+        let tables = &planned.job.tables;
+        let limits = Limits::of(bolt, relation, tables)?;
+        growth.operator = limits.operator;
+        growth.offset = own_offset(relation, tables).unwrap_or(bolt.offset);
+        growth.horizon =
+            limits.horizon.map(|horizon| with_watermark_delay(horizon, relation, tables));
+        growth.entries_per_key = limits.entries_per_key;
+        growth.has_one_key = limits.has_one_key(relation);
+        is_regular_join = matches!(relation.operator, Operator::Join { as_of: None, .. })
+            && bolt.interval.is_none();
+    }
+    let ttl = |caveat: &Caveat| match &caveat.kind {
+        CaveatKind::Expiry(state) if state.bolt == bolt.name => Some(state.ttl),
+        _ => None,
+    };
+    let ttls: Vec<Span> = planned.caveats.iter().filter_map(ttl).collect();
+    // A join needs a time to live for each side. Each row renews a list of values as a whole.
+    growth.expires = match is_regular_join {
+        true => ttls.len() > 1,
+        false => !ttls.is_empty() && growth.entries_per_key.is_some(),
+    };
+    if growth.expires {
+        growth.horizon = ttls.into_iter().max();
+    }
+    Some(growth)
+}
+
+/// Returns the position of a table or a join in the script.
+fn own_offset(relation: &Relation, tables: &[Table]) -> Option<usize> {
+    match &relation.operator {
+        Operator::Table(at) => Some(tables[*at].description.location.start),
+        Operator::Join { location, .. } if !location.is_empty() => Some(location.start),
+        _ => None,
+    }
+}
+
+fn with_watermark_delay(millis: i64, relation: &Relation, tables: &[Table]) -> Span {
+    let watermarks = relation.scanned_tables().into_iter().filter_map(|at| tables[at].watermark);
+    let delay = watermarks.map(|(_, delay)| delay).max().unwrap_or(0);
+    Span::millis(millis.saturating_add(delay).clamp(0, MAX_DELAY_MS) as u64)
+}
+
+/// The limits of an operator's state without a time to live.
+struct Limits<'a> {
+    operator: &'static str,
+    /// The columns of the key; `None` if other values also count as keys.
+    keys: Option<&'a [usize]>,
+    /// Milliseconds of event time after which an entry is removed.
+    horizon: Option<i64>,
+    entries_per_key: Option<u64>,
+}
+
+impl<'a> Limits<'a> {
+    fn new(operator: &'static str, horizon: Option<i64>, entries_per_key: Option<u64>) -> Self {
+        Limits { operator, keys: None, horizon, entries_per_key }
+    }
+
+    fn of(bolt: &StatefulBolt, relation: &'a Relation, tables: &[Table]) -> Option<Self> {
+        let retracts = bolt.retracts;
+        let appends = |calls: &[AggregateCall]| !retracts && calls.iter().any(is_list);
+        let keeps_values =
+            |calls: &[AggregateCall]| calls.iter().any(|call| keeps_values(call, retracts));
+        Some(match &relation.operator {
+            Operator::Table(_) => Limits::new("ChangelogNormalize", None, Some(1)),
+            Operator::Group { keys, calls, .. } => {
+                let (size, slices) = windows_in_key(relation, keys).unzip();
+                Limits {
+                    operator: if size.is_some() { "window aggregate" } else { "GROUP BY" },
+                    keys: (!keeps_values(calls)).then_some(keys),
+                    horizon: size,
+                    entries_per_key: (!appends(calls)).then_some(slices.unwrap_or(1)),
+                }
+            }
+            Operator::Rank { partition, to, .. } => {
+                let operator = if *to == 1 { "deduplication" } else { "top N" };
+                if retracts {
+                    return Some(Limits::new(operator, None, Some(1)));
+                }
+                let size = windows_in_key(relation, partition).map(|(size, _)| size);
+                Limits { keys: Some(partition), ..Limits::new(operator, size, Some(*to as u64)) }
+            }
+            Operator::Over { partition, order, frame, calls, .. } => {
+                let role = |by: &Order| relation.inputs[0].columns[by.column].role;
+                let is_timed =
+                    order.iter().all(|by| matches!(role(by), Role::Rowtime | Role::Proctime));
+                let limits = match frame.preceding {
+                    Some(rows) if frame.by_rows => Limits::new("OVER", None, Some(rows as u64 + 1)),
+                    Some(range) => Limits::new("OVER", Some(range), None),
+                    None => Limits::new("OVER", None, (is_timed && !appends(calls)).then_some(1)),
+                };
+                Limits { keys: (!keeps_values(calls)).then_some(partition), ..limits }
+            }
+            Operator::Join { as_of: Some(_), .. } => Limits::new("temporal join", None, Some(1)),
+            Operator::Join { .. } => match (bolt.interval, windows(relation)) {
+                (Some(0), Some((size, _))) => Limits::new("window join", Some(size), None),
+                (Some(interval), _) => Limits::new("interval join", Some(interval), None),
+                (None, _) => {
+                    let has_key =
+                        |side| !UpsertKeys { tables, is_lenient: true }.of(side).is_empty();
+                    Limits::new("join", None, relation.inputs.iter().all(has_key).then_some(2))
+                }
+            },
+            Operator::Sessions { gap, .. } => Limits::new("SESSION", Some(*gap), None),
+            Operator::Sort(_) => Limits::new("ORDER BY", Some(0), None),
+            Operator::Match(pattern) => Limits::new("MATCH_RECOGNIZE", pattern.within, None),
+            _ => return None,
+        })
+    }
+
+    /// Whether all columns of the key are constants, or bounds of windows that end.
+    fn has_one_key(&self, relation: &Relation) -> bool {
+        let is_fixed = |at: &usize| {
+            let input = &relation.inputs[0];
+            is_constant(input, *at)
+                || self.horizon.is_some() && input.columns[*at].role != Role::Plain
+        };
+        self.keys.is_some_and(|keys| keys.iter().all(is_fixed))
+    }
+}
+
+/// Whether each row adds an element to the accumulator of a call.
+fn is_list(call: &AggregateCall) -> bool {
+    !call.distinct && (call.function == Aggregate::ListAgg || call.function.collects())
+}
+
+/// Whether each different value, or each row that can be retracted, counts as a key.
+fn keeps_values(call: &AggregateCall, retracts: bool) -> bool {
+    use Aggregate::{Average, Count, Sum, Variance};
+    call.distinct || retracts && !matches!(call.function, Count | Sum | Average | Variance { .. })
+}
+
+/// As [`windows`], if these columns of the operator's input include the bounds of a window.
+fn windows_in_key(relation: &Relation, keys: &[usize]) -> Option<(i64, u64)> {
+    let columns: Vec<Column> =
+        keys.iter().map(|at| relation.inputs[0].columns[*at].clone()).collect();
+    windows(relation).filter(|_| has_window(&columns))
+}
+
 /// Returns the size in milliseconds and the number of slices of the nearest windows in a tree.
 fn windows(relation: &Relation) -> Option<(i64, u64)> {
     match &relation.operator {
@@ -38,138 +200,5 @@ fn windows(relation: &Relation) -> Option<(i64, u64)> {
         )),
         Operator::Sessions { gap, .. } => Some((*gap, 1)),
         _ => relation.inputs.iter().find_map(windows),
-    }
-}
-
-impl StateGrowth {
-    /// Returns the growth of an operator that keeps one entry per key for ever.
-    pub(crate) fn per_key(component: &str, operator: &'static str, offset: usize) -> StateGrowth {
-        StateGrowth {
-            component: component.into(),
-            operator,
-            offset,
-            horizon: None,
-            expires: false,
-            entries_per_key: Some(1),
-            has_one_key: false,
-        }
-    }
-
-    /// Whether the size has a limit, whatever the number of keys.
-    pub fn is_bounded(&self) -> bool {
-        self.horizon.is_some() || self.has_one_key && self.entries_per_key.is_some()
-    }
-
-    /// Limits the state by its time to live. A join needs one for each side.
-    pub(crate) fn apply_ttl(&mut self, hazards: &[PlanHazard]) {
-        let states = hazards.iter().filter_map(|hazard| hazard.state.as_ref());
-        let ttls: Vec<Span> =
-            states.filter(|state| state.bolt == self.component).map(|state| state.ttl).collect();
-        // Each row renews a list of values as a whole.
-        if ttls.len() > usize::from(self.operator == JOIN)
-            && (self.operator == JOIN || self.entries_per_key.is_some())
-        {
-            (self.horizon, self.expires) = (ttls.into_iter().max(), true);
-        }
-    }
-
-    /// Fills in the limits of an operator; `None` if it has no state in Flink. `interval` is that
-    /// of an interval join in milliseconds, and `retracts` tells whether an input has updates.
-    pub(crate) fn of(
-        mut self,
-        relation: &Relation,
-        tables: &[Table],
-        interval: Option<i64>,
-        retracts: bool,
-    ) -> Option<StateGrowth> {
-        let inputs = &relation.inputs;
-        let window_of = |keys: &[usize]| {
-            let columns: Vec<Column> =
-                keys.iter().map(|at| inputs[0].columns[*at].clone()).collect();
-            windows(relation).filter(|_| has_window(&columns))
-        };
-        let appends = |call: &AggregateCall| {
-            !call.distinct
-                && !retracts
-                && (call.function == Aggregate::ListAgg || call.function.collects())
-        };
-        // Each different value, or each row that can be retracted, counts as a key.
-        let keeps_values = |call: &AggregateCall| {
-            use Aggregate::{Average, Count, Sum, Variance};
-            call.distinct
-                || retracts && !matches!(call.function, Count | Sum | Average | Variance { .. })
-        };
-        let (operator, keys, horizon, entries) = match &relation.operator {
-            Operator::Table(at) => {
-                self.offset = tables[*at].description.location.start;
-                ("ChangelogNormalize", None, None, Some(1))
-            }
-            Operator::Group { keys, calls, .. } => {
-                let (size, slices) = window_of(keys).unzip();
-                let entries = (!calls.iter().any(appends)).then_some(slices.unwrap_or(1));
-                (
-                    size.map_or("GROUP BY", |_| "window aggregate"),
-                    Some(keys).filter(|_| !calls.iter().any(keeps_values)),
-                    size,
-                    entries,
-                )
-            }
-            Operator::Rank { partition, to, .. } => {
-                let size = window_of(partition).filter(|_| !retracts).map(|(size, _)| size);
-                (
-                    if *to == 1 { "deduplication" } else { "top N" },
-                    Some(partition).filter(|_| !retracts),
-                    size,
-                    Some(if retracts { 1 } else { *to as u64 }),
-                )
-            }
-            Operator::Over { partition, order, frame, calls, .. } => {
-                let is_timed = order.iter().all(|by| {
-                    matches!(inputs[0].columns[by.column].role, Role::Rowtime | Role::Proctime)
-                });
-                let (range, entries) = match frame.preceding {
-                    Some(rows) if frame.by_rows => (None, Some(rows as u64 + 1)),
-                    Some(range) => (Some(range), None),
-                    None => (None, (is_timed && !calls.iter().any(appends)).then_some(1)),
-                };
-                (
-                    "OVER",
-                    Some(partition).filter(|_| !calls.iter().any(keeps_values)),
-                    range,
-                    entries,
-                )
-            }
-            Operator::Join { as_of, location, .. } => {
-                self.offset = if location.is_empty() { self.offset } else { location.start };
-                let has_key = |side| !UpsertKeys { tables, is_lenient: true }.of(side).is_empty();
-                match interval {
-                    _ if as_of.is_some() => ("temporal join", None, None, Some(1)),
-                    Some(0) if let Some((size, _)) = windows(relation) => {
-                        ("window join", None, Some(size), None)
-                    }
-                    Some(_) => ("interval join", None, interval, None),
-                    None => (JOIN, None, None, inputs.iter().all(has_key).then_some(2)),
-                }
-            }
-            Operator::Sessions { gap, .. } => ("SESSION", None, Some(*gap), None),
-            Operator::Sort(_) => ("ORDER BY", None, Some(0), None),
-            Operator::Match(pattern) => ("MATCH_RECOGNIZE", None, pattern.within, None),
-            _ => return None,
-        };
-        let delays = relation.scanned_tables().into_iter().filter_map(|at| tables[at].watermark);
-        let delay = delays.map(|(_, delay)| delay).max().unwrap_or(0);
-        let is_fixed = |at: &usize| {
-            is_constant(&inputs[0], *at)
-                || horizon.is_some() && inputs[0].columns[*at].role != Role::Plain
-        };
-        Some(StateGrowth {
-            operator,
-            horizon: horizon.map(|horizon| {
-                Span::millis(horizon.saturating_add(delay).clamp(0, MAX_DELAY_MS) as u64)
-            }),
-            entries_per_key: entries,
-            has_one_key: keys.is_some_and(|keys| keys.iter().all(is_fixed)),
-            ..self
-        })
     }
 }

@@ -2,17 +2,13 @@
 
 use std::ops::Range;
 
-use stormglass_api::time::LateTuple;
-use stormglass_sim::time::Span;
+use stormglass_api::time::{LateKind, LateTuple};
 use stormglass_sim::units::Names;
-
-use crate::catalog::{ChangelogMode, Table};
-use crate::description::{ColumnOrigin, TableDescription};
-use crate::expression::Expression;
-use crate::operators::expiry::expiry_note;
-use crate::relation::{JoinType, Operator, Relation, Step};
-use crate::settings::ScriptSettings;
-use crate::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
+use stormglass_sql::physical::facts::{
+    Caveat, CaveatKind, ExpiringState, PlannedJob, PlannedSink, StateContent,
+};
+use stormglass_sql::{Explanation, Script, duration_text};
+use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 
 /// The cause of a hazard.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
@@ -49,18 +45,6 @@ pub enum HazardKind {
     BriefDelete,
 }
 
-/// State with a time to live.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct ExpiringState {
-    /// Empty until the bolt is planned.
-    pub(crate) bolt: String,
-    /// The input whose rows the state has.
-    pub(crate) side: usize,
-    pub(crate) ttl: Span,
-}
-
-const LOOKED_UP: &str = "the row that is looked up";
-
 /// A way in which a sink can differ from what its query means. Whether it does depends on the run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PlanHazard {
@@ -71,16 +55,160 @@ pub struct PlanHazard {
     pub location: Range<usize>,
     pub message: String,
     pub remedy: String,
-    pub(crate) state: Option<ExpiringState>,
+    /// Set for the kind `Ttl`.
+    pub state: Option<ExpiringState>,
+    /// Whether the cause is a change of a table that is looked up.
+    pub is_lookup: bool,
+}
+
+/// Plans a script again, and returns the hazards of all its sinks.
+pub fn script_hazards(script: &Script) -> Vec<PlanHazard> {
+    script.plan("job").map_or(Vec::new(), |planned| hazards_of(&planned.caveats))
+}
+
+/// Returns the hazards that can explain wrong rows of one sink in a run.
+pub fn sink_hazards(planned: &PlannedJob, sink: &PlannedSink) -> Vec<PlanHazard> {
+    let mut hazards = hazards_of(&planned.caveats);
+    hazards.retain(|hazard| hazard.sink == sink.name);
+    // Many plans allow this and few runs show it, so it is not among the hazards of the script.
+    if let Some(insert) = planned.inserts_into(sink).pop().filter(|_| sink.replay_can_differ) {
+        let target = insert.target.map(|at| &*planned.job.tables[at].description);
+        hazards.push(PlanHazard {
+            kind: HazardKind::Recovery,
+            sink: sink.name.clone(),
+            location: insert.location.clone(),
+            message: OTHER_REPLAY.into(),
+            remedy: replay_remedy(target).into(),
+            state: None,
+            is_lookup: false,
+        });
+    }
+    hazards
+}
+
+/// Returns the texts of `EXPLAIN`, `DESCRIBE` and `SHOW`, each with the number of its statement.
+/// A plan is followed by its hazards.
+pub fn explanations(script: &Script) -> Vec<(usize, String)> {
+    let line = |hazard: PlanHazard| format!("Hazard {}: {}\n", hazard.kind.name(), hazard.message);
+    let with_hazards = |Explanation { statement, text, caveats }: &Explanation| {
+        (*statement, text.clone() + &String::from_iter(hazards_of(caveats).into_iter().map(line)))
+    };
+    script.explanations().iter().map(with_hazards).collect()
+}
+
+/// Returns the hazards of some caveats. Only those of state that expires can repeat.
+fn hazards_of(caveats: &[Caveat]) -> Vec<PlanHazard> {
+    let mut hazards = Vec::new();
+    for hazard in caveats.iter().map(PlanHazard::of_caveat) {
+        if hazard.state.is_some() || !hazards.contains(&hazard) {
+            hazards.push(hazard);
+        }
+    }
+    hazards
+}
+
+const OTHER_REPLAY: &str = "a failed attempt wrote to the sink, and the replay, which saw its \
+    inputs in another order or at another time, did not write the same keys";
+
+/// Returns the remedy for rows that a failed attempt leaves in a sink.
+fn replay_remedy(sink: Option<&TableDescription>) -> &'static str {
+    match sink.map(|table| table.connector) {
+        Some(TableConnector::UpsertKafka) => {
+            "write with 'sink.delivery-guarantee' = 'exactly-once'"
+        }
+        _ => "take the key from the input rows alone, or write to a sink with transactions",
+    }
+}
+
+/// Returns message and remedy for state with a time to live.
+fn describe_expiry(state: &ExpiringState) -> (String, String) {
+    let effect = match state.content {
+        StateContent::Groups => "a group or one of its values is forgotten, and starts again",
+        StateContent::Frames => "OVER forgets the earlier rows of a partition",
+        StateContent::Ranking => "a ranking forgets rows, which then stay in the result",
+        StateContent::FirstRows => "a key is forgotten, and its duplicates pass",
+        StateContent::LatestRows => {
+            "the latest row of a key is forgotten: an update counts twice, and a delete is lost"
+        }
+        StateContent::JoinSide(0) => "a join forgets the rows of its left side",
+        StateContent::JoinSide(_) => "a join forgets the rows of its right side",
+        StateContent::Versions => {
+            "a temporal join forgets the versions of a key, and the rows that wait"
+        }
+        StateContent::Materializer => {
+            "the materializer forgets the rows of a key, and their deletes are lost"
+        }
+    };
+    let source = if state.is_hint { "the hint STATE_TTL" } else { "'table.exec.state.ttl'" };
+    (
+        format!("after a time to live of {}, {effect}", duration_text(state.ttl.as_millis())),
+        format!("raise {source} above the longest time for which rows matter"),
+    )
+}
+
+/// Returns kind, message and remedy of the hazard that follows from a caveat.
+fn describe(caveat: &CaveatKind) -> (HazardKind, String, String) {
+    match caveat {
+        CaveatKind::Expiry(state) => {
+            let (message, remedy) = describe_expiry(state);
+            (HazardKind::Ttl, message, remedy)
+        }
+        CaveatKind::UnstableRetraction(value) => {
+            (HazardKind::NonDeterministic, value.in_retraction(), value.remedy().into())
+        }
+        CaveatKind::NoUpsertKey(table, key) => {
+            let message = format!(
+                "the key {key} of `{}` is no upsert key of the query: a retraction deletes the key \
+                 even if another row still has it",
+                table.declared_name
+            );
+            let remedy = "use ON CONFLICT DO DEDUPLICATE, and leave \
+                          'table.exec.sink.upsert-materialize' at AUTO";
+            (HazardKind::Disorder, message, remedy.into())
+        }
+        CaveatKind::SharedSink(table) => {
+            let message = format!(
+                "several INSERTs write to `{}`: each replaces and deletes the rows of the others",
+                table.declared_name
+            );
+            let remedy = "combine the queries with a join or UNION ALL in one INSERT";
+            (HazardKind::Disorder, message, remedy.into())
+        }
+        CaveatKind::UnstableReplay(table, value) => {
+            let message = format!(
+                "{} can differ in a replay: `{}` keeps the lost attempt's keys",
+                value.subject, table.declared_name
+            );
+            (HazardKind::Recovery, message, replay_remedy(Some(table)).into())
+        }
+        CaveatKind::ReplayedMiniBatch(table) => {
+            let message = format!(
+                "a replay can have a change and its undoing in one mini-batch: `{}` then keeps \
+                 the row of the lost attempt",
+                table.declared_name
+            );
+            let remedy = format!("{}, or turn mini-batch off", replay_remedy(Some(table)));
+            (HazardKind::Recovery, message, remedy)
+        }
+    }
 }
 
 impl PlanHazard {
-    pub(crate) fn is_lookup(&self) -> bool {
-        self.message.starts_with(LOOKED_UP)
+    fn of_caveat(caveat: &Caveat) -> PlanHazard {
+        let (kind, message, remedy) = describe(&caveat.kind);
+        let (state, is_lookup) = match &caveat.kind {
+            CaveatKind::Expiry(state) => (Some(state.clone()), false),
+            CaveatKind::UnstableRetraction(value) | CaveatKind::UnstableReplay(_, value) => {
+                (None, value.is_lookup)
+            }
+            _ => (None, false),
+        };
+        let (sink, location) = (caveat.sink.clone(), caveat.location.clone());
+        PlanHazard { kind, sink, location, message, remedy, state, is_lookup }
     }
 
     /// Returns a hazard whose cause lies in the records of a table, and not in the plan.
-    pub(crate) fn of_table(kind: HazardKind, sink: &str, table: &TableDescription) -> PlanHazard {
+    pub fn of_table(kind: HazardKind, sink: &str, table: &TableDescription) -> PlanHazard {
         use HazardKind::*;
         let normalize =
             "declare a PRIMARY KEY, and SET 'table.exec.source.cdc-events-duplicate' = 'true'";
@@ -129,158 +257,26 @@ impl PlanHazard {
         };
         let message = format!("in `{}`, {fault}", table.declared_name);
         let (sink, location) = (sink.to_string(), table.location.clone());
-        PlanHazard { kind, sink, location, message, remedy: remedy.into(), state: None }
+        PlanHazard {
+            kind,
+            sink,
+            location,
+            message,
+            remedy: remedy.into(),
+            state: None,
+            is_lookup: false,
+        }
     }
 
     /// Whether a run allows this cause: its operators must have reported expired state, and a table
     /// that is looked up must have changed.
-    pub(crate) fn can_have_occurred(&self, reports: &[&LateTuple], changes_lookups: bool) -> bool {
-        (changes_lookups || !self.is_lookup())
-            && self.state.as_ref().is_none_or(|ExpiringState { bolt, side, .. }| {
-                reports
-                    .iter()
-                    .any(|report| report.bolt == **bolt && report.values == expiry_note(*side))
+    pub fn can_have_occurred(&self, reports: &[&LateTuple], changes_lookups: bool) -> bool {
+        (changes_lookups || !self.is_lookup)
+            && self.state.as_ref().is_none_or(|ExpiringState { bolt, content, .. }| {
+                let side = if let StateContent::JoinSide(side) = content { *side } else { 0 };
+                reports.iter().any(|report| {
+                    report.bolt == **bolt && report.kind == LateKind::ExpiredState(side as u8)
+                })
             })
-    }
-}
-
-/// A value that can differ when its row is computed again.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct UnstableValue {
-    /// A noun phrase for the value.
-    pub(crate) subject: String,
-    /// Byte range in the script, if it is more precise than the statement.
-    pub(crate) location: Option<Range<usize>>,
-    pub(crate) is_lookup: bool,
-}
-
-/// Finds unstable values, as Flink's `StreamNonDeterministicUpdatePlanVisitor` does.
-pub(crate) struct DeterminismCheck<'a> {
-    pub(crate) tables: &'a [Table],
-    pub(crate) settings: &'a ScriptSettings,
-    /// Whether the rows of a relation are computed twice: for their retraction, or by a replay.
-    pub(crate) is_repeated: &'a dyn Fn(&Relation) -> bool,
-    /// Whether the repetition is a replay. Metadata is then the same, and state is rebuilt.
-    pub(crate) is_replay: bool,
-    pub(crate) found: Vec<UnstableValue>,
-}
-
-impl DeterminismCheck<'_> {
-    fn report(&mut self, subject: String, location: Option<&Range<usize>>, is_lookup: bool) {
-        let value = UnstableValue { subject, location: location.cloned(), is_lookup };
-        if !self.found.contains(&value) {
-            self.found.push(value);
-        }
-    }
-
-    /// Checks the columns of a relation that its consumer compares, and all operators below it.
-    pub(crate) fn visit(&mut self, relation: &Relation, compared: &ColumnSet) {
-        let inputs = &relation.inputs;
-        let all = |input: &Relation| (0..input.width()).collect::<ColumnSet>();
-        let below = |width: usize| compared.range(..width).copied().collect::<ColumnSet>();
-        if let Some(row) = projection(relation) {
-            for at in compared.iter().filter(|at| !row[**at].is_deterministic()) {
-                if (self.is_repeated)(&inputs[0]) {
-                    let subject = match relation.columns[*at].name.as_str() {
-                        "" => "an expression that reads the clock or random numbers".to_string(),
-                        name => format!("`{name}`, which reads the clock or random numbers,"),
-                    };
-                    self.report(subject, None, false);
-                }
-            }
-            let read = compared.iter().flat_map(|at| columns_read(&row[*at])).collect();
-            return self.visit(&inputs[0], &read);
-        }
-        match &relation.operator {
-            Operator::Table(at) => self.visit_table(&self.tables[*at], compared),
-            Operator::Step(Step::Filter(condition)) => {
-                self.check(condition, &inputs[0]);
-                self.visit(&inputs[0], &(compared | &columns_read(condition)));
-            }
-            Operator::Step(Step::Windows(time, _)) => {
-                self.visit(&inputs[0], &(&below(inputs[0].width()) | &[*time].into()))
-            }
-            // Versions are never retracted, and a retraction on the left is joined at its own time.
-            Operator::Join { on, as_of: Some(as_of), .. } => {
-                let width = inputs[0].width();
-                let read = on.iter().flat_map(columns_read).filter(|at| *at < width);
-                self.visit(&inputs[0], &read.chain(below(width)).chain([as_of.times[0]]).collect());
-            }
-            Operator::Union => inputs.iter().for_each(|input| self.visit(input, compared)),
-            Operator::Group { keys, .. } if self.is_replay => {
-                self.visit(&inputs[0], &keys.iter().copied().collect());
-            }
-            Operator::Group { keys, calls, .. } => {
-                let mut read: ColumnSet = keys.iter().copied().collect();
-                for expr in calls.iter().flat_map(|call| call.args.iter().chain(&call.filter)) {
-                    self.check(expr, &inputs[0]);
-                    read.extend(columns_read(expr));
-                }
-                self.visit(&inputs[0], &read);
-            }
-            Operator::Join { join_type, on, .. } => {
-                on.iter().for_each(|condition| self.check(condition, relation));
-                let keys = UpsertKeys { tables: self.tables, is_lenient: false };
-                let (keys, width) = (keys.of_join_sides(inputs, on), inputs[0].width());
-                let mut read: ColumnSet = on.iter().flat_map(columns_read).collect();
-                read.extend(match join_type {
-                    JoinType::InnerOrOuter(_) => compared.clone(),
-                    _ => below(width),
-                });
-                let right = read.split_off(&width).iter().map(|at| at - width).collect();
-                for ((input, key), mut read) in inputs.iter().zip(keys).zip([read, right]) {
-                    // The state finds a retracted row by its upsert key, or else by all columns.
-                    if !self.is_replay {
-                        read.extend(key.map_or_else(|| all(input), ColumnSet::from_iter));
-                    }
-                    self.visit(input, &read);
-                }
-            }
-            Operator::LookupJoin { is_outer, on, location, .. } => {
-                let width = inputs[0].width();
-                let matters = compared.last() >= Some(&width) || !is_outer && !self.is_replay;
-                if matters && (self.is_repeated)(&inputs[0]) {
-                    self.report(LOOKED_UP.to_string(), Some(location), true);
-                }
-                let read = on.iter().flat_map(columns_read).filter(|at| matters && *at < width);
-                self.visit(&inputs[0], &read.chain(below(width)).collect());
-            }
-            Operator::Step(_) => self.visit(&inputs[0], &below(inputs[0].width())),
-            _ if self.is_replay => {
-                inputs.iter().for_each(|input| self.visit(input, &below(input.width())))
-            }
-            _ => inputs.iter().for_each(|input| self.visit(input, &all(input))),
-        }
-    }
-
-    fn check(&mut self, expr: &Expression, over: &Relation) {
-        if !expr.is_deterministic() && (self.is_repeated)(over) {
-            let subject = "a condition or argument that reads the clock or random numbers";
-            self.report(subject.to_string(), None, false);
-        }
-    }
-
-    fn visit_table(&mut self, table: &Table, compared: &ColumnSet) {
-        // The normalization of upserts retracts the row that it has stored.
-        let has_old_rows = table.mode == ChangelogMode::All && !table.is_normalized(self.settings);
-        if !has_old_rows && !self.is_replay {
-            return;
-        }
-        let description = &table.description;
-        let is_metadata = |at: &usize| {
-            let origin = description.columns.get(*at).map(|column| &column.origin);
-            matches!(origin, Some(ColumnOrigin::Metadata { .. }))
-        };
-        for at in compared.iter().filter(|at| table.used[**at]) {
-            let computed = table.computed[*at].as_ref();
-            let has_metadata = computed.map_or([*at].into(), columns_read).iter().any(is_metadata);
-            let source = match computed {
-                Some(expr) if !expr.is_deterministic() => "reads the clock or random numbers",
-                _ if has_metadata && !self.is_replay => "is metadata of each change event",
-                _ => continue,
-            };
-            let subject = format!("`{}`, which {source},", table.columns[*at].name);
-            self.report(subject, Some(&description.location), false);
-        }
     }
 }

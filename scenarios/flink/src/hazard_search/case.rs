@@ -4,16 +4,16 @@ use stormglass_api::component::{ComponentError, Outcome, Record};
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_flink_rules::HazardKind;
+use stormglass_generated_rows::history::{HistorySource, TableEvent};
+use stormglass_sql::relation::determinism::unstable_columns;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
+use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_reference::batch::{Row, TableContents, set_arrival};
 
 use super::trial::CheckTrial;
-use crate::catalog::{ChangelogMode, Table};
-use crate::description::ColumnOrigin;
-use crate::environment::FixedEnvironment;
-use crate::generate::history::{HistorySource, TableEvent};
-use crate::hazards::HazardKind;
-use crate::oracle::stability::unstable_columns;
-use crate::oracle::{Row, TableContents, set_arrival};
-use crate::steps::{InputStep, StepRecord};
+use crate::step_run::{InputStep, StepRecord};
 
 #[derive(Clone, Debug)]
 pub(super) struct Case {

@@ -3,15 +3,15 @@
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_flink_rules::{HazardKind, PlanHazard};
+use stormglass_sql_functions::datetime::DAY;
+use stormglass_sql_reference::meaning::Meaning;
 
 use super::case::{Case, stamped};
 use super::remedies::TriedRemedy;
 use super::subject::{Comparison, SHARED_KEY, Subject};
 use super::trial::CheckTrial;
-use crate::datetime::DAY;
-use crate::hazards::{HazardKind, PlanHazard};
-use crate::oracle::meaning::Meaning;
-use crate::steps::{InputStep, StepRecord};
+use crate::step_run::{InputStep, StepRecord};
 
 /// The smallest case that was found for one kind of wrong rows in one sink.
 #[derive(Clone, Debug)]
@@ -94,7 +94,7 @@ impl Subject<'_> {
         };
         let mut causes: Vec<PlanHazard> =
             self.oracle.hazards.iter().filter(fits).cloned().collect();
-        causes.sort_by_key(|cause| (!cause.is_lookup(), cause.kind));
+        causes.sort_by_key(|cause| (!cause.is_lookup, cause.kind));
         causes
     }
 

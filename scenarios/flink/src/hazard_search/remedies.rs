@@ -1,13 +1,14 @@
 //! Changes to the text of a script that may cure a hazard. Each is tried on the case that shows it.
 
 use regex_lite::{Captures, Regex};
+use stormglass_flink_rules::HazardKind;
+use stormglass_sql::{Script, ScriptOptions};
+use stormglass_sql_formats::table::description::{
+    ChangelogMode, ColumnOrigin, TableConnector, TableDescription,
+};
 
 use super::case::Case;
 use super::subject::Subject;
-use crate::catalog::ChangelogMode;
-use crate::description::{ColumnOrigin, TableConnector, TableDescription};
-use crate::hazards::HazardKind;
-use crate::script::{Script, ScriptOptions};
 
 /// A changed script.
 #[derive(Clone, Debug)]

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_flink_rules::HazardKind;
+use stormglass_generated_rows::history::TableEvent;
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
+use stormglass_sql_functions::datetime::DAY;
+use stormglass_sql_functions::dice::Dice;
+
 use super::case::Case;
 use super::subject::{Comparison, Subject};
 use super::trial::CheckTrial;
-use crate::catalog::ChangelogMode;
-use crate::datetime::DAY;
-use crate::description::TableConnector;
-use crate::dice::Dice;
-use crate::generate::history::TableEvent;
-use crate::hazards::HazardKind;
-use crate::relation::{Operator, Relation};
 
 /// Maximum number of events in a case, after its first rows.
 const MAX_EVENTS: u64 = 16;
@@ -29,7 +29,7 @@ fn versioned_tables(relation: &Relation) -> BTreeSet<usize> {
 
 impl Subject<'_> {
     fn has_lookup_hazard(&self, kind: HazardKind) -> bool {
-        self.oracle.hazards.iter().any(|hazard| hazard.kind == kind && hazard.is_lookup())
+        self.oracle.hazards.iter().any(|hazard| hazard.kind == kind && hazard.is_lookup)
     }
 
     /// Returns the trials that apply, each with whether it is made without being asked for.

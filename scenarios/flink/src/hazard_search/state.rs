@@ -1,13 +1,13 @@
 //! Measures the state of each operator on generated rows.
 
+use stormglass_flink_rules::{StateGrowth, state_growth};
+use stormglass_generated_rows::history::HistorySource;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql::Script;
 
 use super::case::Case;
 use super::trial::CheckTrial;
-use crate::generate::history::HistorySource;
-use crate::growth::StateGrowth;
-use crate::script::Script;
-use crate::steps::StepRun;
+use crate::step_run::StepRun;
 
 /// Maximum number of records on which state is measured.
 pub const STATE_SAMPLE: usize = 120;
@@ -35,39 +35,38 @@ impl OperatorSize {
     }
 }
 
-impl Script {
-    /// Runs the job on generated rows, and returns the size of each operator with state. If the job
-    /// fails, the sizes are those before its failure. A batch job keeps no state.
-    ///
-    /// # Errors
-    /// If the script has nothing to run, or rows cannot be generated.
-    pub fn state_sizes(&self) -> Result<Vec<OperatorSize>, SettingsError> {
-        if self.job.inserts.iter().all(|insert| insert.settings.is_batch) {
-            return Ok(Vec::new());
-        }
-        let (planned, source) = (self.job.topology("state")?, HistorySource::new(&self.job)?);
-        let gaps = [(source.period() / 20).max(1); STATE_SAMPLE];
-        let events = source.draw(0, 30, &gaps).into_iter().map(|event| (event, false)).collect();
-        let case = Case { trial: CheckTrial::Changes, seed: 0, events, is_paced: false };
-        let (steps, _) = case.render(&self.job.tables, &source).unwrap_or_default();
-        let mut job = StepRun::new(self, &planned.build()?);
-        let mut samples = vec![vec![(0, 0)]; planned.states.len()];
-        for step in steps.iter().filter(|step| step.ended.is_empty()).take(1 + STATE_SAMPLE) {
-            if job.step(step).is_err() {
-                break;
-            }
-            for (state, samples) in planned.states.iter().zip(&mut samples) {
-                samples.push(job.harness.state_size(&state.component));
-            }
-        }
-        let size = |(growth, samples): (StateGrowth, Vec<(u64, u64)>)| {
-            let grown = samples.windows(2).filter(|two| two[1].0 > two[0].0 && two[1].1 > two[0].1);
-            let (keys, bytes) = grown.fold((0, 0), |(keys, bytes), two| {
-                (keys + two[1].0 - two[0].0, bytes + two[1].1 - two[0].1)
-            });
-            let peak = samples.iter().map(|(_, bytes)| *bytes).max().unwrap_or(0);
-            OperatorSize { growth, peak, entry: bytes.checked_div(keys) }
-        };
-        Ok(planned.states.into_iter().zip(samples).map(size).collect())
+/// Runs the job on generated rows, and returns the size of each operator with state. If the job
+/// fails, the sizes are those before its failure. A batch job keeps no state.
+///
+/// # Errors
+/// If the script has nothing to run, or rows cannot be generated.
+pub fn state_sizes(script: &Script) -> Result<Vec<OperatorSize>, SettingsError> {
+    if script.job.inserts.iter().all(|insert| insert.settings.is_batch) {
+        return Ok(Vec::new());
     }
+    let (planned, source) = (script.job.plan("state")?, HistorySource::new(&script.job)?);
+    let gaps = [(source.period() / 20).max(1); STATE_SAMPLE];
+    let events = source.draw(0, 30, &gaps).into_iter().map(|event| (event, false)).collect();
+    let case = Case { trial: CheckTrial::Changes, seed: 0, events, is_paced: false };
+    let (steps, _) = case.render(&script.job.tables, &source).unwrap_or_default();
+    let mut job = StepRun::new(script, &planned.build()?);
+    let states = state_growth(&planned);
+    let mut samples = vec![vec![(0, 0)]; states.len()];
+    for step in steps.iter().filter(|step| step.ended.is_empty()).take(1 + STATE_SAMPLE) {
+        if job.step(step).is_err() {
+            break;
+        }
+        for (state, samples) in states.iter().zip(&mut samples) {
+            samples.push(job.harness.state_size(&state.component));
+        }
+    }
+    let size = |(growth, samples): (StateGrowth, Vec<(u64, u64)>)| {
+        let grown = samples.windows(2).filter(|two| two[1].0 > two[0].0 && two[1].1 > two[0].1);
+        let (keys, bytes) = grown.fold((0, 0), |(keys, bytes), two| {
+            (keys + two[1].0 - two[0].0, bytes + two[1].1 - two[0].1)
+        });
+        let peak = samples.iter().map(|(_, bytes)| *bytes).max().unwrap_or(0);
+        OperatorSize { growth, peak, entry: bytes.checked_div(keys) }
+    };
+    Ok(states.into_iter().zip(samples).map(size).collect())
 }

@@ -5,24 +5,28 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::time::{LateKind, LateTuple};
+use stormglass_api::time::LateTuple;
 use stormglass_api::topology::Topology;
+use stormglass_flink_rules::{HazardKind, state_growth};
+use stormglass_generated_rows::history::HistorySource;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql::Script;
+use stormglass_sql::job::{Insert, Job};
+use stormglass_sql::relation::determinism::unstable_columns;
+use stormglass_sql::relation::upsert_keys::UpsertKeys;
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_reference::batch::{
+    BY_PROCESSING_TIME, BatchEvalError, BatchEvaluator, Row, TableContents,
+};
+use stormglass_sql_reference::meaning::{Meaning, RowCounts};
+use stormglass_sql_reference::run_oracle::QueryOracle;
+use stormglass_sql_reference::stability::Instability;
 
 use super::case::Case;
 use super::trial::CheckTrial;
-use crate::dice::Dice;
-use crate::generate::history::HistorySource;
-use crate::hazards::HazardKind;
-use crate::job::{Insert, Job};
-use crate::oracle::meaning::{Meaning, RowCounts};
-use crate::oracle::of_run::QueryOracle;
-use crate::oracle::stability::{Instability, unstable_columns};
-use crate::oracle::{BY_PROCESSING_TIME, BatchEvalError, BatchEvaluator, Row, TableContents};
-use crate::relation::{Operator, Relation, Role};
-use crate::script::Script;
-use crate::steps::{InputStep, StepRun};
-use crate::upsert_keys::UpsertKeys;
+use crate::step_run::{InputStep, StepRun};
 
 /// Number of orders of racing tasks in which a case runs.
 const SCHEDULES: u64 = 8;
@@ -74,11 +78,11 @@ pub(super) enum Void {
 
 impl<'a> Subject<'a> {
     pub(super) fn new(script: &'a Script) -> Result<Self, SettingsError> {
-        let planned = script.job.topology("check")?;
+        let planned = script.job.plan("check")?;
         let topology = planned.build()?;
         let (source, oracle) =
-            (HistorySource::new(&script.job)?, planned.oracle.sinks[0].1.clone());
-        let timed = planned.states.iter().filter(|state| !state.expires);
+            (HistorySource::new(&script.job)?, QueryOracle::new(&planned, &planned.sinks[0]));
+        let timed = state_growth(&planned).into_iter().filter(|state| !state.expires);
         let delays = script.job.tables.iter().filter_map(|table| Some(table.watermark?.1));
         let horizon =
             timed.filter_map(|state| Some(state.horizon?.as_millis())).chain(delays).sum();
@@ -137,8 +141,7 @@ impl<'a> Subject<'a> {
         found.retain(|_, times| *times != 0);
         found.extend(by_key.into_values().map(|row| (row, 1)));
         let reports: Vec<LateTuple> = job.harness.late().into_iter().cloned().collect();
-        if !case.trial.has_late_rows() && reports.iter().any(|report| report.kind != LateKind::Note)
-        {
+        if !case.trial.has_late_rows() && reports.iter().any(|report| report.kind.is_late_tuple()) {
             return Err(Void::Unfit);
         }
         Ok(CaseRun { steps, tables, found, rewritten, reports })

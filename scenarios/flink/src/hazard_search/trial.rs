@@ -1,6 +1,6 @@
 //! The circumstances in which a script is tried.
 
-use crate::hazards::HazardKind;
+use stormglass_flink_rules::HazardKind;
 
 /// One way to disturb a job. A case counts against a trial only if it is right without the
 /// disturbance, so the trial names the cause.

@@ -5,19 +5,62 @@ use std::ops::Range;
 
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::time::Span;
-
-use crate::relation::{Order, WindowAssigner};
-use crate::settings::ScriptSettings;
-use crate::slicing::Slicing;
-use crate::state_fields::{AccumulatorRow, StateField};
+use stormglass_sql::ScriptSettings;
+use stormglass_sql::physical::state_fields::{AccumulatorRow, StateField};
+use stormglass_sql_operators::sort::Order;
+use stormglass_sql_operators::window::WindowAssigner;
+use stormglass_sql_operators::window::slicing::Slicing;
 
 pub(super) const CHAINING: &[&str] =
     &["pipeline.operator-chaining.enabled", "pipeline.operator-chaining"];
 pub(super) const MAX_PARALLELISM: &[&str] = &["pipeline.max-parallelism"];
 
+/// Declares the kinds of operators, each with Flink's name for it.
+macro_rules! operator_kinds {
+    ($($kind:ident)*) => {
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+        pub(super) enum OperatorKind {
+            #[default]
+            $($kind),*
+        }
+
+        impl OperatorKind {
+            pub(super) fn name(self) -> &'static str {
+                [$(stringify!($kind)),*][self as usize]
+            }
+        }
+    };
+}
+
+operator_kinds! {
+    Source Values WatermarkAssigner MiniBatchAssigner DropUpdateBefore ChangelogNormalize
+    Calc Correlate LocalGroupAggregate GlobalGroupAggregate GroupAggregate OverAggregate
+    WindowTableFunction LocalWindowAggregate GlobalWindowAggregate WindowAggregate
+    GroupWindowAggregate Join IntervalJoin WindowJoin TemporalJoin LookupJoin
+    Deduplicate Rank WindowRank TemporalSort Match
+    ConstraintEnforcer WatermarkTimestampAssigner SinkMaterializer StreamRecordTimestampInserter
+    Sink Writer Committer StreamingFileWriter PartitionCommitter
+}
+
+impl OperatorKind {
+    /// Whether the watermark removes all state, so that a drained job leaves none.
+    pub(super) fn has_windows(self) -> bool {
+        use OperatorKind::*;
+        self.stores_watermark()
+            || matches!(self, WindowTableFunction | LocalWindowAggregate | GroupWindowAggregate)
+            || matches!(self, WindowJoin | IntervalJoin)
+    }
+
+    /// Only the operators of window functions store their watermark.
+    pub(super) fn stores_watermark(self) -> bool {
+        use OperatorKind::*;
+        matches!(self, WindowAggregate | GlobalWindowAggregate | WindowRank)
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct FlinkOperator {
-    pub(super) name: &'static str,
+    pub(super) kind: OperatorKind,
     /// The table of a source or a sink.
     pub(super) table: Option<usize>,
     pub(super) location: Range<usize>,

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::component::Record;
+use stormglass_generated_rows::generate_topic;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::{Instant, Span};
-
-use crate::description::TableDescription;
-use crate::relation::{Operator, Relation};
-use crate::script::Script;
+use stormglass_sql::Script;
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql_formats::table::description::TableDescription;
 
 /// The records of all tables, in order of arrival.
 #[derive(Clone, Debug, Default)]
@@ -86,7 +86,7 @@ impl UpgradeInput {
                 let is_initial = both.is_looked_up(&table.name);
                 own.extend(given.iter().map(|record| (record.clone(), is_initial)));
             } else {
-                for row in both.generate_topic(table, seed, count)? {
+                for row in generate_topic(&both, table, seed, count)? {
                     let record = Record::from_value(Instant::ZERO, row.value.as_deref());
                     let record = row.key.iter().fold(record, |record, key| record.with_key(key));
                     own.push((record.with_timestamp(row.timestamp), row.is_initial));

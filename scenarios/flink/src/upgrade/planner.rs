@@ -7,26 +7,28 @@ use std::collections::BTreeSet;
 
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
+use stormglass_sql::UpsertMaterialize;
+use stormglass_sql::job::{Insert, Job};
+use stormglass_sql::physical::facts::TracedOperator;
+use stormglass_sql::physical::state_fields::StateField;
+use stormglass_sql::physical::trace;
+use stormglass_sql::relation::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
+use stormglass_sql::relation::{Operator, Relation, count_scans};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin, TableConnector};
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::step::constraints::SinkConstraints;
+use stormglass_sql_syntax::OnConflict;
 
 use super::graph::{
-    BoltLayout, CHAINING, FlinkOperator, MAX_PARALLELISM, NamedState, SinkLayout, StateShape,
-    assign_ids, setting,
+    BoltLayout, CHAINING, FlinkOperator, MAX_PARALLELISM, NamedState, OperatorKind, SinkLayout,
+    StateShape, assign_ids, setting,
 };
-use crate::catalog::Table;
-use crate::constraints::SinkConstraints;
-use crate::description::{ChangelogMode, ColumnOrigin, TableConnector};
-use crate::expression::{Expression, Node, Operation};
-use crate::job::{Insert, Job, OnConflict};
-use crate::physical::{TracedOperator, count_scans, trace};
-use crate::relation::{Operator, Relation, Role, Step};
-use crate::settings::UpsertMaterialize;
-use crate::state_fields::StateField;
-use crate::types::SqlType;
-use crate::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
 
 mod stateful;
-
-const INSERTER: &str = "StreamRecordTimestampInserter";
 
 /// The rows of a relation, as the output of operators and a `Calc` that is not placed yet.
 #[derive(Clone, Debug, Default)]
@@ -83,8 +85,8 @@ impl Flow {
     }
 }
 
-fn operator(name: &'static str) -> FlinkOperator {
-    FlinkOperator { name, is_recorded: true, ..FlinkOperator::default() }
+fn operator(kind: OperatorKind) -> FlinkOperator {
+    FlinkOperator { kind, is_recorded: true, ..FlinkOperator::default() }
 }
 
 fn state(name: &'static str, kind: &'static str, fields: Vec<StateField>) -> NamedState {
@@ -135,7 +137,10 @@ impl GraphPlanner<'_> {
         let default = keys.iter().find_map(|key| number(setting(&[key]))).unwrap_or(1);
         let chains = setting(CHAINING);
         let forward = match flow.from[..] {
-            [input] if new.key.is_none() || self.graph[input].name == INSERTER => {
+            [input]
+                if new.key.is_none()
+                    || self.graph[input].kind == OperatorKind::StreamRecordTimestampInserter =>
+            {
                 Some(&self.graph[input])
             }
             _ => None,
@@ -155,8 +160,8 @@ impl GraphPlanner<'_> {
         let table = new.table.map(|at| &self.job.tables[at].description.location);
         new.location = table.unwrap_or(&self.insert.location).clone();
         let equal = self.graph.iter().position(|other| {
-            (other.name, other.table, &other.inputs, &other.key)
-                == (new.name, new.table, &new.inputs, &new.key)
+            (other.kind, other.table, &other.inputs, &other.key)
+                == (new.kind, new.table, &new.inputs, &new.key)
                 && (&other.states, &other.shape, &other.rules)
                     == (&new.states, &new.shape, &new.rules)
                 && other.projection == new.projection
@@ -171,9 +176,9 @@ impl GraphPlanner<'_> {
     /// Adds a `Calc`. That of a union moves into its branches.
     fn add_calc(&mut self, flow: &mut Flow, projection: Vec<StateField>) {
         let rules = std::mem::take(&mut flow.filters);
-        let calc = FlinkOperator { rules, projection, ..operator("Calc") };
+        let calc = FlinkOperator { rules, projection, ..operator(OperatorKind::Calc) };
         for from in &mut flow.from {
-            if self.graph[*from].name == "Calc" {
+            if self.graph[*from].kind == OperatorKind::Calc {
                 self.graph[*from].rules.extend(calc.rules.clone());
                 continue;
             }
@@ -207,13 +212,15 @@ impl GraphPlanner<'_> {
             ..SinkLayout::default()
         };
         let Some(table) = target.map(|at| &self.job.tables[at]) else {
-            self.add(&mut flow, operator("Sink"));
+            self.add(&mut flow, operator(OperatorKind::Sink));
             return self.graph[flow.from[0]].sinks.push(sink);
         };
         let (description, of_sink) =
-            (&table.description, |name| FlinkOperator { table: *target, ..operator(name) });
-        if SinkConstraints::of(description, settings).is_some() {
-            self.add(&mut flow, of_sink("ConstraintEnforcer"));
+            (&table.description, |kind| FlinkOperator { table: *target, ..operator(kind) });
+        if SinkConstraints::new(description, settings.length_enforcer, settings.drops_nulls)
+            .is_some()
+        {
+            self.add(&mut flow, of_sink(OperatorKind::ConstraintEnforcer));
         }
         let parallelism = number(description.option("sink.parallelism")).unwrap_or(0);
         let written = table.written_columns();
@@ -228,34 +235,37 @@ impl GraphPlanner<'_> {
         if let Some(bolt) = materializer.or(can_conflict.then(String::new)) {
             let waits = matches!(on_conflict, Some(OnConflict::Nothing | OnConflict::Error));
             if waits {
-                self.add(&mut flow, of_sink("WatermarkTimestampAssigner"));
+                self.add(&mut flow, of_sink(OperatorKind::WatermarkTimestampAssigner));
             }
-            let mut new = self.keyed("SinkMaterializer", &bolt, &flow, &stored, &key);
+            let mut new = self.keyed(OperatorKind::SinkMaterializer, &bolt, &flow, &stored, &key);
             let name = if waits { "buffer" } else { "values" };
             new.states = vec![state(name, "list", flow.fields(&stored))];
             self.add(&mut flow, FlinkOperator { parallelism, table: *target, ..new });
         }
         use TableConnector::*;
-        // The name of each operator, and of its state.
-        let operators: &[(&str, &str)] = match description.connector {
-            Kafka | UpsertKafka | TableFormat => {
-                &[("Writer", "writer_raw_states"), ("Committer", "streaming_committer_raw_states")]
-            }
-            Filesystem if description.option("sink.partition-commit.policy.kind").is_some() => &[
-                ("StreamingFileWriter", "bucket-states"),
-                ("PartitionCommitter", "pending-partitions"),
-                ("Writer", ""),
+        // Each operator, and the name of its state.
+        let operators: &[(OperatorKind, &str)] = match description.connector {
+            Kafka | UpsertKafka | TableFormat => &[
+                (OperatorKind::Writer, "writer_raw_states"),
+                (OperatorKind::Committer, "streaming_committer_raw_states"),
             ],
-            Filesystem => &[("StreamingFileWriter", "bucket-states"), ("Writer", "")],
-            Jdbc | Print => &[("Sink", "")],
-            _ => &[("Writer", "")],
+            Filesystem if description.option("sink.partition-commit.policy.kind").is_some() => &[
+                (OperatorKind::StreamingFileWriter, "bucket-states"),
+                (OperatorKind::PartitionCommitter, "pending-partitions"),
+                (OperatorKind::Writer, ""),
+            ],
+            Filesystem => {
+                &[(OperatorKind::StreamingFileWriter, "bucket-states"), (OperatorKind::Writer, "")]
+            }
+            Jdbc | Print => &[(OperatorKind::Sink, "")],
+            _ => &[(OperatorKind::Writer, "")],
         };
-        if operators[0].0 == "Writer"
+        if operators[0].0 == OperatorKind::Writer
             && query.columns.iter().any(|column| column.role == Role::Rowtime)
         {
-            self.add(&mut flow, of_sink(INSERTER));
+            self.add(&mut flow, of_sink(OperatorKind::StreamRecordTimestampInserter));
         }
-        for (at, (name, saved)) in operators.iter().enumerate() {
+        for (at, (kind, saved)) in operators.iter().enumerate() {
             let is_single = description.connector == Filesystem && at > 0;
             let new = FlinkOperator {
                 states: Vec::from_iter((!saved.is_empty()).then(|| state(saved, "list", vec![]))),
@@ -264,7 +274,7 @@ impl GraphPlanner<'_> {
                     description.connector,
                     Kafka | UpsertKafka | Print | Blackhole
                 ),
-                ..of_sink(name)
+                ..of_sink(*kind)
             };
             self.add(&mut flow, new);
         }
@@ -280,7 +290,7 @@ impl GraphPlanner<'_> {
     /// Returns an operator without states yet, whose input is grouped by the columns `key`.
     fn keyed(
         &self,
-        name: &'static str,
+        kind: OperatorKind,
         bolt: &str,
         input: &Flow,
         stored: &[usize],
@@ -295,7 +305,7 @@ impl GraphPlanner<'_> {
             ..BoltLayout::default()
         };
         let key = Some(input.fields(&real));
-        FlinkOperator { name, key, bolts: vec![layout], ..FlinkOperator::default() }
+        FlinkOperator { kind, key, bolts: vec![layout], ..FlinkOperator::default() }
     }
 
     fn take_traced(&mut self, relation: &Relation) -> Option<TracedOperator> {
@@ -327,7 +337,10 @@ impl GraphPlanner<'_> {
                 let mut flow = Flow::default();
                 flow.append(relation);
                 flow.set_fields(&Vec::from_iter(needed.clone()));
-                self.add(&mut flow, FlinkOperator { name: "Values", ..FlinkOperator::default() });
+                self.add(
+                    &mut flow,
+                    FlinkOperator { kind: OperatorKind::Values, ..FlinkOperator::default() },
+                );
                 flow
             }
             Operator::Step(Step::Filter(condition)) => {
@@ -372,8 +385,9 @@ impl GraphPlanner<'_> {
     /// Moves the filters of a flow into the `ChangelogNormalize` before it, unless that is shared.
     fn push_into_normalizer(&mut self, flow: &mut Flow, condition: &Expression) {
         let [from] = flow.from[..] else { return };
-        let FlinkOperator { name: "ChangelogNormalize", table: Some(table), rules, .. } =
-            &mut self.graph[from]
+        let FlinkOperator {
+            kind: OperatorKind::ChangelogNormalize, table: Some(table), rules, ..
+        } = &mut self.graph[from]
         else {
             return;
         };
@@ -386,16 +400,16 @@ impl GraphPlanner<'_> {
     /// Plans an operator that appends columns.
     fn plan_stateless(&mut self, relation: &Relation, needed: &ColumnSet) -> Flow {
         let input = &relation.inputs[0];
-        let (name, read): (_, ColumnSet) = match &relation.operator {
+        let (kind, read): (_, ColumnSet) = match &relation.operator {
             Operator::LookupJoin { on, .. } => {
-                (Some("LookupJoin"), on.iter().flat_map(columns_read).collect())
+                (Some(OperatorKind::LookupJoin), on.iter().flat_map(columns_read).collect())
             }
             Operator::CurrentWatermark => (None, ColumnSet::new()),
-            _ => (Some("Correlate"), (0..input.width()).collect()),
+            _ => (Some(OperatorKind::Correlate), (0..input.width()).collect()),
         };
         let own = needed_of(input, needed, read.clone());
         let mut flow = self.plan(input, &own, false);
-        let Some(name) = name else {
+        let Some(kind) = kind else {
             flow.append(relation);
             return flow;
         };
@@ -407,7 +421,7 @@ impl GraphPlanner<'_> {
         let fields = Vec::from_iter(needed_of(relation, needed, read));
         flow.set_fields(&fields);
         let projection = flow.fields(&fields);
-        self.add(&mut flow, FlinkOperator { name, projection, ..FlinkOperator::default() });
+        self.add(&mut flow, FlinkOperator { kind, projection, ..FlinkOperator::default() });
         flow
     }
 
@@ -481,28 +495,33 @@ impl GraphPlanner<'_> {
             parallelism: number(description.option("scan.parallelism")).unwrap_or(0),
             states: vec![state("SourceReaderState", "list", Vec::new())],
             is_recorded: matches!(connector, Kafka | UpsertKafka),
-            ..operator("Source")
+            ..operator(OperatorKind::Source)
         };
         self.add(&mut flow, source);
         if description.watermark.is_some()
             && matches!(connector, Filesystem | Jdbc | Cdc | Generator)
         {
             fields = self.project(&mut flow, &needed);
-            self.add(&mut flow, operator("WatermarkAssigner"));
+            self.add(&mut flow, operator(OperatorKind::WatermarkAssigner));
         }
         if self.insert.settings.mini_batch().is_some() {
-            self.add(&mut flow, operator("MiniBatchAssigner"));
+            self.add(&mut flow, operator(OperatorKind::MiniBatchAssigner));
         }
         // The versions of a temporal join, which are not traced, need no old rows either.
         let omits_before = normalizer.is_some() || traced.is_none_or(|stage| stage.omits_before);
         if table.mode == ChangelogMode::All && omits_before {
-            self.add(&mut flow, operator("DropUpdateBefore"));
+            self.add(&mut flow, operator(OperatorKind::DropUpdateBefore));
         }
         if let Some(traced) = normalizer {
             fields.retain(|at| normalized.contains(at));
             let stored = self.project(&mut flow, &fields.into_iter().collect());
-            let mut new =
-                self.keyed("ChangelogNormalize", &traced.component, &flow, &stored, &table.key);
+            let mut new = self.keyed(
+                OperatorKind::ChangelogNormalize,
+                &traced.component,
+                &flow,
+                &stored,
+                &table.key,
+            );
             new.states = vec![state("deduplicate-state", "value", flow.fields(&stored))];
             self.add(&mut flow, FlinkOperator { table: Some(at), ..new });
         }

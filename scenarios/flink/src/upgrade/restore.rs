@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use stormglass_sim::time::Span;
+use stormglass_sql::physical::state_fields::{StateField, meanings, row_type};
+use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 
 use super::findings::RefusalPhase::{Running, Submission, TaskStart};
 use super::findings::StateEffect::{self, *};
@@ -14,8 +16,6 @@ use super::input::{UpgradeInput, places};
 use super::run::{JobVersion, RunningJob};
 use super::sinks;
 use super::transfer::StateTransfer;
-use crate::description::{TableConnector, TableDescription};
-use crate::state_fields::{StateField, meanings, row_type};
 
 /// The way in which the old job is stopped and the new one is started.
 #[derive(Clone, Copy, Debug, Default)]
@@ -91,7 +91,7 @@ fn places_before(version: &JobVersion, at: usize) -> BTreeSet<String> {
 
 fn finding(version: &JobVersion, operator: &FlinkOperator, effects: Effects) -> StateFinding {
     StateFinding {
-        operator: operator.name,
+        operator: operator.kind.name(),
         table: operator.table.map(|at| version.job.tables[at].description.declared_name.clone()),
         states: operator.states.iter().map(|state| state.name).collect(),
         is_new: false,
@@ -300,8 +300,9 @@ impl Restore<'_> {
             old.graph.iter().enumerate().filter(|(_, operator)| !operator.states.is_empty())
         {
             let heir = new.graph.iter().position(|operator| operator.id == was.id);
-            let unread = heir
-                .map_or(UpgradeCause::Unclaimed, |heir| UpgradeCause::Unread(new.graph[heir].name));
+            let unread = heir.map_or(UpgradeCause::Unclaimed, |heir| {
+                UpgradeCause::Unread(new.graph[heir].kind.name())
+            });
             let heir = heir.filter(|heir| !shared(was, &new.graph[*heir]).is_empty());
             let places = places_before(old, at);
             let starts_again = |place: &String| {
@@ -330,7 +331,8 @@ impl Restore<'_> {
             new.graph.iter().enumerate().filter(|(_, operator)| !operator.bolts.is_empty())
         {
             let is_lost = |finding: &StateFinding| {
-                finding.operator == is.name && finding.effects.iter().any(|effect| effect.0 == Lost)
+                finding.operator == is.kind.name()
+                    && finding.effects.iter().any(|effect| effect.0 == Lost)
             };
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
             let starts_empty = resumes && !restored.contains(&at);
@@ -429,12 +431,11 @@ impl Restore<'_> {
                 keys = keys.iter().flat_map(|key| transfer.convert(key)).collect();
             }
             expired = keys.iter().filter(|key| transfer.expires(key)).count();
-            let has_windows = is.name.contains("Window") || is.name == "IntervalJoin";
+            let has_windows = is.kind.has_windows();
             is_drained = self.options.drains && has_windows && !from.timing.has_processing_timers;
-            // Only the operators of window functions store their watermark.
-            let is_stored =
-                matches!(is.name, "WindowAggregate" | "GlobalWindowAggregate" | "WindowRank");
-            let watermark = if is_stored && !is_drained { watermark } else { i64::MIN };
+
+            let watermark =
+                if is.kind.stores_watermark() && !is_drained { watermark } else { i64::MIN };
             self.new.harness.import_state(to.id, watermark, &keys);
         }
         let expired = (expired > 0).then_some((Expired, UpgradeCause::Pause(expired)));

@@ -8,15 +8,15 @@ use stormglass_api::ids::Root;
 use stormglass_api::time::END;
 use stormglass_api::topology::Topology;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sql::SCRIPT_EPOCH;
+use stormglass_sql::Script;
+use stormglass_sql::job::Job;
+use stormglass_sql_formats::table::description::ColumnOrigin;
 
 use super::findings::SinkChanges;
 use super::graph::FlinkOperator;
 use super::input::{UpgradeInput, places};
 use super::planner;
-use crate::description::ColumnOrigin;
-use crate::job::Job;
-use crate::script::Script;
-use crate::settings::SCRIPT_EPOCH;
 
 /// A job with our topology and Flink's operators.
 pub(super) struct JobVersion {
@@ -47,7 +47,7 @@ impl JobVersion {
             }
             table.set_used_columns(used);
         }
-        let planned = job.topology("job").map_err(|error| error.message)?;
+        let planned = job.plan("job").map_err(|error| error.message)?;
         let topology = planned.topology.build().map_err(|error| error.to_string())?;
         let graph = planner::plan(&job, &topology, &both[0].job);
         Ok(JobVersion { job, topology, graph, processing_window: script.processing_window() })

@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use stormglass_api::state::cell::{Cell, CellKind};
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
+use stormglass_sql_functions::cast::{items, list};
+use stormglass_sql_operators::bolt::pack_row;
+use stormglass_sql_operators::join::interval;
+use stormglass_sql_operators::over;
+use stormglass_sql_operators::sort::compare_rows;
+use stormglass_sql_operators::state::paged_rows::{PagedRows, rows_in};
+use stormglass_sql_operators::state::row_index::first_rows;
 
 use super::graph::BoltLayout;
-use crate::cast::{items, list};
-use crate::operators::paged_rows::{PagedRows, rows_in};
-use crate::operators::row_index::first_rows;
-use crate::operators::{interval_join, over, pack_row};
-use crate::relation::compare_rows;
 
 /// A key with the values of its cells.
 pub(super) type KeyState = (Vec<Value>, Vec<Value>);
@@ -132,7 +134,7 @@ impl StateTransfer<'_> {
                 list(all)
             }
             "left-buffer" | "right-buffer" => {
-                list(self.flat_rows(side, items(value), interval_join::PREFIX))
+                list(self.flat_rows(side, items(value), interval::PREFIX))
             }
             "ranked" | "pending" => {
                 let mut pages = Vec::new();

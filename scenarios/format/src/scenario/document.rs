@@ -15,7 +15,8 @@ use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
 };
 use stormglass_sim::units::Names;
-use stormglass_sql::{FunctionCode, UserFunction, parse_type, redact_secrets};
+use stormglass_sql::{UserFunction, parse_type, redact_secrets};
+use stormglass_sql_formats::function_calls::{JsonCode, JsonFunctions};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -47,7 +48,7 @@ type PythonFiles = BTreeMap<String, Arc<PythonFile>>;
 #[derive(Debug)]
 struct PythonCode(Arc<PythonFile>);
 
-impl FunctionCode for PythonCode {
+impl JsonFunctions for PythonCode {
     fn call(&self, name: &str, arguments: &str) -> Result<String, String> {
         self.0.call(name, arguments)
     }
@@ -537,8 +538,9 @@ impl ParsedFile {
             spec.read(value)?;
             let result = parse_type(&spec.returns)
                 .map_err(|error| value.error(error.message, error.help))?;
-            let code =
-                files.get(&spec.file).map(|file| Arc::new(PythonCode(Arc::clone(file))) as _);
+            let code = files
+                .get(&spec.file)
+                .map(|file| Arc::new(JsonCode(Box::new(PythonCode(Arc::clone(file))))) as _);
             Ok(UserFunction { name: key.clone(), result, code })
         };
         let functions = tree.find("topology.functions").into_iter().flat_map(TreeNode::entries);

@@ -6,8 +6,8 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::{ComponentKind, Delivery, Grouping, Input, Topology};
 use stormglass_sim::settings::{SettingsError, SettingsValue, suggest};
 use stormglass_sim::units::Size;
-use stormglass_sql::Script;
-use stormglass_sql::SqlPlan;
+use stormglass_sql::{Script, SqlPlan};
+use stormglass_sql_reference::with_reference;
 use stormglass_topologies::Registry;
 
 use super::{aggregates, database, queue, service, table, trigger};
@@ -229,8 +229,8 @@ impl Scenario {
         parsed: &ScenarioScript,
         script: &Script,
     ) -> Result<TopologyBuilder, Diagnostic> {
-        let mut builder =
-            script.topology(&self.topology.name).map_err(|error| parsed.locate(error))?;
+        let planned = script.plan(&self.topology.name).map_err(|error| parsed.locate(error))?;
+        let mut builder = with_reference(planned);
         for table in script.sources() {
             let topic = parsed.topic_of(&table.name).map(|first| first.name.as_str());
             let topic = topic.filter(|name| self.topics.contains_key(*name));
@@ -257,11 +257,11 @@ impl Scenario {
         let plan = SqlPlan::read_with(&sql, &format).and_then(|plan| {
             plan.check_topics(&topics)?;
             match choice.sinks.get("publish") {
-                Some(Delivery::Idempotent) => plan.upsert_topology(&choice.name),
-                _ => plan.topology(&choice.name),
+                Some(Delivery::Idempotent) => plan.plan_upserts(&choice.name),
+                _ => plan.plan(&choice.name),
             }
         });
-        plan.map_err(|mistake| {
+        plan.map(with_reference).map_err(|mistake| {
             let query_offset = script.len() + 1;
             match mistake.span.start.checked_sub(query_offset).filter(|_| !query.is_empty()) {
                 Some(start) => {

@@ -3,7 +3,7 @@
 //! A script allows only the hazards that its drawn features have by Flink's design. Its sink
 //! `wrong` gets the expressions and records whose values differ from those that Flink gave.
 
-use stormglass_sql::FLINK_EXPRESSIONS;
+use stormglass_sql_functions::FLINK_EXPRESSIONS;
 
 use super::draft::Draft;
 use super::query::Script;

@@ -6,6 +6,7 @@ use stormglass_api::component::Record;
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSettings, ScenarioScript};
+use stormglass_generated_rows::generate_topic;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{ColumnOrigin, SCRIPT_EPOCH, TableDescription};
 
@@ -29,7 +30,7 @@ impl<'a> TopicTable<'a> {
         count: usize,
         seed: u64,
     ) -> Result<Vec<Record>, Diagnostic> {
-        let rows = self.script.script().generate_topic(self.table, seed, count);
+        let rows = generate_topic(self.script.script(), self.table, seed, count);
         let rows = rows.map_err(|error| self.script.locate(error))?;
         let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
         let arrivals: Vec<u64> = (0..count).map(|_| arrivals.next()).collect();

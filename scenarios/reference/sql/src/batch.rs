@@ -11,94 +11,86 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::LateKind;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql::relation::slicing::find_slicing;
+use stormglass_sql::relation::upsert_keys::ColumnSet;
+use stormglass_sql::relation::{AsOf, Operator, Relation};
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::late::LateRow;
+use stormglass_sql_operators::sort::Order;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::step::chain::format_row;
 
 use self::definitions::compare_rows;
 use self::groups::{GroupCalls, Groups, OverlappingWindows};
 use self::joins::{NearJoin, is_processed, join_rows, join_with_late, widths};
-use self::meaning::Meaning;
 use self::ordered::{Frames, Rankings};
 use self::result::BatchResult;
-pub(crate) use self::result::{BatchEvalError, Row};
+pub use self::result::{BatchEvalError, Row};
 use self::scan::{
     ByKey, Emit, Scan, Settling, collect_rows, scan_rows, staged, undo_changes, without_late,
 };
-use self::stability::Instability;
 use self::table_scan::TableScan;
-use crate::cast;
-use crate::environment::FixedEnvironment;
-use crate::expression::Expression;
-use crate::late::{LateRow, LateRows};
-use crate::operators::chain::format_row;
-use crate::relation::{AsOf, Column, JoinType, Operator, Order, Relation, Role, Step};
-use crate::slicing::Slicing;
-use crate::upsert_keys::ColumnSet;
+use crate::late_rows::LateRows;
+use crate::meaning::Meaning;
+use crate::stability::Instability;
 
 mod definitions;
 mod groups;
 mod joins;
-pub(crate) mod meaning;
-mod naive;
-pub(crate) mod of_run;
 mod ordered;
-mod result;
-mod scan;
-pub(crate) mod stability;
-pub(crate) mod stages;
-mod table_scan;
+pub mod result;
+pub mod scan;
+pub mod table_scan;
 
 /// Maximum number of windows into which a row is copied. Above it, and for late rows, windows are
 /// aggregated over the slices of the operator.
 const MAX_COPIES: i64 = 100;
 
-pub(crate) const BY_PROCESSING_TIME: &str = "rows are ordered by processing time";
-const READS_THE_CLOCK: &str = "the query reads the clock or random numbers";
+pub const BY_PROCESSING_TIME: &str = "rows are ordered by processing time";
+pub(crate) const READS_THE_CLOCK: &str = "the query reads the clock or random numbers";
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct TableContents {
-    pub(crate) rows: Vec<Row>,
+pub struct TableContents {
+    pub rows: Vec<Row>,
     /// Takes the place of `rows` for a table of inserts in a run.
-    pub(crate) records: Option<TableScan>,
+    pub records: Option<TableScan>,
     /// All changes except `-U`, in partition order. Empty if the table has no watermark.
     /// `None` if they are the inserts of `rows`.
-    pub(crate) changes: Option<Vec<(RowKind, Row)>>,
+    pub changes: Option<Vec<(RowKind, Row)>>,
     /// The rows that were deleted or replaced. Empty if the table has no watermark.
-    pub(crate) retracted: Vec<Row>,
+    pub retracted: Vec<Row>,
     /// Whether all changes come from one partition.
-    pub(crate) is_single_partition: bool,
+    pub is_single_partition: bool,
     /// Columns that are computed from the clock or from random numbers.
-    pub(crate) unstable: ColumnSet,
+    pub unstable: ColumnSet,
     /// Whether the columns of processing time hold numbers that rise with the arrival of rows.
-    pub(crate) has_arrivals: bool,
+    pub has_arrivals: bool,
     /// The rows that look-ups find from each such number on. Empty if they are not known.
-    pub(crate) snapshots: Vec<(i64, Vec<Row>)>,
+    pub snapshots: Vec<(i64, Vec<Row>)>,
 }
 
 /// Writes the number of a row's arrival into its columns of processing time.
-pub(crate) fn set_arrival(row: &mut [Value], columns: &[Column], arrival: usize) {
+pub fn set_arrival(row: &mut [Value], columns: &[Column], arrival: usize) {
     let clocks = row.iter_mut().zip(columns).filter(|(_, column)| column.role == Role::Proctime);
     clocks.for_each(|(value, _)| *value = Value::Int(arrival as i64));
 }
 
 /// Evaluates relations over tables.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct BatchEvaluator<'a> {
-    pub(crate) tables: &'a [TableContents],
+pub struct BatchEvaluator<'a> {
+    pub tables: &'a [TableContents],
     /// Whether the arrival order of rows is unknown, which makes order-dependent results an error.
-    pub(crate) is_unordered: bool,
+    pub is_unordered: bool,
     /// Whether sums of floating-point numbers are wanted although their last digits can differ.
-    pub(crate) ignores_rounding: bool,
+    pub ignores_rounding: bool,
     /// The rows that were late in the run being checked.
-    pub(crate) late: Option<&'a LateRows>,
+    pub late: Option<&'a LateRows>,
     /// `None` settles nothing before the end of the input.
-    pub(crate) settling: Option<Settling>,
-}
-
-/// Evaluates a relation that scans no table. Returns `None` for any other relation, or on an error.
-pub(crate) fn constant_rows(relation: &Relation) -> Option<Vec<Row>> {
-    let is_scan = |relation: &Relation| matches!(relation.operator, Operator::Table(_));
-
-    let evaluator = BatchEvaluator::default();
-    if relation.any(&is_scan) { None } else { evaluator.evaluate(relation).ok() }
+    pub settling: Option<Settling>,
 }
 
 /// Groups rows by the columns in `keys`.
@@ -118,14 +110,14 @@ fn group_rows(rows: Vec<Row>, keys: &[usize]) -> BTreeMap<Row, Vec<Row>> {
 
 impl BatchEvaluator<'_> {
     /// Returns the rows of a relation that reads neither the clock nor random numbers.
-    pub(crate) fn evaluate(&self, relation: &Relation) -> BatchResult<Vec<Row>> {
+    pub fn evaluate(&self, relation: &Relation) -> BatchResult<Vec<Row>> {
         match self.meaning(relation)? {
             Meaning { rows, unstable } if unstable.is_empty() => Ok(rows),
             _ => Err(BatchEvalError::TimeDependent(READS_THE_CLOCK)),
         }
     }
 
-    pub(crate) fn meaning(&self, relation: &Relation) -> BatchResult<Meaning> {
+    pub fn meaning(&self, relation: &Relation) -> BatchResult<Meaning> {
         Ok(Meaning { rows: self.rows_of(relation)?, unstable: self.instability(relation).columns })
     }
 
@@ -149,7 +141,7 @@ impl BatchEvaluator<'_> {
     }
 
     /// Scans the steps above the windows of `relation` as they are in `sliced`.
-    /// See [`Slicing::find`].
+    /// See [`find_slicing`].
     fn scan_slices<'s>(
         &'s self,
         relation: &'s Relation,
@@ -164,7 +156,7 @@ impl BatchEvaluator<'_> {
         Ok(scan_step(step.clone(), input))
     }
 
-    fn scan<'s>(&'s self, relation: &'s Relation) -> BatchResult<Scan<'s>> {
+    pub(crate) fn scan<'s>(&'s self, relation: &'s Relation) -> BatchResult<Scan<'s>> {
         let late = self.late.map_or_else(Vec::new, |late| late.take(relation));
         let input = |at: usize| self.scan_input(relation, at, &late);
         if self.instability(relation).decides {
@@ -204,17 +196,17 @@ impl BatchEvaluator<'_> {
             {
                 return Err(BatchEvalError::TimeDependent("rows are joined by processing time"));
             }
-            Operator::Join {
-                join_type: JoinType::InnerOrOuter(outer), on, as_of: None, ..
-            } if settling.is_some()
-                && !late.iter().any(is_processed)
-                && let Some(join) = NearJoin::new(relation, on, *outer) =>
+            Operator::Join { join_type, on, as_of: None, .. }
+                if join_type.has_right_columns()
+                    && settling.is_some()
+                    && !late.iter().any(is_processed)
+                    && let Some(join) = NearJoin::new(relation, on, *join_type) =>
             {
                 let [left, right] = join.times.map(Some);
                 staged(join, [(input(0)?, left), (input(1)?, right)], settling)
             }
             Operator::Group { calls, .. }
-                if let Some((slicing, sliced)) = Slicing::find(relation)
+                if let Some((slicing, sliced)) = find_slicing(relation)
                     && slicing.is_shared()
                     && (!late.is_empty()
                         || slicing.windows.size / slicing.windows.step > MAX_COPIES) =>
@@ -280,14 +272,14 @@ impl BatchEvaluator<'_> {
             Operator::Join { join_type: how, on, as_of: None, .. } => {
                 let sides = [input(0)?, input(1)?];
                 match *how {
-                    JoinType::InnerOrOuter(outer) if late.iter().any(is_processed) => {
-                        join_with_late(sides, late, outer, on, relation)
+                    how if how.has_right_columns() && late.iter().any(is_processed) => {
+                        join_with_late(sides, late, how, on, relation)
                     }
                     how => join_rows(&sides[0], &sides[1], how, on, widths(relation)),
                 }
             }
             Operator::Join { join_type: how, on, as_of: Some(as_of), .. } => {
-                let outer = matches!(how, JoinType::InnerOrOuter([true, _]));
+                let outer = how.keeps_left();
                 self.temporal_join(relation, input(0)?, late, outer, on, as_of)
             }
             Operator::Sort(order) => {
@@ -390,8 +382,7 @@ impl BatchEvaluator<'_> {
         let [left, Relation { operator: Operator::Table(at), .. }] = &join.inputs[..] else {
             unreachable!("the right side of a look-up join is a table");
         };
-        let (snapshots, how) =
-            (&self.tables[*at].snapshots, JoinType::InnerOrOuter([is_outer, false]));
+        let (snapshots, how) = (&self.tables[*at].snapshots, JoinType::keeping(is_outer, false));
         if let [(_, table)] = &snapshots[..] {
             return join_rows(&rows, table, how, on, widths(join));
         }
@@ -665,7 +656,7 @@ fn emit_step(step: &Step, row: &[Value], output: &mut Row, emit: Emit<'_>) -> Ba
                 (0..unnest.width).map(part).collect()
             };
             let elements: Vec<Row> = (1..).zip(cast::items(&collection)).map(columns).collect();
-            let join_type = JoinType::InnerOrOuter([unnest.is_outer, false]);
+            let join_type = JoinType::keeping(unnest.is_outer, false);
             join(&elements, join_type, &unnest.on, unnest.width)
         }
         // The remaining steps belong to the sink, not to the query.

@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::value::Value;
-
-use crate::upsert_keys::ColumnSet;
+use stormglass_sql::relation::upsert_keys::ColumnSet;
 
 /// The number of copies of each row. A retraction without its row counts -1.
-pub(crate) type RowCounts = BTreeMap<Vec<Value>, i64>;
+pub type RowCounts = BTreeMap<Vec<Value>, i64>;
 
 /// The result of a query over its final input.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Meaning {
-    pub(crate) rows: Vec<Vec<Value>>,
+pub struct Meaning {
+    pub rows: Vec<Vec<Value>>,
     /// Columns whose values come from the clock or from random numbers, and are not compared.
-    pub(crate) unstable: ColumnSet,
+    pub unstable: ColumnSet,
 }
 
 /// Whether two values are equal, except for the rounding of floating-point numbers.
@@ -27,7 +26,7 @@ fn is_close((a, b): (&Value, &Value)) -> bool {
 
 impl Meaning {
     /// Returns the meaning that another table of the same sink has.
-    pub(crate) fn of_table(table: &RowCounts, unstable: ColumnSet) -> Meaning {
+    pub fn of_table(table: &RowCounts, unstable: ColumnSet) -> Meaning {
         let mut meaning = Meaning { rows: Vec::new(), unstable };
         for (row, times) in meaning.difference(None, table) {
             meaning.rows.extend((0..times).map(|_| row.clone()));
@@ -36,7 +35,7 @@ impl Meaning {
     }
 
     /// Returns a row with nulls in its unstable columns.
-    pub(crate) fn masked(&self, row: &[Value]) -> Vec<Value> {
+    pub fn masked(&self, row: &[Value]) -> Vec<Value> {
         let mut row = row.to_vec();
         self.unstable.iter().for_each(|at| row[*at] = Value::Null);
         row
@@ -44,7 +43,7 @@ impl Meaning {
 
     /// Returns the rows that a sink has too often (above 0) or lacks (below 0). Unstable columns
     /// are null. A sink with a `key` can have any one of the rows of a key.
-    pub(crate) fn difference(&self, key: Option<&[usize]>, found: &RowCounts) -> RowCounts {
+    pub fn difference(&self, key: Option<&[usize]>, found: &RowCounts) -> RowCounts {
         let mut surplus = RowCounts::new();
         found
             .iter()

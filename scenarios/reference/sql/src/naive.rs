@@ -12,19 +12,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use stormglass_api::value::Value;
-
-use self::values::Datum;
-use crate::job::{WrittenQuery, WrittenSource};
-use crate::relation::Column;
-use crate::syntax::{
+use stormglass_sql::job::{WrittenQuery, WrittenSource};
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_syntax::{
     Expr, ExprKind, Ident, JoinClause, Query, QueryBody, Select, SelectItem, SetOperator, SortKey,
     TableRef, TableRefKind, WindowCall,
 };
 
+use self::values::Datum;
+pub(super) use self::values::is_known_type;
+
 mod patterns;
 mod values;
-
-pub(super) use self::values::is_known_type;
 
 /// Maximum number of input records.
 pub(super) const MAX_RECORDS: u64 = 1_000;
@@ -332,7 +331,7 @@ impl<'a> Env<'a> {
                     matched.insert(at);
                 }
             }
-            if clause.outer[0] && rows.len() == before {
+            if clause.keeps_left && rows.len() == before {
                 rows.push([own.clone(), nulls(&right.labels)].concat());
             }
         }
@@ -340,7 +339,7 @@ impl<'a> Env<'a> {
             .rows
             .iter()
             .enumerate()
-            .filter(|(at, _)| clause.outer[1] && !matched.contains(at));
+            .filter(|(at, _)| clause.keeps_right && !matched.contains(at));
         rows.extend(alone.map(|(_, row)| [nulls(&left.labels), row.clone()].concat()));
         // A name without a table finds the first column, which is the merged one.
         for row in &mut rows {

@@ -6,58 +6,77 @@ use std::sync::Arc;
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::{ReadPartition, RunHazard, TableChecksum, WholeInput, WholeRun};
 use stormglass_api::value::{Value, fingerprint};
+use stormglass_flink_rules::{HazardKind, PlanHazard, sink_hazards};
+use stormglass_sql::job::{Insert, WrittenQuery};
+use stormglass_sql::physical::facts::{EmittedRelation, PlannedJob, PlannedSink, StatefulBolt};
+use stormglass_sql::relation::determinism::unstable_columns;
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin, TableConnector};
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::row_cache::RowCache;
+use stormglass_sql_operators::step::constraints::LengthEnforcer;
 
-use super::meaning::{Meaning, RowCounts};
-use super::scan::{Settling, collect_rows, for_each_row};
-use super::stability::{Instability, unstable_columns};
-use super::stages::{Stage, label_kind};
-use super::table_scan::TableScan;
-use super::{
-    BatchEvalError, BatchEvaluator, BatchResult, READS_THE_CLOCK, Row, TableContents, naive,
-};
-use crate::catalog::{ChangelogMode, Table};
-use crate::description::{ColumnOrigin, TableConnector};
-use crate::environment::FixedEnvironment;
-use crate::hazards::{HazardKind, PlanHazard};
-use crate::job::WrittenQuery;
-use crate::late::LateRows;
-use crate::relation::Column;
-use crate::relation::{Operator, Relation};
-use crate::row_cache::RowCache;
-use crate::types::SqlType;
+use crate::batch::result::BatchResult;
+use crate::batch::scan::{Settling, collect_rows, for_each_row};
+use crate::batch::table_scan::TableScan;
+use crate::batch::{BatchEvalError, BatchEvaluator, READS_THE_CLOCK, Row, TableContents};
+use crate::late_rows::LateRows;
+use crate::meaning::{Meaning, RowCounts};
+use crate::naive;
+use crate::stability::Instability;
+use crate::stages::{Stage, label_kind};
 
 /// Number of rows or groups that an operator holds before it settles any.
 const MIN_HELD: usize = 4_096;
 
 /// Oracle that computes the expected result of a query from the whole input.
 #[derive(Clone, Debug)]
-pub(crate) struct QueryOracle {
-    pub(crate) tables: Arc<[Table]>,
+pub struct QueryOracle {
+    pub tables: Arc<[Table]>,
     /// By table; shared with its spout.
-    pub(crate) row_caches: Vec<RowCache>,
+    pub row_caches: Vec<RowCache>,
     /// The query, including the final step that formats values for display.
-    pub(crate) relation: Relation,
+    pub relation: Relation,
     /// The queries as they are written; `None` if the sink rearranges or changes their rows.
-    pub(crate) written: Option<Vec<Arc<WrittenQuery>>>,
+    pub written: Option<Vec<Arc<WrittenQuery>>>,
     /// Key columns of the sink, if it is keyed.
-    pub(crate) upsert_key: Option<Vec<usize>>,
+    pub upsert_key: Option<Vec<usize>>,
     /// The operators that can receive late rows, each with the name of its bolt.
-    pub(crate) event_time_operators: Vec<(Relation, String)>,
+    pub event_time_operators: Vec<(Relation, String)>,
+    /// Names of the job's bolts that detect patterns.
+    pattern_bolts: Vec<String>,
     /// The reason why the sink's rows do not follow from the final input, if there is one.
-    pub(crate) unknowable: Option<&'static str>,
+    pub unknowable: Option<&'static str>,
     /// Whether readers of the sink find a retracted row by all of its columns.
-    pub(crate) retracts_whole_rows: bool,
-    pub(crate) has_updates: bool,
-    pub(crate) hazards: Vec<PlanHazard>,
+    pub retracts_whole_rows: bool,
+    pub has_updates: bool,
+    pub hazards: Vec<PlanHazard>,
 }
 
 /// The oracles of all sinks of a job, by name.
 #[derive(Clone, Debug)]
-pub(crate) struct JobOracle {
-    pub(crate) sinks: Vec<(String, QueryOracle)>,
-    pub(crate) stages: Vec<Stage>,
+pub struct JobOracle {
+    pub sinks: Vec<(String, QueryOracle)>,
+    pub stages: Vec<Stage>,
+}
+
+/// Returns the topology of a job, with the oracle that judges its sinks.
+pub fn with_reference(planned: PlannedJob) -> TopologyBuilder {
+    let oracle = |sink: &PlannedSink| (sink.name.clone(), QueryOracle::new(&planned, sink));
+    let stage = |EmittedRelation { component, relation, steps }: &EmittedRelation| {
+        Stage::new(component, relation, steps, &planned.job.tables)
+    };
+    let sinks = planned.sinks.iter().map(oracle).collect();
+    let stages = planned.emitters.iter().filter_map(stage).collect();
+    let mut topology = planned.topology;
+    topology.whole_input(Arc::new(JobOracle { sinks, stages }));
+    topology
 }
 
 impl JobOracle {
@@ -181,6 +200,44 @@ impl WholeInput for QueryOracle {
 }
 
 impl QueryOracle {
+    pub fn new(planned: &PlannedJob, sink: &PlannedSink) -> QueryOracle {
+        let (tables, inserts) = (&planned.job.tables, planned.inserts_into(sink));
+        let last = inserts[inserts.len() - 1];
+        let as_meant = |table: &Table| match last.settings.normalizes(table) {
+            true => Table { mode: ChangelogMode::Upsert, ..table.clone() },
+            false => table.clone(),
+        };
+        let written = |insert: &&Insert| {
+            let settings = &insert.settings;
+            let keeps_rows =
+                !settings.drops_nulls && settings.length_enforcer == LengthEnforcer::Ignore;
+            insert.written.clone().filter(|_| keeps_rows)
+        };
+        let target = last.target.map(|at| &tables[at].description);
+        QueryOracle {
+            tables: tables.iter().map(as_meant).collect(),
+            row_caches: planned.row_caches.clone(),
+            relation: sink.relation.clone(),
+            written: inserts.iter().map(written).collect(),
+            upsert_key: sink.upsert_key.clone(),
+            event_time_operators: sink.event_time_operators.clone(),
+            pattern_bolts: planned
+                .stateful_bolts
+                .iter()
+                .filter(|bolt| is_pattern(bolt))
+                .map(|bolt| bolt.name.clone())
+                .collect(),
+            unknowable: sink
+                .can_drop_updates
+                .then_some("an update that the NOT NULL enforcer drops leaves the row before it"),
+            has_updates: sink.has_updates,
+            retracts_whole_rows: target.is_none_or(|table| {
+                table.key.is_empty() && table.connector != TableConnector::Blackhole
+            }),
+            hazards: sink_hazards(planned, sink),
+        }
+    }
+
     fn naive_rows(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
         let Some(queries) = &self.written else {
             return naive::unknown("sinks that rearrange or change rows");
@@ -198,8 +255,8 @@ impl QueryOracle {
             return naive::unknown("late rows");
         }
         // Only here do values change their type without a CAST.
-        let unknown_type = |relation: &Relation| {
-            relation.columns.iter().map(|column| column.ty).find(|ty| !naive::is_known_type(*ty))
+        let unknown_type = |part: &Relation| {
+            part.columns.iter().map(|column| column.ty).find(|ty| !naive::is_known_type(*ty))
         };
         if let Some(ty) = unknown_type(&self.relation) {
             return naive::unknown(ty);
@@ -212,7 +269,10 @@ impl QueryOracle {
         match self.meaning(run) {
             Ok(meaning) if !meaning.unstable.is_empty() => return Err(READS_THE_CLOCK.into()),
             Err(BatchEvalError::StreamOnly)
-                if run.late.iter().any(|late| late.bolt.starts_with("match")) =>
+                if run
+                    .late
+                    .iter()
+                    .any(|late| self.pattern_bolts.iter().any(|bolt| late.bolt == **bolt)) =>
             {
                 return naive::unknown("late rows");
             }
@@ -292,7 +352,7 @@ impl QueryOracle {
 
     /// Returns the wrong rows of the sink, as [`Meaning::difference`] does. A retraction that
     /// differs from its row is wrong with any meaning.
-    pub(crate) fn difference(&self, meaning: Option<&Meaning>, found: &RowCounts) -> RowCounts {
+    pub fn difference(&self, meaning: Option<&Meaning>, found: &RowCounts) -> RowCounts {
         let wrong =
             meaning.map(|meaning| meaning.difference(self.upsert_key(), found)).unwrap_or_default();
         match wrong.is_empty() && self.can_retract_other_rows() {
@@ -311,6 +371,10 @@ impl QueryOracle {
             false => wrong,
         }
     }
+}
+
+fn is_pattern(bolt: &StatefulBolt) -> bool {
+    bolt.relation.as_ref().is_some_and(|relation| matches!(relation.operator, Operator::Match(_)))
 }
 
 /// Finds the first change event that breaks the primary key on which Flink's plan relies.

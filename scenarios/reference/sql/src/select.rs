@@ -1,18 +1,16 @@
 //! Batch queries over static tables.
 
-use std::collections::BTreeMap;
-
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql::query::plan_static_query;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::types::{STRING, SqlType};
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::error_at;
 
-use crate::cast;
-use crate::catalog::Table;
-use crate::oracle::{BatchEvalError, BatchEvaluator, Row, TableContents};
-use crate::query::Planner;
-use crate::relation::{Column, Step};
-use crate::session::Session;
-use crate::syntax::{self, error_at};
-use crate::types::{STRING, SqlType};
+use crate::batch::{BatchEvalError, BatchEvaluator, Row, TableContents};
 
 /// An in-memory table with named columns.
 #[derive(Clone, Debug, PartialEq)]
@@ -61,7 +59,7 @@ fn coerce_value(value: &Value, ty: SqlType) -> Value {
 /// Runs a query over static tables. The result values are formatted for display.
 ///
 /// ```
-/// use stormglass_sql::{StaticTable, select};
+/// use stormglass_sql_reference::{StaticTable, select};
 /// let rows = vec![vec!["a".into(), 2.into()], vec!["b".into(), 5.into()]];
 /// let columns = vec!["word".into(), "n".into()];
 /// let counts = StaticTable { name: "counts".into(), columns, types: Vec::new(), rows };
@@ -90,11 +88,7 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
         declared.push(Table::with_columns(&table.name, columns));
     }
     let location = 0..query.len();
-    let parsed = syntax::parse_query(query)?;
-    let scans = declared.iter().enumerate().map(|(at, table)| (table.name.clone(), table.scan(at)));
-    let (views, session) = (&scans.collect::<BTreeMap<_, _>>(), &Session::default());
-    let planner = Planner { tables: &declared, views, is_bounded: true, session };
-    let relation = planner.plan_query(&parsed)?;
+    let relation = plan_static_query(&declared, query)?;
     let columns: Vec<String> = relation.columns.iter().map(|column| column.name.clone()).collect();
     let output_fields =
         relation.columns.iter().map(|column| (column.name.clone(), column.ty)).collect();

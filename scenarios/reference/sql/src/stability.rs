@@ -1,37 +1,24 @@
 //! Follows the values of the clock and of random numbers through a query.
 
-use crate::aggregate::AggregateCall;
-use crate::catalog::Table;
-use crate::expression::Expression;
-use crate::relation::{Operator, Order, Relation, Step};
-use crate::upsert_keys::{ColumnSet, columns_read, projection};
+use stormglass_sql::relation::determinism::is_unstable;
+use stormglass_sql::relation::upsert_keys::{ColumnSet, projection};
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql_functions::aggregate::AggregateCall;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::sort::Order;
+use stormglass_sql_operators::step::Step;
 
 /// The effect of the clock and of random numbers on one operator.
-pub(crate) struct Instability {
+pub struct Instability {
     /// The output columns that have other values in each run.
-    pub(crate) columns: ColumnSet,
+    pub columns: ColumnSet,
     /// Whether such values decide which rows the operator emits.
-    pub(crate) decides: bool,
-}
-
-fn is_unstable(expression: &Expression, unstable: &ColumnSet) -> bool {
-    !expression.is_deterministic() || !columns_read(expression).is_disjoint(unstable)
-}
-
-/// Returns the computed columns of a table that have other values in each run.
-pub(crate) fn unstable_columns(table: &Table) -> ColumnSet {
-    let mut columns = ColumnSet::new();
-    for (at, computed) in table.computed.iter().enumerate() {
-        if computed.as_ref().is_some_and(|expr| is_unstable(expr, &columns)) {
-            columns.insert(at);
-        }
-    }
-    columns
+    pub decides: bool,
 }
 
 impl Instability {
     /// Analyzes a relation. `of_table` returns the unstable columns of a table.
-    pub(crate) fn of(relation: &Relation, of_table: &dyn Fn(usize) -> ColumnSet) -> Instability {
+    pub fn of(relation: &Relation, of_table: &dyn Fn(usize) -> ColumnSet) -> Instability {
         let (mut input, mut width) = (ColumnSet::new(), 0);
         for side in &relation.inputs {
             input.extend(Instability::of(side, of_table).columns.iter().map(|at| at + width));

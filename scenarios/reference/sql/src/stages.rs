@@ -2,30 +2,31 @@
 
 use stormglass_api::topology::HIDDEN_FIELD;
 use stormglass_api::value::Value;
-
-use crate::catalog::Table;
-use crate::expression::Node;
-use crate::operators::chain::format_value;
-use crate::operators::decode_kind;
-use crate::relation::{Column, Operator, Relation, Step};
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::expression::Node;
+use stormglass_sql_operators::bolt::decode_kind;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::step::chain::format_value;
 
 /// The rows that a component emits.
 #[derive(Clone, Debug)]
-pub(crate) struct Stage {
-    pub(crate) component: String,
-    pub(crate) relation: Relation,
+pub struct Stage {
+    pub component: String,
+    pub relation: Relation,
     /// Per column: whether it is no part of the query, such as an unread column of a table.
     hidden: Vec<bool>,
     /// Whether the values are formatted for a sink.
     is_formatted: bool,
     /// Whether the changes add up to the relation, because none is left out.
-    pub(crate) adds_up: bool,
+    pub adds_up: bool,
 }
 
 impl Stage {
     /// Returns the stage of a relation with the steps that the planner has added, unless their
     /// columns are unknown.
-    pub(crate) fn new(
+    pub fn new(
         component: &str,
         relation: &Relation,
         steps: &[Step],
@@ -56,7 +57,7 @@ impl Stage {
     }
 
     /// Returns the name and the formatted value of a field. The first is the kind of the change.
-    pub(crate) fn label(&self, field: usize, value: &Value) -> Option<(&str, Value)> {
+    pub fn label(&self, field: usize, value: &Value) -> Option<(&str, Value)> {
         let Some(at) = field.checked_sub(1) else { return Some(label_kind(value)) };
         let (column, mut value) = (self.relation.columns.get(at)?, value.clone());
         if !self.is_formatted {

@@ -32,7 +32,7 @@ pub(crate) fn late_records(
 ) -> (Vec<LateRecord>, u64) {
     let (mut listed, mut roots, mut records) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for (root, tuple) in entries.iter().map(|late| &**late) {
-        if tuple.kind != LateKind::Note && listed.insert((&tuple.bolt, *root)) {
+        if tuple.kind.is_late_tuple() && listed.insert((&tuple.bolt, *root)) {
             roots.insert(*root);
             records.push(LateRecord {
                 component: tuple.bolt.to_string(),

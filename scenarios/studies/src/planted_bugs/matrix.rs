@@ -9,7 +9,7 @@ use stormglass_engine::checkpoint_store::{self, object_store};
 use stormglass_engine::recovery::{acking, barriers, changelog, stateful_bolts};
 use stormglass_engine::{acker, clients, coordinator, supervisor, task, worker};
 use stormglass_protocol::{micro_batches, raft, services, store_client};
-use stormglass_sql as sql;
+use stormglass_sql_operators as sql;
 use stormglass_verdict::finding::Invariant;
 
 use super::{Bug, BugSite, ExpectedCheck};

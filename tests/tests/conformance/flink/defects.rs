@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use regex_lite::Regex;
 use serde_json::{Value as Json, json};
-use stormglass_sql::formats::SqlType;
 use stormglass_sql::{ChangelogMode, Script, TableConnector, TableDescription};
+use stormglass_sql_formats::SqlType;
 
 use super::jobs::{JobResult, difference, lines, list, parse, parsed, run_script, step_of};
 

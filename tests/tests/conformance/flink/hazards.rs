@@ -3,7 +3,8 @@
 use std::fs;
 
 use serde_json::Value as Json;
-use stormglass_sql::HazardKind;
+use stormglass_flink::hazard_search::search_hazards;
+use stormglass_flink_rules::{HazardKind, flink_defects};
 
 use super::jobs::parse;
 
@@ -21,7 +22,7 @@ fn cases() -> impl Iterator<Item = (String, Json)> {
 /// Returns the kind of each finding; `None` for one without a cause, and for an unjudged sink.
 fn found(case: &Json, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
     let (script, text) = (parse(case).unwrap(), case["script"].as_str().unwrap());
-    let sinks = script.check(text, &(0..300), asked, &|_, _| ()).unwrap();
+    let sinks = search_hazards(&script, text, &(0..300), asked, &|_, _| ()).unwrap();
     let found = sinks
         .iter()
         .flat_map(|sink| &sink.findings)
@@ -60,6 +61,6 @@ fn the_shapes_of_recorded_defects_are_recognized() {
     let is_shape = |name: &str| name.starts_with("stale-") || name.starts_with("upsert-copy-");
     for (name, case) in cases().filter(|(name, _)| is_shape(name)) {
         let is_defect = case["hazard"]["kind"] == "defect";
-        assert_eq!(!parse(&case).unwrap().flink_defects().is_empty(), is_defect, "{name}");
+        assert_eq!(!flink_defects(&parse(&case).unwrap()).is_empty(), is_defect, "{name}");
     }
 }

@@ -9,8 +9,9 @@ use regex_lite::Regex;
 use serde_json::{Value as Json, json};
 use stormglass_api::component::{ComponentError, Record};
 use stormglass_api::ids::{Partition, Root};
+use stormglass_flink::step_run::{InputStep, StepOutputs, StepRecord, StepRun};
+use stormglass_generated_rows::generate;
 use stormglass_sim::time::Instant;
-use stormglass_sql::steps::{InputStep, StepOutputs, StepRecord, StepRun};
 use stormglass_sql::{
     FlinkVersion, Script, ScriptError, ScriptOptions, ScriptPhase, TableConnector, TableDescription,
 };
@@ -73,7 +74,7 @@ fn to_json(record: &Record, step: u64) -> Json {
 /// Returns the records that a table reads.
 fn inputs_of(case: &Json, script: &Script, table: &TableDescription) -> Vec<Input> {
     if table.connector == TableConnector::Generator {
-        let tables = script.generate(1, 100).unwrap_or_default().into_iter();
+        let tables = generate(script, 1, 100).unwrap_or_default().into_iter();
         let records =
             tables.filter(|input| input.table == table.name).flat_map(|input| input.records);
         let records =
@@ -247,7 +248,7 @@ pub(super) fn run_script(case: &Json) -> JobResult {
     if script.outputs().is_empty() {
         return (Outputs::new(), Json::Null);
     }
-    let topology = script.topology("case").expect("it is planned").build().expect("it is valid");
+    let topology = script.plan("case").expect("it is planned").build().expect("it is valid");
     let sources = script.sources().into_iter().filter(|table| topology.find(&table.name).is_some());
     let mut sources: Vec<_> =
         sources.map(|source| (source, inputs_of(case, &script, source))).collect();

@@ -12,6 +12,7 @@ use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
 
 use crate::{Outcome, entries, ordered, root};
+use stormglass_sql_reference::with_reference;
 
 /// Intended deviations from Flink, as (text that identifies the query, rule). A rule applies only
 /// if our result equals that of the case's second reference system.
@@ -162,7 +163,7 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         format!("{} ({}) at `{}`", mistake.message, mistake.help, &script[mistake.span])
     })?;
     let delay = |name: &str| plan.watermark(name).unwrap_or(0);
-    let topology = plan.topology("case").map_err(|mistake| mistake.message)?;
+    let topology = plan.plan("case").map(with_reference).map_err(|mistake| mistake.message)?;
     let topology = topology.build().map_err(|error| error.to_string())?;
     let mut harness = TopologyHarness::new(&topology);
     let reads = |name: &str| topology.find(name).is_some();

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Json;
 use stormglass_api::component::Record;
 use stormglass_api::value::Value;
-use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::upgrade::{
+use stormglass_flink::upgrade::{
     RefusalPhase, SinkChanges, UpgradeInput, UpgradeObstacle, UpgradeOptions, upgrade,
 };
+use stormglass_sim::time::{Instant, Span};
 use stormglass_sql::{Script, ScriptOptions, timestamp_millis, timestamp_text};
 
 use super::jobs::list;

@@ -7,7 +7,8 @@ use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_sql::{SqlPlan, StaticTable, select};
+use stormglass_sql::SqlPlan;
+use stormglass_sql_reference::{StaticTable, select, with_reference};
 use stormglass_tests::runs::assert_holds;
 use stormglass_topologies::Registry;
 
@@ -106,7 +107,8 @@ fn an_error_in_define_fails_the_job() {
     let script = "CREATE TABLE t (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
         SELECT * FROM t MATCH_RECOGNIZE (ORDER BY ts MEASURES A.k AS k PATTERN (A)
             DEFINE A AS 1 / k = 1)";
-    let topology = SqlPlan::read(script).unwrap().topology("q").unwrap().build().unwrap();
+    let topology =
+        SqlPlan::read(script).unwrap().plan("q").map(with_reference).unwrap().build().unwrap();
     let mut harness = stormglass_api::harness::TopologyHarness::new(&topology);
     let outcome = harness
         .record("t", "0,2026-01-01 00:00:00")
@@ -182,7 +184,8 @@ fn queries_over_tables_that_end_are_those_of_a_database() {
 fn a_null_cannot_be_read_where_the_table_forbids_it() {
     let script = "CREATE TABLE t (k INT, v INT NOT NULL, w INT, PRIMARY KEY (k) NOT ENFORCED)
                   WITH ('changelog-mode' = 'upsert'); SELECT w FROM t";
-    let topology = SqlPlan::read(script).unwrap().topology("q").unwrap().build().unwrap();
+    let topology =
+        SqlPlan::read(script).unwrap().plan("q").map(with_reference).unwrap().build().unwrap();
     let mut harness = stormglass_api::harness::TopologyHarness::new(&topology);
     let mut error = |record| harness.record("t", record).err().map(|error| error.0);
     assert!(error("+I,1,,1").is_some_and(|why| why.contains("`v` is NOT NULL")));
@@ -251,7 +254,8 @@ fn a_part_that_is_wrong_or_has_no_effect_is_refused() {
         let script = format!(
             "CREATE TABLE t (k INT, s STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts); {statement}"
         );
-        let refusal = SqlPlan::read(&script).and_then(|plan| plan.topology("q")).err();
+        let refusal =
+            SqlPlan::read(&script).and_then(|plan| plan.plan("q").map(with_reference)).err();
         let message = refusal.map(|mistake| mistake.message).unwrap_or_default();
         assert!(message.contains(expected), "{statement}: `{message}`");
     }

@@ -208,7 +208,9 @@ fn random_queries_give_the_tables_of_sqlite() {
 
 #[test]
 fn planted_bugs_give_other_tables_than_sqlite() {
-    use stormglass_sql::bugs::{LONELY_ROW_KEPT, RANK_FORGETS_OTHERS, RETRACTION_IGNORED};
+    use stormglass_sql_operators::bugs::{
+        LONELY_ROW_KEPT, RANK_FORGETS_OTHERS, RETRACTION_IGNORED,
+    };
     for bug in [RETRACTION_IGNORED, LONELY_ROW_KEPT, RANK_FORGETS_OTHERS] {
         let differs = |seed: u64| {
             let case = Case::new(seed);

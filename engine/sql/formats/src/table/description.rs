@@ -3,8 +3,9 @@
 use std::ops::Range;
 
 use stormglass_sim::settings::SettingsError;
-
-use crate::types::SqlType;
+use stormglass_sim::time::Span;
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::types::SqlType;
 
 /// The kinds of changes that a table contains or accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -126,7 +127,46 @@ pub struct TableDescription {
     pub stand_ins: Vec<String>,
 }
 
+/// The option of a Kafka sink for the timeout of its transactions.
+pub const TRANSACTION_TIMEOUT: &str = "properties.transaction.timeout.ms";
+
 impl TableDescription {
+    /// Describes a table of physical columns without options.
+    pub fn plain(name: &str, columns: &[Column]) -> TableDescription {
+        let column = |column: &Column| ColumnDescription {
+            name: column.name.clone(),
+            ty: column.ty,
+            origin: ColumnOrigin::Physical,
+            is_not_null: false,
+        };
+        TableDescription {
+            name: name.to_string(),
+            declared_name: name.to_string(),
+            location: 0..0,
+            columns: columns.iter().map(column).collect(),
+            key: Vec::new(),
+            partitioned_by: Vec::new(),
+            watermark: None,
+            connector: TableConnector::Scenario,
+            place: String::new(),
+            storage: String::new(),
+            format: None,
+            key_format: None,
+            mode: ChangelogMode::Insert,
+            accepts: ChangelogMode::All,
+            options: Vec::new(),
+            stand_ins: Vec::new(),
+        }
+    }
+
+    /// Returns the timeout that a Kafka sink sets for its transactions.
+    pub fn transaction_timeout(&self) -> Option<Span> {
+        let millis: u32 = self.option(TRANSACTION_TIMEOUT)?.trim().parse().ok()?;
+        let is_kafka =
+            matches!(self.connector, TableConnector::Kafka | TableConnector::UpsertKafka);
+        (is_kafka && self.is_transactional()).then(|| Span::millis(millis.into()))
+    }
+
     pub fn option(&self, key: &str) -> Option<&str> {
         self.options.iter().find(|option| option.key == key).map(|option| option.value.as_str())
     }
@@ -154,7 +194,7 @@ impl TableDescription {
     }
 
     /// Returns the error for the value of an option.
-    pub(crate) fn invalid(&self, key: &str, help: impl Into<String>) -> SettingsError {
+    pub fn invalid(&self, key: &str, help: impl Into<String>) -> SettingsError {
         let message = format!("`{key}` cannot be '{}'", self.option(key).unwrap_or_default());
         SettingsError::new(self.location_of(key).clone(), message, help.into())
     }

@@ -7,29 +7,32 @@ use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
+use stormglass_sim::time::Span;
+use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_functions::environment::Environment;
 
 use super::{InitialRows, Table};
-use crate::dice::Dice;
-use crate::environment::Environment;
-use crate::settings::SCRIPT_EPOCH;
 
 /// The environment of computed columns at the start of a run.
-struct StartEnvironment(RefCell<Dice>);
+struct StartEnvironment {
+    start: Span,
+    dice: RefCell<Dice>,
+}
 
 impl Environment for StartEnvironment {
     fn now(&self) -> i64 {
-        SCRIPT_EPOCH.as_millis()
+        self.start.as_millis()
     }
     fn random(&self) -> u64 {
-        self.0.borrow_mut().below(u64::MAX)
+        self.dice.borrow_mut().below(u64::MAX)
     }
 }
 
 impl Table {
     /// Returns each insert that is the first change of its key. Without a key, returns the inserts
-    /// before the first other change.
-    pub(crate) fn initial_rows(&self, records: &[(Record, Root)]) -> InitialRows {
-        let environment = StartEnvironment(Dice::new(0, &[]).into());
+    /// before the first other change. `start` is the time since 1970 at which the job starts.
+    pub fn initial_rows(&self, records: &[(Record, Root)], start: Span) -> InitialRows {
+        let environment = StartEnvironment { start, dice: Dice::new(0, &[]).into() };
         let mut initial = InitialRows { rows: Vec::new(), is_static: true };
         let (mut keys, mut decoded) = (BTreeSet::new(), Vec::new());
         for (record, position) in records {

@@ -4,14 +4,12 @@ use stormglass_api::component::{ComponentError, Record};
 use stormglass_api::ids::Root;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_functions::types::SqlType;
 
-use crate::cast;
-use crate::datetime::zone::Zone;
-use crate::description::{ColumnOrigin, TableConnector, TableDescription};
-use crate::formats::json::{JsonFormat, find_fields};
-use crate::session::Session;
-use crate::syntax::error_at;
-use crate::types::SqlType;
+use super::description::{ColumnOrigin, TableConnector, TableDescription};
+use crate::json::{JsonFormat, find_fields};
 
 const INSTANT: SqlType = SqlType::TimestampLtz(3);
 
@@ -106,9 +104,8 @@ impl MetadataColumn {
     /// record, and a string is the key itself.
     pub(super) fn all(
         table: &TableDescription,
-        session: &Session,
+        zone: Option<Zone>,
     ) -> Result<Vec<MetadataColumn>, SettingsError> {
-        let zone = session.settings.time_zone.as_deref().and_then(Zone::find);
         let is_kafka =
             matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka);
         let mut all = Vec::new();
@@ -120,7 +117,7 @@ impl MetadataColumn {
                 None if is_kafka && table.stand_ins.is_empty() => {
                     let help = suggest(key, known.iter().map(|entry| entry.0.as_str()), "keys");
                     let message = format!("`{name}` has the unknown metadata key '{key}'");
-                    return Err(error_at(&table.location, message, help));
+                    return Err(SettingsError::new(table.location.clone(), message, help));
                 }
                 None if ty.is_timestamp() => (Property::Timestamp, INSTANT),
                 None if ty.is_text() => (Property::Constant(key.as_str().into()), ty),
@@ -130,7 +127,11 @@ impl MetadataColumn {
             let is_epoch = from == INSTANT && ty == SqlType::BigInt;
             if !(cast::can_cast(from, ty) || is_epoch || is_text_map(from) && is_text_map(ty)) {
                 let message = format!("`{name}` is {ty}, but the metadata '{key}' is {from}");
-                return Err(error_at(&table.location, message, format!("declare it as {from}")));
+                return Err(SettingsError::new(
+                    table.location.clone(),
+                    message,
+                    format!("declare it as {from}"),
+                ));
             }
             let is_local = from == INSTANT && !is_epoch && !matches!(ty, SqlType::TimestampLtz(_));
             let types = (if is_epoch { ty } else { from }, ty);
@@ -186,10 +187,9 @@ impl MetadataColumn {
                 .parse_field(json, self.types.1)
         };
         parse(false).or_else(|| parse(true)).or_else(|| {
-            let time = json
-                .parse()
-                .ok()
-                .filter(|time| crate::datetime::FOUR_DIGIT_YEARS.contains(time))?;
+            let time = json.parse().ok().filter(|time| {
+                stormglass_sql_functions::datetime::FOUR_DIGIT_YEARS.contains(time)
+            })?;
             let time = self.zone.map_or(time, |zone| zone.to_local(time));
             (self.types.0 == INSTANT).then(|| cast::cast(&time.into(), INSTANT, self.types.1))?
         })

@@ -3,23 +3,22 @@
 use std::sync::Arc;
 
 use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_functions::types::SqlType;
 
+use super::Table;
+use super::description::{ChangelogMode, ColumnOrigin, TableConnector, TableFormat};
 use super::metadata::MetadataColumn;
 use super::scan_range::ScanRange;
-use super::{ChangelogMode, Table};
-use crate::description::{ColumnOrigin, TableConnector, TableFormat};
-use crate::formats::options::{build_format, check_columns};
-use crate::formats::{FormatColumn, RowFormat};
-use crate::session::Session;
-use crate::syntax::error_at;
-use crate::types::SqlType;
+use crate::options::{build_format, check_columns};
+use crate::{FormatColumn, RowFormat};
 
 /// Name of the column that has the kind of each change, such as `+I`, if the format has none.
 pub(super) const KIND_COLUMN: &str = "row_kind";
 
 /// The places of a table's columns in its records.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RecordParts {
+pub struct RecordParts {
     /// The columns in the value, ascending.
     pub(super) in_value: Vec<usize>,
     /// All other columns, ascending.
@@ -41,8 +40,9 @@ pub(super) struct KeyPart {
 }
 
 impl Table {
-    /// Builds the formats that the description names, and validates their options.
-    pub(super) fn set_formats(&mut self, session: &Session) -> Result<(), SettingsError> {
+    /// Builds the formats that the description names, and validates their options. `zone` is that
+    /// of the session, unless it is UTC.
+    pub fn set_formats(&mut self, zone: Option<Zone>) -> Result<(), SettingsError> {
         let table = self.description.clone();
         let is_physical = |at: &usize| table.columns[*at].origin == ColumnOrigin::Physical;
         let physical: Vec<usize> = (0..self.columns.len()).filter(is_physical).collect();
@@ -60,7 +60,7 @@ impl Table {
         };
         let is_in_value = |at: &usize| is_physical(at) && !left_out.contains(at);
         let (in_value, elsewhere) = (0..self.columns.len()).partition(is_in_value);
-        let metadata = MetadataColumn::all(&table, session)?;
+        let metadata = MetadataColumn::all(&table, zone)?;
         let range = ScanRange::of(&table)?;
         self.parts = RecordParts { in_value, elsewhere, key, metadata, range, strict: None };
         if let Some(format) = &table.format {
@@ -82,8 +82,9 @@ impl Table {
         let named = keys.iter().find_map(|key| Some((*key, table.option(key)?)));
         // A format that stands in for another one takes all types.
         let (key, name) = named.unwrap_or_default();
-        check_columns(name, columns)
-            .map_err(|(message, help)| error_at(table.location_of(key), message, help))
+        check_columns(name, columns).map_err(|(message, help)| {
+            SettingsError::new(table.location_of(key).clone(), message, help)
+        })
     }
 
     fn key_part(&self, format: &TableFormat, physical: &[usize]) -> Result<KeyPart, SettingsError> {
@@ -101,7 +102,11 @@ impl Table {
             (_, None) => {
                 let message = "`key.format` is given without `key.fields`";
                 let help = "list the columns of the key: 'key.fields' = 'a;b'";
-                return Err(error_at(table.location_of("key.format"), message, help));
+                return Err(SettingsError::new(
+                    table.location_of("key.format").clone(),
+                    message,
+                    help,
+                ));
             }
         };
         let prefix = table.option("key.fields-prefix").unwrap_or_default();
@@ -123,7 +128,7 @@ impl Table {
     }
 
     /// Whether the first stored column is the kind of each change.
-    pub(crate) fn has_kind_column(&self) -> bool {
+    pub fn has_kind_column(&self) -> bool {
         self.mode != ChangelogMode::Insert && !self.format.has_changes() && self.parts.key.is_none()
     }
 
@@ -145,7 +150,7 @@ impl Table {
     }
 
     /// Records which columns the query reads.
-    pub(crate) fn set_used_columns(&mut self, mut used: Vec<bool>) {
+    pub fn set_used_columns(&mut self, mut used: Vec<bool>) {
         let times = self.watermark.map(|(time, _)| time).into_iter().chain(self.required_time());
         self.key.iter().chain(&self.not_null).copied().chain(times).for_each(|at| used[at] = true);
         // Computed columns and retractions need the stored row. But unread metadata would make a

@@ -6,17 +6,16 @@ use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
+use stormglass_sql_functions::types::SqlType;
 
-use super::formats::KIND_COLUMN;
+use super::Table;
+use super::description::{ChangelogMode, ColumnOrigin, TableConnector};
 use super::metadata::MetadataColumn;
-use super::{ChangelogMode, Table};
-use crate::cast;
-use crate::constraints::SinkEncoder;
-use crate::description::{ColumnOrigin, TableConnector};
-use crate::environment::{Environment, FixedEnvironment};
-use crate::formats::json::{JsonFormat, find_fields};
-use crate::formats::{DecodedRows, FormatColumn, RowFormat, print};
-use crate::types::SqlType;
+use super::record_parts::KIND_COLUMN;
+use crate::json::{JsonFormat, find_fields};
+use crate::{DecodedRows, FormatColumn, RowFormat, print};
 
 /// Returns the kind of change with a name such as `+I`.
 fn kind_named(name: &Value) -> Result<RowKind, ComponentError> {
@@ -31,7 +30,7 @@ fn pick(row: &[Value], columns: &[usize]) -> Vec<Value> {
 
 impl Table {
     /// Replaces `rows` by the rows of a record, with all declared columns.
-    pub(crate) fn decode(
+    pub fn decode(
         &self,
         record: &Record,
         position: Root,
@@ -64,7 +63,7 @@ impl Table {
     }
 
     /// Whether the format alone decides the rows of a record, so that [`Table::scan_row`] applies.
-    pub(crate) fn has_plain_records(&self) -> bool {
+    pub fn has_plain_records(&self) -> bool {
         let parts = &self.parts;
         parts.range.is_none()
             && parts.key.is_none()
@@ -75,7 +74,7 @@ impl Table {
 
     /// A shortcut for [`Table::decode`] outside of a task. See [`RowFormat::scan`].
     #[inline]
-    pub(crate) fn scan_row(&self, record: &Record, values: &mut Vec<Value>) -> Option<()> {
+    pub fn scan_row(&self, record: &Record, values: &mut Vec<Value>) -> Option<()> {
         // A tombstone and a binary value have no text.
         let (start, text) = (values.len(), Some(&*record.text).filter(|text| !text.is_empty())?);
         self.format.scan(&self.stored, text, values)?;
@@ -186,20 +185,20 @@ impl Table {
     }
 
     /// Whether the table's sink writes in a format that the script names, and not in a stand-in.
-    pub(crate) fn writes_records(&self) -> bool {
+    pub fn writes_records(&self) -> bool {
         let keys = ["format", "value.format", "format.type"];
         let named = keys.into_iter().find_map(|key| self.description.option(key));
         named.zip(self.format_name).is_some_and(|(named, used)| named.eq_ignore_ascii_case(used))
     }
 
     /// Whether the records have keys in a format.
-    pub(crate) fn has_record_keys(&self) -> bool {
+    pub fn has_record_keys(&self) -> bool {
         self.parts.key.is_some()
     }
 
     /// Returns the record that [`Table::decode`] turns into this change. `row` has all declared
     /// columns.
-    pub(crate) fn encode(&self, kind: RowKind, row: &[Value]) -> Result<Record, ComponentError> {
+    pub fn encode(&self, kind: RowKind, row: &[Value]) -> Result<Record, ComponentError> {
         let mut stored = pick(row, &self.parts.in_value);
         if self.has_kind_column() {
             stored.insert(0, kind.name().into());
@@ -213,7 +212,7 @@ impl Table {
     }
 
     /// Returns the records that a producer writes for an update, with or without the old row.
-    pub(crate) fn encode_update(
+    pub fn encode_update(
         &self,
         old: Option<&[Value]>,
         new: &[Value],
@@ -257,8 +256,9 @@ impl Table {
     }
 }
 
-impl SinkEncoder for Table {
-    fn write(&self, kind: RowKind, values: &[Value]) -> Result<Record, ComponentError> {
+impl Table {
+    /// Returns the record that a sink writes for a change of the written columns.
+    pub fn write(&self, kind: RowKind, values: &[Value]) -> Result<Record, ComponentError> {
         let written = self.written_columns();
         if self.description.connector == TableConnector::Print {
             let types = written.iter().map(|at| self.columns[*at].ty);
@@ -296,7 +296,7 @@ fn from_published(value: &Value, ty: SqlType) -> Option<Value> {
 
 /// Builds the records of a table, in its formats.
 #[derive(Clone, Copy, Debug)]
-pub struct TableCodec<'a>(pub(crate) &'a Table);
+pub struct TableCodec<'a>(pub &'a Table);
 
 impl TableCodec<'_> {
     /// Returns the record for a tuple that the table's sink has published. The record of the
@@ -381,50 +381,5 @@ impl TableCodec<'_> {
         let name = row.pop().filter(|name| *name != Value::Null);
         let kind = name.map_or(Ok(RowKind::Insert), |name| kind_named(&name))?;
         Ok(table.encode(kind, row)?.arriving_at(arrival))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{Script, ScriptOptions};
-
-    /// Turns a line into a record of a table, and describes the record and its rows.
-    fn round_trip(declaration: &str, line: &str) -> String {
-        let text = format!("CREATE TABLE t {declaration}; SELECT * FROM t");
-        let script = match Script::parse(&text, &ScriptOptions::default()) {
-            Ok(script) => script,
-            Err(errors) => return errors[0].error.message.clone(),
-        };
-        let (codec, mut rows) = (script.codec("t").unwrap(), Vec::new());
-        let record = codec.read_line(Instant::ZERO, line).unwrap();
-        codec.0.decode(&record, Root(7), &FixedEnvironment, &mut rows).unwrap();
-        let key = String::from_utf8_lossy(record.key().unwrap_or_default());
-        let again = codec.0.encode(rows[0].0, &rows[0].1).unwrap();
-        format!("{key} {} {}{:?}", again.text, rows[0].0.name(), rows[0].1)
-    }
-
-    #[test]
-    fn columns_are_in_keys_values_and_metadata() {
-        let upserts = "(twice AS 2 * n, n INT, k_id INT, o BIGINT METADATA FROM 'offset' VIRTUAL,
-            PRIMARY KEY (k_id) NOT ENFORCED) WITH ('connector' = 'upsert-kafka', 'topic' = 't',
-            'key.format' = 'json', 'key.fields-prefix' = 'k_', 'value.format' = 'csv',
-            'value.fields-include' = 'EXCEPT_KEY')";
-        let events = "(n INT, t TIMESTAMP_LTZ(3) METADATA FROM 'value.source.timestamp' VIRTUAL)
-            WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'debezium-json')";
-        let event = r#"{"source":{"ts_ms":5},"before":null,"after":{"n":1},"op":"c"}"#;
-        for (declaration, line, expected) in [
-            (upserts, r#"{"k_id":1,"n":4}"#, r#"{"id":1} 4 +I[8, 4, 1, 7]"#),
-            (upserts, r#"{"k_id":1,"row_kind":"-D"}"#, r#"{"id":1}  -D[null, null, 1, 7]"#),
-            (events, event, &format!(" {event} +I[1, 5]")),
-            (
-                &events.replace("value.", ""),
-                "",
-                "`t` has the unknown metadata key 'source.timestamp'",
-            ),
-            (&upserts.replace("'k_'", "'x'"), "", "`key.fields-prefix` cannot be 'x'"),
-        ] {
-            assert_eq!(round_trip(declaration, line), expected);
-        }
     }
 }

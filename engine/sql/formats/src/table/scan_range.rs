@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_api::ids::Root;
 use stormglass_sim::settings::SettingsError;
 
-use crate::description::{TableConnector, TableDescription};
+use super::description::{TableConnector, TableDescription};
 
 #[derive(Clone, Debug)]
 enum ScanLimit {
@@ -81,7 +81,7 @@ impl ScanRange {
 
 impl TableDescription {
     /// Returns the timestamps at which the scan starts and ends, if it has such limits.
-    pub(crate) fn scan_times(&self) -> [Option<i64>; 2] {
+    pub fn scan_times(&self) -> [Option<i64>; 2] {
         let limits = ScanRange::of(self).ok().flatten().map(|range| range.0).unwrap_or_default();
         limits.map(|limit| if let Some(ScanLimit::Timestamp(at)) = limit { Some(at) } else { None })
     }

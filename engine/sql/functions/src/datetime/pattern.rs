@@ -25,7 +25,7 @@ const WEEKDAYS: [&str; 7] =
     ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum PatternUse {
+pub enum PatternUse {
     /// `DATE_FORMAT`.
     Format,
     /// `TO_TIMESTAMP`, which parses with `DateTimeFormatter`.
@@ -42,7 +42,7 @@ enum PatternItem {
 }
 
 /// A compiled pattern.
-pub(crate) struct DatePattern {
+pub struct DatePattern {
     items: Vec<PatternItem>,
     is_lenient: bool,
 }
@@ -102,7 +102,7 @@ fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), Stri
 }
 
 impl DatePattern {
-    pub(crate) fn new(pattern: &str, usage: PatternUse) -> Result<DatePattern, String> {
+    pub fn new(pattern: &str, usage: PatternUse) -> Result<DatePattern, String> {
         let verb = if usage == PatternUse::Format { "write" } else { "read" };
         let refuse = |why: String| format!("cannot {verb} a time as '{pattern}': {why}");
         let (mut items, mut chars, mut is_quoted) = (Vec::new(), pattern.chars().peekable(), false);
@@ -123,13 +123,13 @@ impl DatePattern {
         }
     }
 
-    pub(crate) fn has_letter(&self, letter: char) -> bool {
+    pub fn has_letter(&self, letter: char) -> bool {
         self.items
             .iter()
             .any(|item| matches!(item, PatternItem::Field(other, _) if *other == letter))
     }
 
-    pub(crate) fn format(&self, timestamp: i64) -> String {
+    pub fn format(&self, timestamp: i64) -> String {
         let mut text = String::new();
         for item in &self.items {
             match *item {
@@ -143,12 +143,12 @@ impl DatePattern {
     }
 
     /// Returns `None` if the text does not fit. Missing fields are those of 1970-01-01 00:00.
-    pub(crate) fn parse(&self, text: &str) -> Option<i64> {
+    pub fn parse(&self, text: &str) -> Option<i64> {
         self.parse_with_offset(text).map(|(local, _)| local)
     }
 
     /// Also returns the offset from UTC in milliseconds, if the pattern has one.
-    pub(crate) fn parse_with_offset(&self, mut text: &str) -> Option<(i64, Option<i64>)> {
+    pub fn parse_with_offset(&self, mut text: &str) -> Option<(i64, Option<i64>)> {
         let (mut fields, mut offset) = (Vec::new(), None);
         for (at, item) in self.items.iter().enumerate() {
             match *item {

@@ -9,10 +9,10 @@ use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
 
 /// A time zone. Times are in milliseconds since 1970.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Zone(&'static TimeZone);
+pub struct Zone(&'static TimeZone);
 
 /// Parses `Z`, `+02`, `+0200`, `+2:00` or `+02:00` to seconds.
-pub(crate) fn parse_offset(text: &str) -> Option<i32> {
+pub fn parse_offset(text: &str) -> Option<i32> {
     let (sign, rest) = match text.split_at_checked(1)? {
         ("Z", "") => return Some(0),
         ("+", rest) => (1, rest),
@@ -32,14 +32,14 @@ fn timestamp(milliseconds: i64) -> Timestamp {
 
 /// Returns the watermark that completes a window, given its end in the local time of `zone`.
 #[inline]
-pub(crate) fn window_deadline(end: i64, zone: Option<Zone>) -> i64 {
+pub fn window_deadline(end: i64, zone: Option<Zone>) -> i64 {
     zone.map_or(end - 1, |zone| zone.last_instant(end - 1))
 }
 
 impl Zone {
     /// Returns the zone with a name such as `Europe/Berlin`, `UTC` or `GMT+08:00`.
     #[expect(clippy::disallowed_types, reason = "a cache of constants: no run can observe it")]
-    pub(crate) fn find(name: &str) -> Option<Zone> {
+    pub fn find(name: &str) -> Option<Zone> {
         static KNOWN: std::sync::Mutex<BTreeMap<String, Zone>> =
             std::sync::Mutex::new(BTreeMap::new());
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -57,13 +57,13 @@ impl Zone {
     }
 
     /// Converts an instant to the time that clocks show in this zone.
-    pub(crate) fn to_local(self, instant: i64) -> i64 {
+    pub fn to_local(self, instant: i64) -> i64 {
         instant + i64::from(self.0.to_offset(timestamp(instant)).seconds()) * 1_000
     }
 
     /// Converts a local time to an instant. As in Java, a time that is skipped or repeated has the
     /// offset from before the change.
-    pub(crate) fn to_instant(self, local: i64) -> i64 {
+    pub fn to_instant(self, local: i64) -> i64 {
         let (AmbiguousOffset::Unambiguous { offset }
         | AmbiguousOffset::Gap { before: offset, .. }
         | AmbiguousOffset::Fold { before: offset, .. }) = self.offset_of(local);
@@ -71,7 +71,7 @@ impl Zone {
     }
 
     /// Returns the last instant at which clocks show `local` or an earlier time.
-    pub(crate) fn last_instant(self, local: i64) -> i64 {
+    pub fn last_instant(self, local: i64) -> i64 {
         let with = |offset: Offset| local - i64::from(offset.seconds()) * 1_000;
         match self.offset_of(local) {
             AmbiguousOffset::Unambiguous { offset } => with(offset),

@@ -74,7 +74,7 @@ fn slice(args: &[Argument]) -> Value {
 }
 
 /// `array[position]` and `map[key]`: null if there is no such element.
-pub(crate) const ITEM: ScalarFunction = strict(
+pub const ITEM: ScalarFunction = strict(
     "[]",
     (2, 2),
     |t| element_type(t[0]).filter(|_| t[1].is_integer()).or(entry_types(t[0]).map(|types| types.1)),

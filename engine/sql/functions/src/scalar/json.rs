@@ -177,14 +177,14 @@ fn at_path(
 }
 
 /// Builds an object from keys and the JSON texts of their values. Keys are sorted, as in Flink.
-pub(crate) fn object<'a>(members: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+pub fn object<'a>(members: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     let sorted: BTreeMap<&str, &str> = members.collect();
     let members = sorted.into_iter().map(|(key, json)| format!("{}:{json}", quote(key)));
     format!("{{{}}}", members.collect::<Vec<_>>().join(","))
 }
 
 /// Builds an array from JSON texts. Nulls are left out.
-pub(crate) fn array<'a>(elements: impl Iterator<Item = &'a Value>) -> String {
+pub fn array<'a>(elements: impl Iterator<Item = &'a Value>) -> String {
     format!("[{}]", elements.filter_map(Value::as_str).collect::<Vec<_>>().join(","))
 }
 
@@ -227,7 +227,7 @@ const fn lenient_at_path(function: ScalarFunction) -> ScalarFunction {
 }
 
 /// `JSON_QUERY ... RETURNING ARRAY<STRING>`, applied to the result as a text.
-pub(crate) const JSON_ELEMENTS: ScalarFunction = strict(
+pub const JSON_ELEMENTS: ScalarFunction = strict(
     "RETURNING ARRAY",
     (1, 1),
     |_| Some(SqlType::array(STRING)),
@@ -238,7 +238,7 @@ pub(crate) const JSON_ELEMENTS: ScalarFunction = strict(
 );
 
 /// `IS JSON`. The second argument is `VALUE`, `SCALAR`, `ARRAY` or `OBJECT`.
-pub(crate) const IS_JSON: ScalarFunction = lenient(
+pub const IS_JSON: ScalarFunction = lenient(
     "IS JSON",
     (2, 2),
     |t| texts_then_ints(2, t).then_some(SqlType::Boolean),

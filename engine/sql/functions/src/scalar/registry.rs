@@ -9,10 +9,10 @@ fn all() -> impl Iterator<Item = &'static ScalarFunction> + Clone {
 }
 
 /// Looks up a function by name, ignoring case.
-pub(crate) fn find(name: &str) -> Option<&'static ScalarFunction> {
+pub fn find(name: &str) -> Option<&'static ScalarFunction> {
     all().find(|function| function.name.eq_ignore_ascii_case(name))
 }
 
-pub(crate) fn names() -> impl Iterator<Item = &'static str> + Clone {
+pub fn names() -> impl Iterator<Item = &'static str> + Clone {
     all().map(|function| function.name)
 }

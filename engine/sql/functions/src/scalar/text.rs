@@ -36,7 +36,7 @@ fn to_hex(bytes: &[u8]) -> String {
 }
 
 /// Reads pairs of hexadecimal digits.
-pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
+pub fn from_hex(text: &str) -> Option<Vec<u8>> {
     let digit = |byte: &u8| char::from(*byte).to_digit(16);
     let byte = |pair: &[u8]| Some((digit(&pair[0])? * 16 + digit(pair.get(1)?)?) as u8);
     text.as_bytes().chunks(2).map(byte).collect()

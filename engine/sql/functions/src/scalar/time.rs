@@ -14,7 +14,7 @@ use crate::datetime::{self, Unit};
 use crate::types::SqlType;
 
 /// The pattern of functions that are given none.
-pub(crate) const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
+pub const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
 
 fn zone_arg(args: &[Argument], at: usize) -> Result<Zone, String> {
     let name = string_arg(args, at);
@@ -39,7 +39,7 @@ fn parser(pattern: Option<&str>, usage: PatternUse) -> Result<CompiledFn, String
 }
 
 /// `TO_TIMESTAMP_LTZ` of a text. The binder applies the zone of the session.
-pub(crate) const PARSE_INSTANT: ScalarFunction = with_pattern(
+pub const PARSE_INSTANT: ScalarFunction = with_pattern(
     "TO_TIMESTAMP_LTZ",
     (1, 3),
     |t| texts_then_ints(3, t).then_some(SqlType::Timestamp(3)),
@@ -47,7 +47,7 @@ pub(crate) const PARSE_INSTANT: ScalarFunction = with_pattern(
 );
 
 /// The parsing of `UNIX_TIMESTAMP`. The binder applies the zone of the session.
-pub(crate) const PARSE_INSTANT_LENIENTLY: ScalarFunction = with_pattern(
+pub const PARSE_INSTANT_LENIENTLY: ScalarFunction = with_pattern(
     "UNIX_TIMESTAMP",
     (1, 2),
     |t| texts_then_ints(2, t).then_some(SqlType::Timestamp(3)),

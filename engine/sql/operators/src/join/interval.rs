@@ -1,13 +1,14 @@
 //! Interval join.
 
 use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::time::{END, LateKind};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
 
-use super::join::JoinSpec;
-use super::{OperatorContext, RowKind, StreamOperator};
+use super::{JoinSpec, JoinType};
+use crate::bolt::{OperatorContext, StreamOperator};
 use crate::late::LateRow;
 
 /// Buffered rows of each side, in one list: for each its time, whether it has matched, and its
@@ -15,20 +16,20 @@ use crate::late::LateRow;
 const ROWS: [ValueState; 2] =
     [ValueState::new(0, "left-buffer"), ValueState::new(1, "right-buffer")];
 /// Number of values in [`ROWS`] before those of each row.
-pub(crate) const PREFIX: usize = 2;
+pub const PREFIX: usize = 2;
 /// Time of each side's next cleanup timer; null if none is set.
 const CLEANUP_TIMERS: [ValueState; 2] =
     [ValueState::new(2, "left-cleanup"), ValueState::new(3, "right-cleanup")];
 
 /// Joins rows with equal keys whose times are within given bounds.
 #[derive(Clone, Debug)]
-pub(crate) struct IntervalJoin {
-    pub(crate) spec: JoinSpec,
-    pub(crate) outer: [bool; 2],
+pub struct IntervalJoin {
+    pub spec: JoinSpec,
+    pub join_type: JoinType,
     /// The event-time column of each side; `None` for processing time.
-    pub(crate) times: Option<[usize; 2]>,
+    pub times: Option<[usize; 2]>,
     /// Per side: the milliseconds by which a matching row of the other side can be later.
-    pub(crate) upper_bounds: [i64; 2],
+    pub upper_bounds: [i64; 2],
 }
 
 impl IntervalJoin {
@@ -85,7 +86,7 @@ impl IntervalJoin {
                             before[kept..kept + stride].swap_with_slice(&mut rest[..stride]);
                         }
                         kept += stride;
-                    } else if self.outer[side] && !*has_matched {
+                    } else if self.join_type.keeps(side) && !*has_matched {
                         self.spec.push_both(side, row, None, output);
                     }
                     start += stride;
@@ -136,7 +137,7 @@ impl StreamOperator for IntervalJoin {
             Ok(matches)
         })?;
         if let Some(times) = self.times.filter(|_| time <= watermark) {
-            let has_effect = has_match || watermark < to || self.outer[side];
+            let has_effect = has_match || watermark < to || self.join_type.keeps(side);
             let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
             // With such bounds, a row can expire before the watermark has reached it.
             let matches =
@@ -154,7 +155,7 @@ impl StreamOperator for IntervalJoin {
             if is_first {
                 self.schedule_cleanup(side, time, cx);
             }
-        } else if self.outer[side] && !has_match {
+        } else if self.join_type.keeps(side) && !has_match {
             cx.emit(RowKind::Insert, &spec.concat(side, input, None))?;
         }
         Ok(())

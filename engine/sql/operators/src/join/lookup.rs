@@ -9,13 +9,14 @@
 use std::sync::Arc;
 
 use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::environment::TaskEnvironment;
+use stormglass_sql_functions::expression::Expression;
 
-use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
-use crate::environment::TaskEnvironment;
-use crate::expression::Expression;
+use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
 
 /// `[look-up key, row]` lists, sorted by key.
 const TABLE: ValueState = ValueState::new(0, "table");
@@ -28,29 +29,29 @@ const CHANGES: ValueState = ValueState::new(3, "changes");
 
 /// Flink's partial look-up cache. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LookupCache {
-    pub(crate) max_rows: usize,
-    pub(crate) expire_after_write: i64,
-    pub(crate) expire_after_access: i64,
-    pub(crate) keeps_missing_keys: bool,
+pub struct LookupCache {
+    pub max_rows: usize,
+    pub expire_after_write: i64,
+    pub expire_after_access: i64,
+    pub keeps_missing_keys: bool,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct LookupJoin {
+pub struct LookupJoin {
     /// Number of columns of each side. A row's further columns only route it.
-    pub(crate) widths: [usize; 2],
+    pub widths: [usize; 2],
     /// The look-up key, over the columns of each side.
-    pub(crate) keys: [Vec<Expression>; 2],
-    pub(crate) primary_key: Vec<usize>,
-    pub(crate) on: Option<Expression>,
-    pub(crate) is_outer: bool,
-    pub(crate) cache: Option<LookupCache>,
+    pub keys: [Vec<Expression>; 2],
+    pub primary_key: Vec<usize>,
+    pub on: Option<Expression>,
+    pub is_outer: bool,
+    pub cache: Option<LookupCache>,
     /// Whether a retraction gets the answer that its row got, in place of a new one.
-    pub(crate) remembers_answers: bool,
+    pub remembers_answers: bool,
     /// The entries of `TABLE` before its first change.
-    pub(crate) initial: Arc<[Value]>,
+    pub initial: Arc<[Value]>,
     /// Whether the second input has only the initial rows.
-    pub(crate) is_static: bool,
+    pub is_static: bool,
 }
 
 fn part(entry: &Value, at: usize) -> &Value {
@@ -70,7 +71,7 @@ impl LookupJoin {
     }
 
     /// Sets the initial rows. A row whose key fails is reported when it arrives as a change.
-    pub(crate) fn with_rows(self, rows: &[Vec<Value>]) -> LookupJoin {
+    pub fn with_rows(self, rows: &[Vec<Value>]) -> LookupJoin {
         let entry = |row: &Vec<Value>| Some(pack_row(&[self.key(1, row).ok()?, pack_row(row)]));
         let mut entries: Vec<Value> = rows.iter().filter_map(entry).collect();
         entries.sort_by(|a, b| part(a, 0).cmp(part(b, 0)));

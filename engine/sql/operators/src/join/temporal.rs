@@ -1,14 +1,15 @@
 //! Event-time temporal join (`FOR SYSTEM_TIME AS OF`).
 
 use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::time::LateKind;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 
-use super::join::JoinSpec;
-use super::{
-    OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+use super::JoinSpec;
+use crate::bolt::{
+    OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::late::LateRow;
 
@@ -24,12 +25,12 @@ const LATE_OFFSET: i64 = RowKind::ALL.len() as i64;
 /// Joins each left row with the version valid at its event time, once the watermark reaches that
 /// time.
 #[derive(Clone, Debug)]
-pub(crate) struct TemporalJoin {
-    pub(crate) spec: JoinSpec,
+pub struct TemporalJoin {
+    pub spec: JoinSpec,
     /// Whether left rows without a version are emitted, padded with nulls.
-    pub(crate) outer: bool,
+    pub outer: bool,
     /// The event-time column of each side.
-    pub(crate) times: [usize; 2],
+    pub times: [usize; 2],
 }
 
 fn entry_time(entry: &[Value]) -> i64 {

@@ -3,18 +3,21 @@
 //! [`Expiring`] gives all state of a key one clock. Joins, top-Ns and aggregates also have a clock
 //! for each entry. Expired state is deleted at its next access.
 
+use std::sync::Arc;
+
 use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{MapState, ValueState};
 use stormglass_api::time::LateKind;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use super::{OperatorContext, RowKind, StreamOperator, next_slot};
+use crate::bolt::{OperatorContext, StreamOperator, next_slot};
 
 /// The rows that restart the time to live of their key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Renewal {
+pub enum Renewal {
     EachRow,
     FirstRow,
     /// A row keeps the state for between 1 and 1.5 times the time to live, as Flink's operators
@@ -23,25 +26,20 @@ pub(crate) enum Renewal {
 }
 
 /// Returns the time of the wall clock, in nanoseconds, at which an entry written now expires.
-pub(crate) fn deadline_after(ttl: Span, cx: &mut OperatorContext<'_>) -> i64 {
+pub fn deadline_after(ttl: Span, cx: &mut OperatorContext<'_>) -> i64 {
     cx.bolt.stamp().saturating_add_unsigned(ttl.0)
 }
 
-pub(crate) fn has_passed(deadline: &Value, now: i64) -> bool {
+pub fn has_passed(deadline: &Value, now: i64) -> bool {
     deadline.as_int().is_some_and(|deadline| deadline <= now)
 }
 
-/// Returns the values by which an operator reports that it has met expired state of an input.
-pub(crate) fn expiry_note(side: usize) -> [Value; 2] {
-    ["expired".into(), Value::Int(side as i64)]
-}
-
-pub(crate) fn report_expiry(side: usize, cx: &mut OperatorContext<'_>) {
-    cx.bolt.late(LateKind::Note, 0, &expiry_note(side));
+pub fn report_expiry(side: usize, cx: &mut OperatorContext<'_>) {
+    cx.bolt.late(LateKind::ExpiredState(side as u8), 0, &[]);
 }
 
 /// Reports an expiry if the map of the current key has expired entries.
-pub(crate) fn report_expired_entries(map: MapState, side: usize, cx: &mut OperatorContext<'_>) {
+pub fn report_expired_entries(map: MapState, side: usize, cx: &mut OperatorContext<'_>) {
     if map.ttl.is_some() {
         // Reading the entries removes those that have expired.
         let stored = cx.list(&map).len();
@@ -54,16 +52,16 @@ pub(crate) fn report_expired_entries(map: MapState, side: usize, cx: &mut Operat
 
 /// An operator whose state expires key by key.
 #[derive(Clone, Debug)]
-pub(crate) struct Expiring<W> {
-    operator: W,
+pub struct Expiring {
+    operator: Arc<dyn StreamOperator>,
     ttl: Span,
     renewal: Renewal,
     deadline: ValueState,
 }
 
-impl<W: StreamOperator> Expiring<W> {
-    pub(crate) fn new(operator: W, ttl: Span, renewal: Renewal) -> Self {
-        let deadline = ValueState::new(next_slot(&operator), "expires");
+impl Expiring {
+    pub fn new(operator: Arc<dyn StreamOperator>, ttl: Span, renewal: Renewal) -> Self {
+        let deadline = ValueState::new(next_slot(&*operator), "expires");
         Expiring { operator, ttl, renewal, deadline }
     }
 
@@ -77,7 +75,7 @@ impl<W: StreamOperator> Expiring<W> {
     }
 }
 
-impl<W: StreamOperator> StreamOperator for Expiring<W> {
+impl StreamOperator for Expiring {
     fn declare(&self, declarer: &mut Declarer) {
         self.operator.declare(declarer);
         declarer.state(self.deadline);

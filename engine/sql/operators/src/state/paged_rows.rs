@@ -4,30 +4,30 @@
 //! empty. A search reads a logarithmic number of rows, and a change moves those of one page.
 
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::aggregate::list_mut;
 
-use super::{pack_row, unpack_row};
-use crate::aggregate::list_mut;
+use crate::bolt::{pack_row, unpack_row};
 
 /// Maximum number of rows in a page.
 const PAGE_ROWS: usize = 64;
 
 /// The position of a row, or the end. A change of the rows makes it invalid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RowCursor {
+pub struct RowCursor {
     page: usize,
     /// Index of the row's first value in the page.
     start: usize,
 }
 
 /// The pages of a cell, for rows of `width` values.
-pub(crate) struct PagedRows<'a> {
-    pub(crate) pages: &'a mut Vec<Value>,
-    pub(crate) width: usize,
+pub struct PagedRows<'a> {
+    pub pages: &'a mut Vec<Value>,
+    pub width: usize,
 }
 
 /// Returns the first of the numbers below `end` for which `is_before` is false.
 #[inline(always)]
-pub(super) fn partition_point(mut end: usize, is_before: impl Fn(usize) -> bool) -> usize {
+pub(crate) fn partition_point(mut end: usize, is_before: impl Fn(usize) -> bool) -> usize {
     let mut start = 0;
     while start < end {
         let middle = start.midpoint(end);
@@ -41,16 +41,16 @@ impl PagedRows<'_> {
         self.pages.get(page).map_or(&[], unpack_row)
     }
 
-    pub(crate) fn end(&self) -> RowCursor {
+    pub fn end(&self) -> RowCursor {
         RowCursor { page: self.pages.len(), start: 0 }
     }
 
-    pub(crate) fn get(&self, at: RowCursor) -> Option<&[Value]> {
+    pub fn get(&self, at: RowCursor) -> Option<&[Value]> {
         self.page(at.page).get(at.start..at.start + self.width)
     }
 
     /// Returns the position that is `rows` after another, or the end.
-    pub(crate) fn skip(&self, RowCursor { mut page, start }: RowCursor, rows: usize) -> RowCursor {
+    pub fn skip(&self, RowCursor { mut page, start }: RowCursor, rows: usize) -> RowCursor {
         let mut start = start.saturating_add(rows.saturating_mul(self.width));
         while page < self.pages.len() && start >= self.page(page).len() {
             (start, page) = (start - self.page(page).len(), page + 1);
@@ -59,12 +59,12 @@ impl PagedRows<'_> {
     }
 
     /// Returns the position of the row with this index, or the end.
-    pub(crate) fn nth(&self, index: usize) -> RowCursor {
+    pub fn nth(&self, index: usize) -> RowCursor {
         self.skip(RowCursor::default(), index)
     }
 
     /// Returns the number of rows before a position, but at most `max`.
-    pub(crate) fn index_of(&self, at: RowCursor, max: usize) -> usize {
+    pub fn index_of(&self, at: RowCursor, max: usize) -> usize {
         let (mut values, enough) = (at.start, max.saturating_mul(self.width));
         for page in 0..at.page {
             values += self.page(page).len();
@@ -76,7 +76,7 @@ impl PagedRows<'_> {
     }
 
     /// Returns the first row in a range for which `is_wanted` holds.
-    pub(crate) fn find(
+    pub fn find(
         &self,
         range: std::ops::Range<RowCursor>,
         is_wanted: impl Fn(&[Value]) -> bool,
@@ -91,11 +91,7 @@ impl PagedRows<'_> {
 
     /// Returns the first position from `first` on whose row is not before the wanted one.
     #[inline]
-    pub(crate) fn search(
-        &self,
-        first: RowCursor,
-        is_before: impl Fn(&[Value]) -> bool,
-    ) -> RowCursor {
+    pub fn search(&self, first: RowCursor, is_before: impl Fn(&[Value]) -> bool) -> RowCursor {
         let ends_before =
             |page: &Value| unpack_row(page).rchunks(self.width).next().is_some_and(&is_before);
         let page = first.page + self.pages[first.page..].partition_point(ends_before);
@@ -108,7 +104,7 @@ impl PagedRows<'_> {
     }
 
     /// Inserts a row before a position.
-    pub(crate) fn insert(&mut self, mut at: RowCursor, row: &[Value]) {
+    pub fn insert(&mut self, mut at: RowCursor, row: &[Value]) {
         assert_eq!(row.len(), self.width, "all rows of a state have the same columns");
         if at == self.end() {
             let Some(last) = at.page.checked_sub(1) else { return self.pages.push(pack_row(row)) };
@@ -124,7 +120,7 @@ impl PagedRows<'_> {
     }
 
     /// Moves the row at a position to the end of `removed`.
-    pub(crate) fn remove(&mut self, at: RowCursor, removed: &mut Vec<Value>) {
+    pub fn remove(&mut self, at: RowCursor, removed: &mut Vec<Value>) {
         let page = list_mut(&mut self.pages[at.page]);
         removed.extend(page.drain(at.start..at.start + self.width));
         if page.is_empty() {
@@ -135,13 +131,13 @@ impl PagedRows<'_> {
     }
 
     /// Replaces the row at a position, and returns the old one.
-    pub(crate) fn replace(&mut self, at: RowCursor, row: &[Value]) -> Vec<Value> {
+    pub fn replace(&mut self, at: RowCursor, row: &[Value]) -> Vec<Value> {
         let page = list_mut(&mut self.pages[at.page]);
         page.splice(at.start..at.start + self.width, row.iter().cloned()).collect()
     }
 
     /// Keeps only the first rows.
-    pub(crate) fn truncate(&mut self, rows: usize) {
+    pub fn truncate(&mut self, rows: usize) {
         let RowCursor { page, start } = self.nth(rows);
         self.pages.truncate(page + usize::from(start > 0));
         self.pages.get_mut(page).into_iter().for_each(|last| list_mut(last).truncate(start));
@@ -149,14 +145,14 @@ impl PagedRows<'_> {
 }
 
 /// Returns the rows in the pages of a cell.
-pub(crate) fn rows_in(pages: &[Value], width: usize) -> impl DoubleEndedIterator<Item = &[Value]> {
+pub fn rows_in(pages: &[Value], width: usize) -> impl DoubleEndedIterator<Item = &[Value]> {
     pages.iter().flat_map(move |page| unpack_row(page).chunks(width))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dice::Dice;
+    use stormglass_sql_functions::dice::Dice;
 
     #[test]
     fn pages_behave_like_one_sorted_vector() {

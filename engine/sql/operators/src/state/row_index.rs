@@ -6,10 +6,10 @@
 //! can begin with nulls.
 
 use stormglass_api::value::{Value, fingerprint, push_row};
+use stormglass_sql_functions::aggregate::list_mut;
 
-use super::{pack_row, unpack_row};
-use crate::aggregate::list_mut;
-use crate::relation::{Order, compare_rows};
+use crate::bolt::{pack_row, unpack_row};
+use crate::sort::{Order, compare_rows};
 
 const ARRIVALS: usize = 0;
 const COUNT: usize = 1;
@@ -21,15 +21,15 @@ const BUCKET_ROWS: usize = 5;
 const PAGE_BUCKETS: usize = 128;
 
 /// The rows in a cell. A *numbered* row has `width` values and then its arrival number.
-pub(super) struct RowIndex<'a> {
-    pub(super) cell: &'a mut Vec<Value>,
-    pub(super) width: usize,
+pub(crate) struct RowIndex<'a> {
+    pub(crate) cell: &'a mut Vec<Value>,
+    pub(crate) width: usize,
     /// The columns that identify a row. With `None` all do, and a row can have copies.
-    pub(super) key: Option<&'a [usize]>,
+    pub(crate) key: Option<&'a [usize]>,
 }
 
 impl RowIndex<'_> {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.cell.get(COUNT).and_then(Value::as_int).unwrap_or(0) as usize
     }
 
@@ -44,7 +44,7 @@ impl RowIndex<'_> {
     }
 
     /// Returns a positive number above all that it has returned.
-    pub(super) fn next_arrival(&mut self) -> i64 {
+    pub(crate) fn next_arrival(&mut self) -> i64 {
         self.increase(ARRIVALS, 1)
     }
 
@@ -62,7 +62,7 @@ impl RowIndex<'_> {
         (bucket, found.map(|at| at * (row.len() + 1)))
     }
 
-    pub(super) fn insert(&mut self, numbered: &[Value]) {
+    pub(crate) fn insert(&mut self, numbered: &[Value]) {
         self.increase(COUNT, 1);
         let (width, number) = (self.width, &numbered[self.width]);
         match self.find(numbered) {
@@ -80,7 +80,7 @@ impl RowIndex<'_> {
     }
 
     /// Removes the first copy of the row with the same key, and appends it to `numbered`.
-    pub(super) fn remove(&mut self, row: &[Value], numbered: &mut Vec<Value>) {
+    pub(crate) fn remove(&mut self, row: &[Value], numbered: &mut Vec<Value>) {
         let width = self.width;
         let (bucket, Some(at)) = self.find(row) else { return };
         if let Value::Int(_) = bucket[at + width] {
@@ -123,7 +123,7 @@ fn entries(pages: &[Value], width: usize) -> impl Iterator<Item = &[Value]> {
 }
 
 /// Returns the first `count` rows of a cell with their numbers, by `order` and then by number.
-pub(crate) fn first_rows<'a>(
+pub fn first_rows<'a>(
     cell: &'a [Value],
     width: usize,
     order: &[Order],

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use smol_str::SmolStr;
 use stormglass_api::component::{Collector, ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::environment::{Environment, TaskEnvironment};
+use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_functions::{cast, datetime};
 
-use super::{RowKind, decode_kind, drops_update_before, encode_kind};
-use crate::environment::{Environment, TaskEnvironment};
-use crate::expression::{Expression, Node};
-use crate::relation::{JoinType, Step};
-use crate::types::SqlType;
-use crate::{cast, datetime};
+use super::{Step, drops_update_before};
+use crate::bolt::{decode_kind, encode_kind};
+use crate::join::JoinType;
 
 /// The first value of a sink's tuples, by [`RowKind`].
 static KIND_NAMES: [Value; 4] = [kind_name(0), kind_name(1), kind_name(2), kind_name(3)];
@@ -23,7 +25,7 @@ const fn kind_name(at: usize) -> Value {
 
 /// Steps that are prepared for execution.
 #[derive(Clone, Debug)]
-pub(crate) struct Chain {
+pub struct Chain {
     steps: Arc<[Step]>,
     drops_update_before: bool,
     /// A tuple for each step, and one for the end.
@@ -33,7 +35,7 @@ pub(crate) struct Chain {
 impl Chain {
     /// Fuses each step that only copies values into the projection after it. Input rows have
     /// `width` columns.
-    pub(crate) fn new(width: usize, steps: Vec<Step>) -> Chain {
+    pub fn new(width: usize, steps: Vec<Step>) -> Chain {
         let (drops_update_before, mut fused) = (drops_update_before(&steps), Vec::new());
         for mut step in steps.into_iter().filter(|step| *step != Step::DropUpdateBefore) {
             while let Step::Project(all) = &mut step
@@ -59,7 +61,7 @@ impl Chain {
 
     /// Applies the steps to a change, and emits each result as a tuple: its kind, then its row.
     #[inline]
-    pub(crate) fn emit(
+    pub fn emit(
         &mut self,
         change: RowKind,
         row: &[Value],
@@ -76,11 +78,7 @@ impl Chain {
 
     /// Like [`Chain::emit`], for a change that is a tuple already.
     #[inline]
-    pub(crate) fn forward(
-        &mut self,
-        tuple: &[Value],
-        out: &mut (impl Collector + ?Sized),
-    ) -> Outcome {
+    pub fn forward(&mut self, tuple: &[Value], out: &mut (impl Collector + ?Sized)) -> Outcome {
         if self.steps.is_empty() && !self.drops_update_before {
             out.emit(tuple);
             return Ok(());
@@ -104,7 +102,7 @@ fn copied_columns(steps: &[Step], width: usize) -> Option<(usize, &[Expression])
 }
 
 /// Returns the rows into which steps turn a row.
-pub(crate) fn apply_steps(
+pub fn apply_steps(
     steps: &[Step],
     row: &[Value],
     environment: &dyn Environment,
@@ -173,13 +171,13 @@ impl ChainPass<'_> {
                     push_row(tuple, other);
                     if on.as_ref().map_or(Ok(true), |on| on.holds_in(&tuple[1..], environment))? {
                         has_match = true;
-                        if matches!(join_type, JoinType::InnerOrOuter(_)) {
+                        if join_type.has_right_columns() {
                             self.apply_in_place(rest, tuple, buffers)?;
                         }
                     }
                 }
                 match (join_type, has_match) {
-                    (JoinType::InnerOrOuter([true, _]), false) => {
+                    (JoinType::Left | JoinType::Full, false) => {
                         self.begin(tuple, row);
                         tuple.resize(tuple.len() + width, Value::Null);
                         self.apply_in_place(rest, tuple, buffers)
@@ -217,7 +215,7 @@ impl ChainPass<'_> {
                 }
                 Step::Format(types, encoder) => {
                     if let Some(encoder) = encoder {
-                        encoder.write(self.change, &tuple[1..])?;
+                        encoder.0.write(self.change, &tuple[1..])?;
                     }
                     tuple.truncate(1 + types.len());
                     tuple[0] = KIND_NAMES[self.change as usize].clone();
@@ -233,7 +231,7 @@ impl ChainPass<'_> {
 
 /// Formats the values of a sink's row for display.
 #[inline]
-pub(crate) fn format_row(row: &mut [Value], types: &[(String, SqlType)]) {
+pub fn format_row(row: &mut [Value], types: &[(String, SqlType)]) {
     for (value, (_, ty)) in row.iter_mut().zip(types) {
         if !ty.is_integer() && !ty.is_text() {
             format_value(value, *ty);
@@ -242,7 +240,7 @@ pub(crate) fn format_row(row: &mut [Value], types: &[(String, SqlType)]) {
 }
 
 /// Formats a value for display. Decimals and times become strings.
-pub(crate) fn format_value(value: &mut Value, ty: SqlType) {
+pub fn format_value(value: &mut Value, ty: SqlType) {
     *value = match &*value {
         Value::Float(number) if !number.is_finite() => cast::to_text(value, ty).into(),
         Value::Float(_) if ty == SqlType::Float => {

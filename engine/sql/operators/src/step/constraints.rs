@@ -1,40 +1,28 @@
 //! The constraints of a sink's columns, as Flink's `ConstraintEnforcer` checks them.
 
-use stormglass_api::component::{ComponentError, Record};
-use stormglass_api::operators::changes::RowKind;
+use stormglass_api::component::ComponentError;
 use stormglass_api::value::Value;
-
-use crate::description::{ColumnDescription, TableDescription};
-use crate::settings::{LengthEnforcer, ScriptSettings};
-use crate::types::{STRING, SqlType};
-
-/// The formats of a sink.
-pub(crate) trait SinkEncoder: std::fmt::Debug + Send + Sync {
-    /// Returns the record for a change of the written columns.
-    fn write(&self, kind: RowKind, values: &[Value]) -> Result<Record, ComponentError>;
-}
-
-impl PartialEq for dyn SinkEncoder {
-    fn eq(&self, other: &Self) -> bool {
-        std::ptr::addr_eq(self, other)
-    }
-}
+use stormglass_sql_formats::table::description::{ColumnDescription, TableDescription};
+use stormglass_sql_functions::types::{STRING, SqlType};
 
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct SinkConstraints {
+pub struct SinkConstraints {
     table: String,
     /// The written columns that have a constraint, each with its index in a row.
     columns: Vec<(usize, ColumnDescription)>,
     drops_nulls: bool,
     lengths: LengthEnforcer,
     /// Whether a column outside the primary key is `NOT NULL`. A delete then needs the whole row.
-    pub(crate) needs_whole_rows: bool,
+    pub needs_whole_rows: bool,
 }
 
 impl SinkConstraints {
     /// Returns `None` if the table has nothing to check.
-    pub(crate) fn of(table: &TableDescription, settings: &ScriptSettings) -> Option<Self> {
-        let lengths = settings.length_enforcer;
+    pub fn new(
+        table: &TableDescription,
+        lengths: LengthEnforcer,
+        drops_nulls: bool,
+    ) -> Option<Self> {
         let is_checked = |(_, column): &(usize, ColumnDescription)| {
             column.is_not_null
                 || lengths != LengthEnforcer::Ignore && column.ty.is_text() && column.ty != STRING
@@ -45,7 +33,7 @@ impl SinkConstraints {
         (!columns.is_empty()).then(|| SinkConstraints {
             table: table.declared_name.clone(),
             columns,
-            drops_nulls: settings.drops_nulls,
+            drops_nulls,
             lengths,
             needs_whole_rows: declared
                 .any(|(at, column)| column.is_not_null && !table.key.contains(&at)),
@@ -53,7 +41,7 @@ impl SinkConstraints {
     }
 
     /// Checks a row, and trims or pads its strings. Returns false if the row is to be dropped.
-    pub(crate) fn enforce(&self, row: &mut [Value]) -> Result<bool, ComponentError> {
+    pub fn enforce(&self, row: &mut [Value]) -> Result<bool, ComponentError> {
         let table = &self.table;
         let is_missing = |(at, column): &&(usize, ColumnDescription)| {
             column.is_not_null && row[*at] == Value::Null
@@ -87,4 +75,13 @@ impl SinkConstraints {
         }
         Ok(true)
     }
+}
+
+/// Values of `table.exec.sink.type-length-enforcer`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum LengthEnforcer {
+    #[default]
+    Ignore,
+    TrimPad,
+    Error,
 }

@@ -2,27 +2,26 @@
 
 use stormglass_api::component::Outcome;
 use stormglass_api::value::Value;
-
-use crate::expression::Expression;
+use stormglass_sql_functions::expression::Expression;
 
 /// A bound `UNNEST` with its join.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Unnest {
-    pub(crate) collection: Expression,
+pub struct Unnest {
+    pub collection: Expression,
     /// Whether an element is a row or an entry of a map, whose parts become columns.
-    pub(crate) flattens: bool,
+    pub flattens: bool,
     /// Whether the last column is the position of the element, counted from 1.
-    pub(crate) has_ordinality: bool,
+    pub has_ordinality: bool,
     /// Number of appended columns.
-    pub(crate) width: usize,
-    pub(crate) on: Option<Expression>,
+    pub width: usize,
+    pub on: Option<Expression>,
     /// Whether a row without a matching element is kept, padded with nulls.
-    pub(crate) is_outer: bool,
+    pub is_outer: bool,
 }
 
 impl Unnest {
     /// Passes each joined row to `emit`. `collection` is the value of [`Unnest::collection`].
-    pub(crate) fn join(
+    pub fn join(
         &self,
         mut row: Vec<Value>,
         collection: &Value,

@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::aggregate::Accumulators;
+use stormglass_sql_functions::datetime::zone::window_deadline;
+use stormglass_sql_functions::environment::TaskEnvironment;
 
-use super::chain::apply_steps;
-use super::{
-    OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+use super::WindowAssigner;
+use crate::bolt::{
+    OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
-use crate::aggregate::Accumulators;
-use crate::clock_windows::ClockShape;
-use crate::datetime::zone::window_deadline;
-use crate::environment::TaskEnvironment;
-use crate::relation::Step;
+use crate::step::Step;
+use crate::step::chain::apply_steps;
 
 /// The changes of open windows in arrival order, as a flat list of (time, kind, row) triples.
 const ROWS: ValueState = ValueState::new(0, "rows");
@@ -23,14 +24,14 @@ const ROWS: ValueState = ValueState::new(0, "rows");
 /// Stores each row once, with the time of its arrival, and aggregates the rows of a window when the
 /// clock reaches its end.
 #[derive(Clone, Debug)]
-pub(crate) struct ClockAggregate {
+pub struct ClockAggregate {
     /// Number of input columns. A row's further columns only route it.
-    pub(crate) width: usize,
-    pub(crate) shape: ClockShape,
+    pub width: usize,
+    pub shape: ClockShape,
     /// Steps from a row with its time and window to the input of the aggregates.
-    pub(crate) steps: Vec<Step>,
-    pub(crate) keys: Vec<usize>,
-    pub(crate) calls: Accumulators,
+    pub steps: Vec<Step>,
+    pub keys: Vec<usize>,
+    pub calls: Accumulators,
 }
 
 fn time_of(entry: &[Value]) -> i64 {
@@ -117,4 +118,11 @@ impl StreamOperator for ClockAggregate {
         }
         Ok(())
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ClockShape {
+    Fixed(WindowAssigner),
+    /// Sessions with this gap in milliseconds.
+    Sessions(i64),
 }

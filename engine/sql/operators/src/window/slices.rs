@@ -5,15 +5,16 @@
 //! as in the algorithm Two-Stacks (Tangwongsan, Hirzel and Schneider, 2017).
 
 use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::aggregate::Accumulators;
 
-use super::paged_rows::partition_point;
-use super::{OperatorContext, RowKind, StreamOperator};
-use crate::aggregate::Accumulators;
+use super::slicing::Slicing;
+use crate::bolt::{OperatorContext, StreamOperator};
 use crate::bugs;
-use crate::slicing::Slicing;
+use crate::state::paged_rows::partition_point;
 
 /// The summary of each slice, sorted by their ends.
 const SLICES: ValueState = ValueState::new(0, "slices");
@@ -26,9 +27,9 @@ const MERGED: ValueState = ValueState::new(2, "merged");
 
 /// Adds each row to its slice, and emits a window when the watermark reaches its end.
 #[derive(Clone, Debug)]
-pub(crate) struct SliceAggregate {
-    pub(crate) slicing: Slicing,
-    pub(crate) calls: Accumulators,
+pub struct SliceAggregate {
+    pub slicing: Slicing,
+    pub calls: Accumulators,
 }
 
 /// Returns the time of the first of these summaries.

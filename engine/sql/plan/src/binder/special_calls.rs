@@ -3,13 +3,13 @@
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sql_functions::environment::Reading;
+use stormglass_sql_functions::expression::{Expression, Operation};
+use stormglass_sql_functions::scalar::{self, collections, json, time};
+use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
+use stormglass_sql_syntax::{Expr, ExprKind, Ident, TextRange, error_at};
 
 use super::{Binder, CAST_HELP, fold_constants};
-use crate::environment::Reading;
-use crate::expression::{Expression, Operation};
-use crate::functions::{self, collections, json, time};
-use crate::syntax::{Expr, ExprKind, Ident, TextRange, error_at};
-use crate::types::{Arithmetic, STRING, SqlType};
 
 type BindResult = Result<Expression, SettingsError>;
 
@@ -186,7 +186,7 @@ impl Binder<'_> {
 /// time is in the zone of the session.
 fn to_instant(parsed: Expression, args: &[Expression]) -> Expression {
     let pattern = args.get(1).and_then(Expression::as_literal).and_then(Value::as_str);
-    match args.len() > 2 || pattern.is_some_and(functions::has_offset) {
+    match args.len() > 2 || pattern.is_some_and(scalar::has_offset) {
         true => Expression { ty: INSTANT, ..parsed },
         false => parsed.cast(INSTANT),
     }

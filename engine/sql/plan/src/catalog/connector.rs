@@ -2,25 +2,26 @@
 
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::time::Span;
-
-use crate::description::ChangelogMode::{self, All, Insert, Upsert};
-use crate::description::TableConnector::{
+use stormglass_sql_formats::table::description::ChangelogMode::{self, All, Insert, Upsert};
+use stormglass_sql_formats::table::description::TableConnector::{
     self, Blackhole, Cdc, Filesystem, Generator, Jdbc, Kafka, Print, Scenario, Unknown, UpsertKafka,
 };
-use crate::description::{ColumnOrigin, TableDescription, TableFormat, TableOption};
+use stormglass_sql_formats::table::description::{
+    ColumnOrigin, TRANSACTION_TIMEOUT, TableDescription, TableFormat, TableOption,
+};
+use stormglass_sql_syntax::error_at;
+
 use crate::session::Session;
 use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, parse_duration};
-use crate::syntax::error_at;
 
 const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
-const TRANSACTION_TIMEOUT: &str = "properties.transaction.timeout.ms";
 const TRANSACTION_PREFIX: &str = "sink.transactional-id-prefix";
 /// Options of a table without a connector.
 const SCENARIO_OPTIONS: [&str; 4] = ["topic", "format", "changelog-mode", IDLE_TIMEOUT];
 const FORMATS: [&str; 6] = ["csv", "json", "debezium-json", "canal-json", "maxwell-json", "raw"];
 
 /// Hudi's option for the primary key.
-pub(crate) const RECORD_KEY: &str = "hoodie.datasource.write.recordkey.field";
+pub const RECORD_KEY: &str = "hoodie.datasource.write.recordkey.field";
 /// Options that take effect with any connector. A final `*` matches any rest.
 const TAKES_EFFECT: &str = "connector connector.type format format.type value.format update-mode \
     topic path table-name print-identifier scan.watermark.idle-timeout sink.delivery-guarantee \
@@ -57,20 +58,20 @@ const KNOWN: [(&[TableConnector], &str); 5] = [
 ];
 
 /// Function from the name of a topic to the name of the format that its records have, if known.
-pub(crate) type TopicFormats<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
+pub type TopicFormats<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
 
 /// The circumstances in which a table is declared.
 #[derive(Clone, Copy)]
-pub(crate) struct Declaration<'a> {
+pub struct Declaration<'a> {
     /// Unique name of the table in the topology.
-    pub(crate) name: &'a str,
+    pub name: &'a str,
     /// Catalog and database.
-    pub(crate) database: &'a str,
+    pub database: &'a str,
     /// Type of the table's catalog, if that catalog stores the rows of its tables.
-    pub(crate) catalog_type: Option<&'a str>,
+    pub catalog_type: Option<&'a str>,
     /// Formats of a scenario's topics. `None` if the script runs without a scenario's topics.
-    pub(crate) scenario: Option<&'a TopicFormats<'a>>,
-    pub(crate) session: &'a Session,
+    pub scenario: Option<&'a TopicFormats<'a>>,
+    pub session: &'a Session,
 }
 
 fn is_listed(list: &str, key: &str) -> bool {
@@ -92,62 +93,6 @@ fn kind_of(connector: &str) -> TableConnector {
         "blackhole" => Blackhole,
         _ if connector.ends_with("-cdc") => Cdc,
         _ => Unknown,
-    }
-}
-
-impl TableDescription {
-    /// Returns the timeout that a Kafka sink sets for its transactions.
-    pub fn transaction_timeout(&self) -> Option<Span> {
-        let millis: u32 = self.option(TRANSACTION_TIMEOUT)?.trim().parse().ok()?;
-        let is_kafka = matches!(self.connector, Kafka | UpsertKafka);
-        (is_kafka && self.is_transactional()).then(|| Span::millis(millis.into()))
-    }
-
-    /// Whether an option changes the job.
-    fn takes_effect(&self, key: &str) -> bool {
-        let is_kafka = matches!(self.connector, Kafka | UpsertKafka);
-        let mode = |phase: &str| {
-            self.option(&format!("scan.{phase}.mode")).unwrap_or_default().to_lowercase()
-        };
-        match key.split('.').collect::<Vec<_>>()[..] {
-            _ if self
-                .format
-                .iter()
-                .chain(&self.key_format)
-                .any(|format| key.starts_with(&format.prefix)) =>
-            {
-                true
-            }
-            _ if key == TRANSACTION_TIMEOUT => self.transaction_timeout().is_some(),
-            ["changelog-mode"] => self.connector == Scenario,
-            ["number-of-rows"] => self.connector == Generator,
-            ["fields", .., last] => self.connector == Generator && is_listed(FIELD_OPTIONS, last),
-            ["sink", "buffer-flush", "max-rows" | "interval"] => self.accepts == Upsert,
-            ["scan", phase @ ("startup" | "bounded"), last] => {
-                is_kafka
-                    && matches!(
-                        (&*mode(phase), last),
-                        ("timestamp", "mode" | "timestamp-millis")
-                            | ("specific-offsets", "mode" | "specific-offsets")
-                    )
-            }
-            ["key", _] | ["value", "fields-include"] => is_kafka,
-            ["lookup", "cache"] => {
-                !self.option(key).is_some_and(|value| value.eq_ignore_ascii_case("FULL"))
-            }
-            _ => key == RECORD_KEY || is_listed(TAKES_EFFECT, key),
-        }
-    }
-
-    /// Whether two declarations differ only in options that are passed over.
-    pub(crate) fn is_equivalent(&self, other: &TableDescription) -> bool {
-        let mut keys = self.options.iter().chain(&other.options).map(|option| &option.key);
-        (&self.declared_name, &self.storage, &self.columns, &self.key)
-            == (&other.declared_name, &other.storage, &other.columns, &other.key)
-            && keys.all(|key| {
-                self.option(key) == other.option(key)
-                    || !self.takes_effect(key) && !other.takes_effect(key)
-            })
     }
 }
 
@@ -403,7 +348,7 @@ fn check_options(
             let names = known.iter().flat_map(|list| list.split(' '));
             let error = unknown(suggest(key, names.collect::<Vec<_>>(), "options"));
             notes.push(version.tolerate(error)?);
-        } else if !table.takes_effect(key) {
+        } else if !takes_effect(table, key) {
             passed_over.push(option);
         }
     }
@@ -444,4 +389,51 @@ pub(super) fn idle_timeout(table: &TableDescription) -> Result<Option<Span>, Set
     }
     let span = parse_duration(value);
     span.map(Some).ok_or_else(|| table.invalid(IDLE_TIMEOUT, "write a duration such as '5s'"))
+}
+
+/// Whether an option changes the job.
+fn takes_effect(table: &TableDescription, key: &str) -> bool {
+    let is_kafka = matches!(table.connector, Kafka | UpsertKafka);
+    let mode = |bound: &str| {
+        table.option(&format!("scan.{bound}.mode")).unwrap_or_default().to_lowercase()
+    };
+    match key.split('.').collect::<Vec<_>>()[..] {
+        _ if table
+            .format
+            .iter()
+            .chain(&table.key_format)
+            .any(|format| key.starts_with(&format.prefix)) =>
+        {
+            true
+        }
+        _ if key == TRANSACTION_TIMEOUT => table.transaction_timeout().is_some(),
+        ["changelog-mode"] => table.connector == Scenario,
+        ["number-of-rows"] => table.connector == Generator,
+        ["fields", .., last] => table.connector == Generator && is_listed(FIELD_OPTIONS, last),
+        ["sink", "buffer-flush", "max-rows" | "interval"] => table.accepts == Upsert,
+        ["scan", bound @ ("startup" | "bounded"), last] => {
+            is_kafka
+                && matches!(
+                    (&*mode(bound), last),
+                    ("timestamp", "mode" | "timestamp-millis")
+                        | ("specific-offsets", "mode" | "specific-offsets")
+                )
+        }
+        ["key", _] | ["value", "fields-include"] => is_kafka,
+        ["lookup", "cache"] => {
+            !table.option(key).is_some_and(|kind| kind.eq_ignore_ascii_case("FULL"))
+        }
+        _ => key == RECORD_KEY || is_listed(TAKES_EFFECT, key),
+    }
+}
+
+/// Whether two declarations differ only in options that are passed over.
+pub fn is_equivalent(table: &TableDescription, other: &TableDescription) -> bool {
+    let mut keys = table.options.iter().chain(&other.options).map(|option| &option.key);
+    (&table.declared_name, &table.storage, &table.columns, &table.key)
+        == (&other.declared_name, &other.storage, &other.columns, &other.key)
+        && keys.all(|key| {
+            table.option(key) == other.option(key)
+                || !takes_effect(table, key) && !takes_effect(other, key)
+        })
 }

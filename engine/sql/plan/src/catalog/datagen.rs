@@ -4,27 +4,24 @@
 
 use std::str::FromStr;
 
+use regex_syntax::ParserBuilder;
 use regex_syntax::hir::Hir;
 use stormglass_sim::settings::SettingsError;
-
-use super::patterns;
-use super::slots::Slots;
-use crate::datetime::{self, DAY};
-use crate::description::{TableConnector, TableDescription};
-use crate::dice::Dice;
-use crate::types::SqlType;
+use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
+use stormglass_sql_functions::datetime::DAY;
+use stormglass_sql_functions::types::SqlType;
 
 /// The options `fields.PATH.*` of one column or field.
 #[derive(Clone, Default, Debug)]
-pub(super) struct FieldOptions {
-    pub(super) rule: Option<FieldRule>,
+pub struct FieldOptions {
+    pub rule: Option<FieldRule>,
     /// Length of a text, or number of elements.
-    pub(super) length: Option<usize>,
-    pub(super) null_rate: f64,
+    pub length: Option<usize>,
+    pub null_rate: f64,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum FieldRule {
+pub enum FieldRule {
     /// The first and the last number.
     Sequence(i64, i64),
     /// Minimum, maximum, and number of digits after the point.
@@ -36,7 +33,7 @@ pub(super) enum FieldRule {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum TemplatePart {
+pub enum TemplatePart {
     Pattern(Hir),
     Rule(FieldRule),
     /// A method of faker that draws from a dictionary. Its name with a number stands in.
@@ -49,32 +46,44 @@ fn number<T: FromStr>(table: &TableDescription, key: &str) -> Result<Option<T>, 
     table.option(key).map(parse).transpose()
 }
 
-impl TableDescription {
-    /// Returns the number of rows after which a `datagen` or `faker` table ends, if it does.
-    ///
-    /// # Errors
-    /// If an option of the generator is invalid.
-    pub fn generator_rows(&self) -> Result<Option<usize>, SettingsError> {
-        if self.connector != TableConnector::Generator {
-            return Ok(None);
-        }
-        let mut limits = Vec::from_iter(number(self, "number-of-rows")?);
-        let mut slots = Slots::default();
-        for column in &self.columns {
-            slots.add(column.name.clone(), column.ty);
-        }
-        for at in 0..slots.len() {
-            let field = FieldOptions::read(self, &slots[at].path, slots[at].ty)?;
-            if let Some(FieldRule::Sequence(start, end)) = field.rule {
-                limits.push((end.abs_diff(start) as usize).saturating_add(1));
-            }
-        }
-        Ok(limits.into_iter().min())
+/// Returns the number of rows after which a `datagen` or `faker` table ends, if it does.
+///
+/// # Errors
+/// If an option of the generator is invalid.
+pub fn generator_rows(table: &TableDescription) -> Result<Option<usize>, SettingsError> {
+    if table.connector != TableConnector::Generator {
+        return Ok(None);
     }
+    let mut limits = Vec::from_iter(number(table, "number-of-rows")?);
+    for (path, ty) in table.columns.iter().flat_map(|column| fields(&column.name, column.ty)) {
+        if let Some(FieldRule::Sequence(start, end)) = FieldOptions::read(table, &path, ty)?.rule {
+            limits.push((end.abs_diff(start) as usize).saturating_add(1));
+        }
+    }
+    Ok(limits.into_iter().min())
+}
+
+/// Returns path and type of all members of a field, and then those of the field itself.
+fn fields(path: &str, ty: SqlType) -> Vec<(String, SqlType)> {
+    let members = match ty {
+        SqlType::Row(row) => row.fields.iter().map(|(name, ty)| (name.as_str(), *ty)).collect(),
+        SqlType::Array(element) => vec![("element", *element)],
+        SqlType::Map((key, value)) => vec![("key", *key), ("value", *value)],
+        _ => Vec::new(),
+    };
+    let members = members.into_iter().flat_map(|(name, ty)| fields(&format!("{path}.{name}"), ty));
+    members.chain([(path.to_string(), ty)]).collect()
+}
+
+/// Parses a regular expression. Classes are ASCII.
+pub fn parse_regex(regex: &str) -> Option<Hir> {
+    let parse =
+        |is_unicode| ParserBuilder::new().unicode(is_unicode).utf8(false).build().parse(regex).ok();
+    parse(false).or_else(|| parse(true))
 }
 
 impl FieldOptions {
-    pub(super) fn read(
+    pub fn read(
         table: &TableDescription,
         path: &str,
         ty: SqlType,
@@ -148,7 +157,7 @@ fn faker_call(call: &str) -> TemplatePart {
     let method = name.rsplit('.').next().unwrap_or(name).replace('_', "").to_ascii_lowercase();
     let args: Vec<&str> = args.split('\'').skip(1).step_by(2).collect();
     let numbers: Vec<f64> = args.iter().filter_map(|arg| arg.trim().parse().ok()).collect();
-    let pattern = |regex: &str| patterns::parse(regex).map(TemplatePart::Pattern);
+    let pattern = |regex: &str| parse_regex(regex).map(TemplatePart::Pattern);
     let range = |min: f64, max: f64, digits: f64| {
         let rule = FieldRule::Range(min, max.max(min), digits.min(9.0) as u8);
         (max - min).is_finite().then_some(TemplatePart::Rule(rule))
@@ -177,31 +186,4 @@ fn faker_call(call: &str) -> TemplatePart {
         _ => None,
     };
     part.unwrap_or(TemplatePart::Word(method))
-}
-
-impl FieldRule {
-    /// Draws the text of a value for the row with this position and time.
-    pub(super) fn draw(&self, position: usize, time: i64, random: &mut Dice) -> String {
-        match self {
-            FieldRule::Sequence(start, _) => start.saturating_add(position as i64).to_string(),
-            FieldRule::Range(min, max, digits) => {
-                let unit = libm::pow(10.0, f64::from(*digits));
-                let steps = ((max - min) * unit).round().min(1e15) as u64;
-                let number = (min + random.below(steps + 1) as f64 / unit).min(*max);
-                format!("{number:.0$}", usize::from(*digits))
-            }
-            FieldRule::TimeOffset(min, max) => {
-                let offset = min + random.below(max.abs_diff(*min) + 1) as i64;
-                datetime::to_text(time + offset, SqlType::Timestamp(3)).into()
-            }
-            FieldRule::Template(parts) => {
-                let draw = |part: &TemplatePart| match part {
-                    TemplatePart::Pattern(pattern) => patterns::draw(pattern, random),
-                    TemplatePart::Rule(rule) => rule.draw(position, time, random),
-                    TemplatePart::Word(name) => format!("{name}-{}", random.between(1, 6)),
-                };
-                parts.iter().map(draw).collect()
-            }
-        }
-    }
 }

@@ -4,137 +4,110 @@ use std::sync::Arc;
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{ColumnOrigin, TableDescription};
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::datetime::MAX_DELAY_MS;
+use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::{Arithmetic, SqlType};
+use stormglass_sql_syntax::{ColumnDef, CreateTable, Expr, ExprKind, Ident, error_at};
 
-use super::{ChangelogMode, Declaration, Table, connector};
-use crate::binder::{Binder, MAX_DELAY_MS, Scope};
-use crate::description::{ColumnDescription, ColumnOrigin, TableConnector, TableDescription};
-use crate::expression::{Expression, Node, Operation};
-use crate::relation::{Column, Role};
+use super::connector::{self, Declaration};
+use crate::binder::{Binder, Scope};
 use crate::settings::ScriptNote;
-use crate::syntax::{ColumnDef, CreateTable, Expr, ExprKind, Ident, error_at};
-use crate::types::{Arithmetic, SqlType};
 
-/// Describes a table of physical columns without options.
-pub(super) fn describe(name: &str, columns: &[Column]) -> TableDescription {
-    let column = |column: &Column| ColumnDescription {
-        name: column.name.clone(),
-        ty: column.ty,
-        origin: ColumnOrigin::Physical,
-        is_not_null: false,
+/// Declares the columns, the key and the watermark. [`connect_table`] reads the options.
+pub fn declare_table(
+    definition: &CreateTable,
+    declaration: Declaration<'_>,
+) -> Result<Table, SettingsError> {
+    let (columns, computed) = declare_columns(definition)?;
+    let mut table = Table::with_columns(declaration.name, columns);
+    let mut description = TableDescription::plain(declaration.name, &table.columns);
+    let indices = |names: &[Ident]| {
+        names.iter().map(|name| column_index(&table, name)).collect::<Result<Vec<_>, _>>()
     };
-    TableDescription {
-        name: name.to_string(),
-        declared_name: name.to_string(),
-        location: 0..0,
-        columns: columns.iter().map(column).collect(),
-        key: Vec::new(),
-        partitioned_by: Vec::new(),
-        watermark: None,
-        connector: TableConnector::Scenario,
-        place: String::new(),
-        storage: String::new(),
-        format: None,
-        key_format: None,
-        mode: ChangelogMode::Insert,
-        accepts: ChangelogMode::All,
-        options: Vec::new(),
-        stand_ins: Vec::new(),
+    description.partitioned_by = indices(&definition.partitioned_by)?;
+    (table.key, table.not_null) = (indices(&definition.key)?, indices(&definition.not_null)?);
+    table.computed = computed;
+    for (at, (_, column_def)) in definition.columns.iter().enumerate() {
+        let column = &mut description.columns[at];
+        column.is_not_null = table.key.contains(&at) || table.not_null.contains(&at);
+        column.origin = match column_def {
+            ColumnDef::Type(_) => ColumnOrigin::Physical,
+            ColumnDef::Computed(_) => ColumnOrigin::Computed,
+            ColumnDef::Metadata { key, is_virtual, .. } => {
+                ColumnOrigin::Metadata { key: key.clone(), is_virtual: *is_virtual }
+            }
+        };
     }
+    if let Some((name, expr)) = &definition.watermark {
+        declare_watermark(&mut table, name, expr)?;
+        if is_call_of(expr, "SOURCE_WATERMARK") {
+            let text = format!("the latest `{}` stands in for SOURCE_WATERMARK()", name.name);
+            description.stand_ins.push(text);
+        }
+    }
+    table.description = Arc::new(TableDescription {
+        declared_name: definition.name.name.clone(),
+        location: definition.name.location.clone(),
+        key: table.key.clone(),
+        watermark: table.watermark,
+        options: definition.options.clone(),
+        ..description
+    });
+    Ok(table)
 }
 
-impl Table {
-    /// Declares the columns, the key and the watermark. [`Table::connect`] reads the options.
-    pub(crate) fn declare(
-        definition: &CreateTable,
-        declaration: Declaration<'_>,
-    ) -> Result<Table, SettingsError> {
-        let (columns, computed) = declare_columns(definition)?;
-        let mut table = Table::with_columns(declaration.name, columns);
-        let mut description = describe(declaration.name, &table.columns);
-        let indices = |names: &[Ident]| {
-            names.iter().map(|name| table.column_index(name)).collect::<Result<Vec<_>, _>>()
-        };
-        description.partitioned_by = indices(&definition.partitioned_by)?;
-        (table.key, table.not_null) = (indices(&definition.key)?, indices(&definition.not_null)?);
-        table.computed = computed;
-        for (at, (_, column_def)) in definition.columns.iter().enumerate() {
-            let column = &mut description.columns[at];
-            column.is_not_null = table.key.contains(&at) || table.not_null.contains(&at);
-            column.origin = match column_def {
-                ColumnDef::Type(_) => ColumnOrigin::Physical,
-                ColumnDef::Computed(_) => ColumnOrigin::Computed,
-                ColumnDef::Metadata { key, is_virtual, .. } => {
-                    ColumnOrigin::Metadata { key: key.clone(), is_virtual: *is_virtual }
-                }
-            };
-        }
-        if let Some((name, expr)) = &definition.watermark {
-            table.declare_watermark(name, expr)?;
-            if is_call_of(expr, "SOURCE_WATERMARK") {
-                let text = format!("the latest `{}` stands in for SOURCE_WATERMARK()", name.name);
-                description.stand_ins.push(text);
-            }
-        }
-        table.description = Arc::new(TableDescription {
-            declared_name: definition.name.name.clone(),
-            location: definition.name.location.clone(),
-            key: table.key.clone(),
-            watermark: table.watermark,
-            options: definition.options.clone(),
-            ..description
-        });
-        Ok(table)
+/// Reads the options of the connector and the formats. Returns notes on those that are passed
+/// over, and on stand-ins.
+pub fn connect_table(
+    table: &mut Table,
+    declaration: Declaration<'_>,
+) -> Result<Vec<ScriptNote>, SettingsError> {
+    let notes = connector::connect(Arc::make_mut(&mut table.description), declaration)?;
+    table.mode = table.description.mode;
+    table.idle_timeout = connector::idle_timeout(&table.description)?;
+    table.topic = match declaration.scenario {
+        Some(_) => table.description.option("topic").filter(|topic| *topic != "input"),
+        None => Some(table.name.as_str()),
     }
+    .map(str::to_string);
+    table.set_formats(declaration.session.settings.time_zone.as_deref().and_then(Zone::find))?;
+    Ok(notes)
+}
 
-    /// Reads the options of the connector and the formats. Returns notes on those that are passed
-    /// over, and on stand-ins.
-    pub(crate) fn connect(
-        &mut self,
-        declaration: Declaration<'_>,
-    ) -> Result<Vec<ScriptNote>, SettingsError> {
-        let notes = connector::connect(Arc::make_mut(&mut self.description), declaration)?;
-        self.mode = self.description.mode;
-        self.idle_timeout = connector::idle_timeout(&self.description)?;
-        self.topic = match declaration.scenario {
-            Some(_) => self.description.option("topic").filter(|topic| *topic != "input"),
-            None => Some(self.name.as_str()),
-        }
-        .map(str::to_string);
-        self.set_formats(declaration.session)?;
-        Ok(notes)
-    }
+pub fn column_index(table: &Table, name: &Ident) -> Result<usize, SettingsError> {
+    table.columns.iter().position(|column| column.name == name.name).ok_or_else(|| {
+        let names = table.columns.iter().map(|column| column.name.as_str());
+        let help = suggest(&name.name, names.collect::<Vec<_>>(), "columns");
+        error_at(&name.location, format!("unknown column `{}`", name.name), help)
+    })
+}
 
-    pub(crate) fn column_index(&self, name: &Ident) -> Result<usize, SettingsError> {
-        self.columns.iter().position(|column| column.name == name.name).ok_or_else(|| {
-            let names = self.columns.iter().map(|column| column.name.as_str());
-            let help = suggest(&name.name, names.collect::<Vec<_>>(), "columns");
-            error_at(&name.location, format!("unknown column `{}`", name.name), help)
-        })
+fn declare_watermark(table: &mut Table, name: &Ident, expr: &Expr) -> Result<(), SettingsError> {
+    let at = column_index(table, name)?;
+    let delay = match is_call_of(expr, "SOURCE_WATERMARK") {
+        true => Some(0),
+        false => watermark_delay(&bind_over_columns(expr, &table.columns)?, at),
+    };
+    let Some(delay) = delay else {
+        let help = format!("write {0} or {0} - INTERVAL '5' SECOND", name.name);
+        return Err(error_at(&expr.location, "this watermark is not supported", help));
+    };
+    if delay > MAX_DELAY_MS {
+        let message = "this watermark is too far behind its time";
+        return Err(error_at(&expr.location, message, "write at most 100 years"));
     }
-
-    fn declare_watermark(&mut self, name: &Ident, expr: &Expr) -> Result<(), SettingsError> {
-        let at = self.column_index(name)?;
-        let delay = match is_call_of(expr, "SOURCE_WATERMARK") {
-            true => Some(0),
-            false => watermark_delay(&bind_over_columns(expr, &self.columns)?, at),
-        };
-        let Some(delay) = delay else {
-            let help = format!("write {0} or {0} - INTERVAL '5' SECOND", name.name);
-            return Err(error_at(&expr.location, "this watermark is not supported", help));
-        };
-        if delay > MAX_DELAY_MS {
-            let message = "this watermark is too far behind its time";
-            return Err(error_at(&expr.location, message, "write at most 100 years"));
-        }
-        let column = &mut self.columns[at];
-        if !column.ty.is_timestamp() {
-            let message = format!("`{}` is {}, not a TIMESTAMP(3)", column.name, column.ty);
-            return Err(error_at(&name.location, message, "event time is a TIMESTAMP(3)"));
-        }
-        column.role = Role::Rowtime;
-        self.watermark = Some((at, delay));
-        Ok(())
+    let column = &mut table.columns[at];
+    if !column.ty.is_timestamp() {
+        let message = format!("`{}` is {}, not a TIMESTAMP(3)", column.name, column.ty);
+        return Err(error_at(&name.location, message, "event time is a TIMESTAMP(3)"));
     }
+    column.role = Role::Rowtime;
+    table.watermark = Some((at, delay));
+    Ok(())
 }
 
 /// Returns the columns, and the expression of each computed one. An expression can use all columns
@@ -199,10 +172,7 @@ fn is_call_of(expr: &Expr, function: &str) -> bool {
 }
 
 /// Binds an expression over the columns of a table.
-pub(crate) fn bind_over_columns(
-    expr: &Expr,
-    columns: &[Column],
-) -> Result<Expression, SettingsError> {
+pub fn bind_over_columns(expr: &Expr, columns: &[Column]) -> Result<Expression, SettingsError> {
     let scope = Scope(columns.iter().map(|column| (None, column.clone())).collect());
     Binder { scope: &scope, outer: None, hook: &|_| None }.bind_expr(expr)
 }

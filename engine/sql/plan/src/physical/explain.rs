@@ -1,7 +1,9 @@
 //! `EXPLAIN`: each operator with its component, changelog mode and shortest upsert key.
 
+use stormglass_sql_operators::join::JoinType;
+
 use super::{PhysicalPlanner, Stream};
-use crate::relation::{JoinType, Operator, Relation};
+use crate::relation::{Operator, Relation};
 
 /// The lines of an explanation so far.
 #[derive(Debug, Default)]
@@ -48,7 +50,7 @@ impl PhysicalPlanner<'_> {
         let component = stream.emitters.join(", ");
         let name = match &relation.operator {
             Operator::Table(at)
-                if component.contains("latest") && component != self.tables[*at].name =>
+                if self.stateful_bolts.iter().any(|bolt| bolt.name == component) =>
             {
                 format!("ChangelogNormalize of {}", self.tables[*at].name)
             }

@@ -1,25 +1,24 @@
 //! The type and the meaning of each value in state. Flink compares only the types.
 
 use stormglass_api::value::{Value, fingerprint};
-
-use crate::aggregate::{Aggregate, AggregateCall};
-use crate::cast;
-use crate::expression::{Expression, Node, Operation};
-use crate::types::{Arithmetic, SqlType};
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::{Arithmetic, SqlType};
 
 /// Length from which a meaning is abbreviated. Through a chain of views it could double with each.
 const MAX_MEANING: usize = 120;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct StateField {
+pub struct StateField {
     /// An expression over the columns of source tables.
-    pub(crate) meaning: String,
-    pub(crate) ty: String,
-    pub(crate) is_not_null: bool,
+    pub meaning: String,
+    pub ty: String,
+    pub is_not_null: bool,
 }
 
 impl StateField {
-    pub(crate) fn new(meaning: impl Into<String>, ty: impl ToString) -> StateField {
+    pub fn new(meaning: impl Into<String>, ty: impl ToString) -> StateField {
         let mut meaning: String = meaning.into();
         if meaning.len() > MAX_MEANING {
             let hash = fingerprint(&[meaning.as_str().into()]) as u32;
@@ -28,12 +27,12 @@ impl StateField {
         StateField { meaning, ty: ty.to_string(), is_not_null: false }
     }
 
-    pub(crate) fn not_null(self, is_not_null: bool) -> StateField {
+    pub fn not_null(self, is_not_null: bool) -> StateField {
         StateField { is_not_null, ..self }
     }
 
     /// Describes an expression over a row.
-    pub(crate) fn of(expression: &Expression, row: &[StateField]) -> StateField {
+    pub fn of(expression: &Expression, row: &[StateField]) -> StateField {
         let ty = expression.ty;
         let (operation, args) = match &expression.node {
             Node::Column(at) => return row[*at].clone(),
@@ -83,7 +82,7 @@ impl StateField {
                 format!("{}.{}", texts[0], row.fields[*at].0)
             }
             Operation::Function(function) => call(&name_of(function)),
-            Operation::StandIn(name) => call(&name.0.name),
+            Operation::StandIn(function) => call(&function.name),
             Operation::Shift { .. } => call("IN_ZONE"),
             other => call(&name_of(other)),
         };
@@ -98,7 +97,7 @@ impl StateField {
     }
 
     /// Describes the result of an aggregate call.
-    pub(crate) fn of_call(call: &AggregateCall, row: &[StateField]) -> StateField {
+    pub fn of_call(call: &AggregateCall, row: &[StateField]) -> StateField {
         let name = match call.function {
             Aggregate::Minimum => "MIN".into(),
             Aggregate::Maximum => "MAX".into(),
@@ -142,11 +141,11 @@ fn name_of(function: &impl std::fmt::Debug) -> String {
     words.collect::<Vec<_>>().join("_")
 }
 
-pub(crate) fn meanings(fields: &[StateField]) -> String {
+pub fn meanings(fields: &[StateField]) -> String {
     fields.iter().map(|field| field.meaning.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-pub(crate) fn row_type(fields: &[StateField]) -> String {
+pub fn row_type(fields: &[StateField]) -> String {
     let ty =
         |field: &StateField| field.ty.clone() + if field.is_not_null { " NOT NULL" } else { "" };
     format!("({})", fields.iter().map(ty).collect::<Vec<_>>().join(", "))
@@ -163,8 +162,8 @@ enum AccumulatorPart {
 
 /// Flink's row of accumulators.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(crate) struct AccumulatorRow {
-    pub(crate) fields: Vec<StateField>,
+pub struct AccumulatorRow {
+    pub fields: Vec<StateField>,
     /// Per field: the index of its call, or `None` for the hidden count of rows.
     parts: Vec<Option<(usize, AccumulatorPart)>>,
     /// Per call: whether it is `DISTINCT`.
@@ -173,7 +172,7 @@ pub(crate) struct AccumulatorRow {
 
 impl AccumulatorRow {
     /// Lays out the calls that are `used`, by index.
-    pub(crate) fn new(
+    pub fn new(
         calls: &[AggregateCall],
         used: &[usize],
         row: &[StateField],
@@ -224,12 +223,12 @@ impl AccumulatorRow {
         AccumulatorRow { fields, parts, distinct: calls.iter().map(|call| call.distinct).collect() }
     }
 
-    pub(crate) fn call_count(&self) -> usize {
+    pub fn call_count(&self) -> usize {
         self.distinct.len()
     }
 
     /// Reads the accumulators of a group with `rows` rows, field by field, as those of `new`.
-    pub(crate) fn convert(&self, new: &Self, rows: &Value, states: &[Value]) -> Vec<Value> {
+    pub fn convert(&self, new: &Self, rows: &Value, states: &[Value]) -> Vec<Value> {
         use AccumulatorPart::{Count, DistinctValues, Sum, Whole};
         if (&self.parts, &self.distinct) == (&new.parts, &new.distinct) {
             return states.to_vec();

@@ -3,86 +3,94 @@
 //! As in Flink, only positions and types decide that. The meanings show state that is misread.
 
 use stormglass_api::topology::StateTypes;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::ColumnDescription;
+use stormglass_sql_functions::aggregate::AggregateCall;
+use stormglass_sql_functions::expression::Expression;
 
-use crate::aggregate::AggregateCall;
-use crate::catalog::Table;
-use crate::relation::{JoinType, Operator, Relation, as_equi_join};
-use crate::state_fields::StateField;
-use crate::upsert_keys::projection;
+use super::join_conditions::JoinConditions;
+use super::state_fields::StateField;
+use crate::relation::upsert_keys::projection;
+use crate::relation::{Operator, Relation};
 
-/// Describes the columns of a relation.
-fn fields(relation: &Relation, tables: &[Table]) -> Vec<StateField> {
-    let row = Vec::from_iter(relation.inputs.iter().flat_map(|input| fields(input, tables)));
-    let result = |call| StateField::of_call(call, &row);
-    let mut known: Vec<_> = match (&relation.operator, projection(relation)) {
-        (_, Some(all)) => all.iter().map(|expr| StateField::of(expr, &row)).collect(),
-        (Operator::Table(at), _) => {
-            let table = &tables[*at];
-            table
-                .description
-                .columns
-                .iter()
-                .map(|column| StateField::new(format!("{}.{}", table.name, column.name), column.ty))
-                .collect()
-        }
-        (Operator::Group { keys, calls, .. }, _) => {
-            keys.iter().map(|at| row[*at].clone()).chain(calls.iter().map(result)).collect()
-        }
-        (Operator::Over { calls, .. }, _) => {
-            row.iter().cloned().chain(calls.iter().map(result)).collect()
-        }
-        (Operator::Match(_), _) => Vec::new(),
-        _ => row,
+/// Describes the state of the bolts that compute the root of `relation`.
+pub(super) fn state_types(relation: &Relation, tables: &[Table]) -> StateTypes {
+    let input = relation.inputs.first().unwrap_or(relation);
+    let keys: &[usize] = match &relation.operator {
+        Operator::Group { keys, .. } => keys,
+        Operator::Over { partition, .. }
+        | Operator::Rank { partition, .. }
+        | Operator::Sessions { partition, .. } => partition,
+        _ => &[],
     };
+    let mut meanings: Vec<String> =
+        fields(relation, tables).into_iter().map(|field| field.meaning).collect();
+    // The keys of a group are its first columns already.
+    if !matches!(relation.operator, Operator::Group { .. }) {
+        keys.iter().for_each(|at| meanings.push(meanings[*at].clone()));
+    }
+    let layout = match &relation.operator {
+        Operator::Group { calls, .. } => accumulators(calls),
+        Operator::Over { calls, .. } => format!("{} over {}", accumulators(calls), row_type(input)),
+        Operator::Join { join_type, on, .. } => {
+            let sides = list(relation.inputs.iter().map(row_type));
+            format!("{} join {sides}{}", join_type.name(), added_keys(on, input.width()))
+        }
+        _ => row_type(input),
+    };
+    let key = list(keys.iter().map(|at| input.columns[*at].ty.to_string()));
+    StateTypes { key, layout, meanings }
+}
+
+/// Describes what the stored rows of a join have besides their columns: the keys that are computed,
+/// or a constant if there is no key.
+fn added_keys(on: &[Expression], left_width: usize) -> String {
+    let keys = JoinConditions::new(on, left_width, None).keys;
+    let computed = |side: usize| keys[side].iter().filter(|key| key.as_column().is_none()).count();
+    match (computed(0), computed(1)) {
+        _ if keys[0].is_empty() => " without a key".to_string(),
+        (0, 0) => String::new(),
+        (left, right) => format!(" with {left} and {right} computed keys"),
+    }
+}
+
+/// Describes each column of a relation by its origin, or else by its position.
+fn fields(relation: &Relation, tables: &[Table]) -> Vec<StateField> {
+    let mut known = known_fields(relation, tables);
     known.truncate(relation.width());
-    let added = relation.columns.iter().enumerate().skip(known.len());
-    known.extend(added.map(|(at, column)| StateField::new(format!("${at}"), column.ty)));
+    let others = relation.columns.iter().enumerate().skip(known.len());
+    known.extend(others.map(|(at, column)| StateField::new(format!("${at}"), column.ty)));
     known
 }
 
-/// Describes the state of the bolts that compute the root of `relation`.
-pub(super) fn of(relation: &Relation, tables: &[Table]) -> StateTypes {
-    let row =
-        |relation: &Relation| list(relation.columns.iter().map(|column| column.ty.to_string()));
-    let input = relation.inputs.first().unwrap_or(relation);
-    let (keys, layout) = match &relation.operator {
-        Operator::Group { keys, calls, .. } => (&keys[..], accumulators(calls)),
-        Operator::Over { partition, calls, .. } => {
-            (&partition[..], format!("{} over {}", accumulators(calls), row(input)))
-        }
-        Operator::Rank { partition, .. } | Operator::Sessions { partition, .. } => {
-            (&partition[..], row(input))
-        }
-        Operator::Join { join_type, on, .. } => {
-            let kind = match join_type {
-                JoinType::InnerOrOuter([false, false]) => "inner",
-                JoinType::InnerOrOuter([true, false]) => "left",
-                JoinType::InnerOrOuter([false, true]) => "right",
-                JoinType::InnerOrOuter([true, true]) => "full",
-                JoinType::Semi => "semi",
-                JoinType::Anti => "anti",
-            };
-            // A stored row also has the keys that are no columns, or a constant if there is no key.
-            let keys = Vec::from_iter(
-                on.iter().filter_map(|condition| as_equi_join(condition, input.width())),
-            );
-            let left = keys.iter().filter(|key| key.0.as_column().is_none()).count();
-            let computed =
-                match (left, keys.iter().filter(|key| key.1.as_column().is_none()).count()) {
-                    _ if keys.is_empty() => " without a key".to_string(),
-                    (0, 0) => String::new(),
-                    (left, right) => format!(" with {left} and {right} computed keys"),
-                };
-            (&[][..], format!("{kind} join {}{computed}", list(relation.inputs.iter().map(row))))
-        }
-        _ => (&[][..], row(input)),
-    };
-    let mut stored = fields(relation, tables);
-    if !matches!(relation.operator, Operator::Group { .. }) {
-        stored.extend(Vec::from_iter(keys.iter().map(|at| stored[*at].clone())));
+/// Describes the leading columns of a relation, whose origin is known.
+fn known_fields(relation: &Relation, tables: &[Table]) -> Vec<StateField> {
+    let input: Vec<_> = relation.inputs.iter().flat_map(|input| fields(input, tables)).collect();
+    if let Some(exprs) = projection(relation) {
+        return exprs.iter().map(|expr| StateField::of(expr, &input)).collect();
     }
-    let key = list(keys.iter().map(|at| input.columns[*at].ty.to_string()));
-    StateTypes { key, layout, meanings: stored.into_iter().map(|field| field.meaning).collect() }
+    let result = |call| StateField::of_call(call, &input);
+    match &relation.operator {
+        Operator::Table(at) => {
+            let table = &tables[*at];
+            let field = |column: &ColumnDescription| {
+                StateField::new(format!("{}.{}", table.name, column.name), column.ty)
+            };
+            table.description.columns.iter().map(field).collect()
+        }
+        Operator::Group { keys, calls, .. } => {
+            keys.iter().map(|at| input[*at].clone()).chain(calls.iter().map(result)).collect()
+        }
+        Operator::Over { calls, .. } => {
+            input.iter().cloned().chain(calls.iter().map(result)).collect()
+        }
+        Operator::Match(_) => Vec::new(),
+        _ => input,
+    }
+}
+
+fn row_type(relation: &Relation) -> String {
+    list(relation.columns.iter().map(|column| column.ty.to_string()))
 }
 
 fn accumulators(calls: &[AggregateCall]) -> String {

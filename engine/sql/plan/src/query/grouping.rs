@@ -3,12 +3,15 @@
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{Expr, ExprKind, error_at};
 
 use crate::binder::Binder;
-use crate::expression::{EQUAL, Expression, Operation};
-use crate::relation::{Column, JoinType, Relation, Step};
-use crate::syntax::{Expr, ExprKind, error_at};
-use crate::types::SqlType;
+use crate::relation::Relation;
 
 /// The grouping sets of a query, as indices into its keys. A plain `GROUP BY` has one.
 pub(super) struct GroupingSets(pub(super) Vec<Vec<usize>>);
@@ -44,7 +47,7 @@ impl GroupingSets {
         let keys = keys.iter().enumerate().map(masked);
         let keys = keys.chain([Expression::column(number, SqlType::Int)]).collect();
         let rows = (0..sets.len() as i64).map(|set| vec![Value::Int(set)]).collect();
-        let join_type = JoinType::InnerOrOuter([false; 2]);
+        let join_type = JoinType::Inner;
         let columns = [relation.columns.clone(), vec![Column::new("", SqlType::Int)]].concat();
         (relation.step(Step::LookUp { rows, on: None, join_type, width: 1 }, columns), keys)
     }

@@ -2,10 +2,11 @@
 
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::time::Span;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{Select, TableRef, TableRefKind, error_at};
 
 use super::Planner;
-use crate::relation::{Operator, Relation, Step};
-use crate::syntax::{Select, TableRef, TableRefKind, error_at};
+use crate::relation::{Operator, Relation};
 
 /// Returns the name by which a hint refers to an item of `FROM`.
 fn hint_name(source: &TableRef) -> Option<&str> {

@@ -2,19 +2,26 @@
 
 use std::cell::{Cell, RefCell};
 
+use stormglass_api::operators::pattern::Skip;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
-
-use super::{Planner, bind_aggregate};
-use crate::aggregate::Aggregate;
-use crate::binder::{Binder, MAX_DELAY_MS, Scope};
-use crate::expression::Expression;
-use crate::match_recognize::{MatchExpr, MatchRef, MatchSelector, MatchSpec, Stage};
-use crate::relation::{Column, Operator, Relation, Role};
-use crate::syntax::{
-    Expr, ExprKind, FunctionCall, Ident, MatchRecognize, SkipTo, TableRef, Variable, error_at,
+use stormglass_sql_functions::aggregate::Aggregate;
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::datetime::MAX_DELAY_MS;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::pattern::{
+    MatchExpr, MatchRef, MatchSelector, MatchSpec, Stage, stage_name,
 };
-use crate::types::SqlType;
+use stormglass_sql_syntax::{
+    Expr, ExprKind, FunctionCall, Ident, MatchRecognize, SkipTo, SortKey, TableRef, Variable,
+    error_at,
+};
+
+use super::Planner;
+use super::aggregation::bind_aggregate;
+use crate::binder::Binder;
+use crate::relation::{Operator, Relation};
 
 /// Maximum count in a quantifier. The pattern has one state per repetition.
 const MAX_REPEATS: usize = 10_000;
@@ -27,88 +34,59 @@ impl Planner<'_> {
     ) -> Result<Relation, SettingsError> {
         let (relation, scope) = self.plan_source(table)?;
         let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
-        let mut partition = Vec::new();
-        for by in &clause.partition {
-            let Some(at) = binder.bind_expr(by)?.as_column() else {
-                let help = "calculate it in a query below";
-                return Err(error_at(&by.location, "PARTITION BY takes columns here", help));
-            };
-            partition.push(at);
-        }
-        let by = &clause.order[0];
-        let time = binder.bind_expr(&by.expr)?;
-        let role = binder.role(&time);
-        let time = time.as_column().filter(|_| matches!(role, Role::Rowtime | Role::Proctime));
-        let Some(time) = time.filter(|_| clause.order.len() == 1 && !by.descending) else {
-            let help = "write ORDER BY and the column of the WATERMARK or of PROCTIME() alone";
-            return Err(error_at(&by.expr.location, "a pattern follows time", help));
+        let column = |by: &Expr| {
+            let help = "calculate it in a query below";
+            let column = binder.bind_expr(by)?.as_column();
+            column.ok_or_else(|| error_at(&by.location, "PARTITION BY takes columns here", help))
         };
-        let is_event_time = role == Role::Rowtime;
-        let names: Vec<&str> =
-            clause.pattern.iter().map(|variable| variable.name.name.as_str()).collect();
-        let variable_index = |name: &Ident| {
-            names.iter().position(|other| *other == name.name).ok_or_else(|| {
-                let help = suggest(&name.name, names.clone(), "variables");
-                error_at(&name.location, format!("unknown variable `{}`", name.name), help)
-            })
-        };
-        let mut stages = Vec::new();
-        for (at, variable) in clause.pattern.iter().enumerate() {
-            check_variable(variable, at + 1 == clause.pattern.len(), &names[..at])?;
-            stages.push(Stage {
-                name: variable.name.name.clone(),
-                times: (variable.min, variable.max),
-                greedy: !variable.reluctant,
-                condition: None,
-            });
-        }
-        for (name, condition) in &clause.define {
-            let at = variable_index(name)?;
-            let bound = bind_match_expr(condition, &scope, &names, Some(at))?;
-            if bound.expression.ty != SqlType::Boolean {
-                let message = format!("expected a condition, found {}", bound.expression.ty);
-                return Err(error_at(&condition.location, message, "compare it with something"));
-            }
-            stages[at].condition = Some(bound);
-        }
-        if let SkipTo::First(name) | SkipTo::Last(name) = &clause.skip {
-            variable_index(name)?;
-        }
-        let within = clause.within.as_ref().map(|expr| {
-            let bound = binder.bind_expr(expr)?;
-            let length = bound.as_literal().and_then(Value::as_int);
-            let fits = |ms: &i64| bound.ty == SqlType::Interval && (1..=MAX_DELAY_MS).contains(ms);
-            length.filter(fits).ok_or_else(|| {
-                let message = "WITHIN takes an interval from 1 ms to 36,525 days";
-                error_at(&expr.location, message, "write WITHIN INTERVAL '10' SECOND")
-            })
-        });
+        let partition = clause.partition.iter().map(column).collect::<Result<Vec<_>, _>>()?;
+        let (time_column, time_role) = bind_order(&clause.order, &binder)?;
+        let names = clause.pattern.iter().map(|variable| variable.name.name.as_str()).collect();
+        let pattern = PatternBinder { plain: binder, names, refs: RefCell::default() };
+        let (stages, skip) = (pattern.bind_stages(clause)?, pattern.bind_skip(&clause.skip)?);
         let mut columns: Vec<Column> =
             partition.iter().map(|at| relation.columns[*at].clone()).collect();
         let mut measures = Vec::new();
         for (expr, name) in &clause.measures {
-            let bound = bind_match_expr(expr, &scope, &names, None)?;
+            let bound = pattern.bind(expr, None)?;
             let is_time =
                 matches!(&bound.refs[..], [MatchRef { selector: MatchSelector::Time, .. }])
                     && bound.expression.as_column().is_some();
-            let role = if is_time { role } else { Role::Plain };
+            let role = if is_time { time_role } else { Role::Plain };
             columns.push(Column::new(&name.name, bound.expression.ty).with_role(role));
             measures.push(bound);
         }
-        let skip = clause.skip.clone();
-        let within = within.transpose()?;
-        let recognition = MatchSpec {
-            partition,
-            time_column: time,
-            is_event_time,
-            stages,
-            skip,
-            within,
-            measures,
-        };
-        let operator = Operator::Match(recognition.into());
-        Ok(Relation { operator, inputs: vec![relation], columns })
+        let within = clause.within.as_ref().map(|expr| bind_within(expr, &binder)).transpose()?;
+        let is_event_time = time_role == Role::Rowtime;
+        let spec =
+            MatchSpec { partition, time_column, is_event_time, stages, skip, within, measures };
+        Ok(Relation { operator: Operator::Match(spec.into()), inputs: vec![relation], columns })
     }
+}
+
+/// Returns the time column by which rows are matched, and its role.
+fn bind_order(order: &[SortKey], binder: &Binder<'_>) -> Result<(usize, Role), SettingsError> {
+    let time = binder.bind_expr(&order[0].expr)?;
+    match (time.as_column(), binder.role(&time), order) {
+        (Some(at), role @ (Role::Rowtime | Role::Proctime), [by]) if !by.descending => {
+            Ok((at, role))
+        }
+        _ => {
+            let help = "write ORDER BY and the column of the WATERMARK or of PROCTIME() alone";
+            Err(error_at(&order[0].expr.location, "a pattern follows time", help))
+        }
+    }
+}
+
+/// Returns the maximum duration of a match in milliseconds.
+fn bind_within(expr: &Expr, binder: &Binder<'_>) -> Result<i64, SettingsError> {
+    let bound = binder.bind_expr(expr)?;
+    let length = bound.as_literal().and_then(Value::as_int);
+    let fits = |ms: &i64| bound.ty == SqlType::Interval && (1..=MAX_DELAY_MS).contains(ms);
+    length.filter(fits).ok_or_else(|| {
+        let message = "WITHIN takes an interval from 1 ms to 36,525 days";
+        error_at(&expr.location, message, "write WITHIN INTERVAL '10' SECOND")
+    })
 }
 
 /// Rejects the pattern variables and quantifiers that Flink rejects.
@@ -144,105 +122,145 @@ fn check_variable(
     Ok(())
 }
 
-/// Binds an expression over the rows of a match. `defining` is the index of the variable that a
-/// `DEFINE` condition belongs to, or `None` for a measure.
-fn bind_match_expr(
-    expr: &Expr,
-    scope: &Scope,
-    names: &[&str],
-    defining: Option<usize>,
-) -> Result<MatchExpr, SettingsError> {
-    let plain = Binder { scope, outer: None, hook: &|_| None };
-    // Binds an expression over the rows of one variable, or over all rows.
-    let bind_over_rows = |expr: &Expr| -> Result<(Option<usize>, Expression), SettingsError> {
+/// Binds the clauses that name the variables of a pattern.
+struct PatternBinder<'a> {
+    /// Binds over one row.
+    plain: Binder<'a>,
+    /// Names of the variables.
+    names: Vec<&'a str>,
+    /// The values of other rows that the current expression reads.
+    refs: RefCell<Vec<MatchRef>>,
+}
+
+impl PatternBinder<'_> {
+    fn variable_index(&self, name: &Ident) -> Result<usize, SettingsError> {
+        self.names.iter().position(|other| *other == name.name).ok_or_else(|| {
+            let help = suggest(&name.name, self.names.clone(), "variables");
+            error_at(&name.location, format!("unknown variable `{}`", name.name), help)
+        })
+    }
+
+    /// Binds `PATTERN` and `DEFINE`.
+    fn bind_stages(&self, clause: &MatchRecognize) -> Result<Vec<Stage>, SettingsError> {
+        let mut stages = Vec::new();
+        for (at, variable) in clause.pattern.iter().enumerate() {
+            check_variable(variable, at + 1 == clause.pattern.len(), &self.names[..at])?;
+            stages.push(Stage {
+                name: variable.name.name.clone(),
+                times: (variable.min, variable.max),
+                greedy: !variable.reluctant,
+                condition: None,
+            });
+        }
+        for (name, condition) in &clause.define {
+            let at = self.variable_index(name)?;
+            let bound = self.bind(condition, Some(at))?;
+            if bound.expression.ty != SqlType::Boolean {
+                let message = format!("expected a condition, found {}", bound.expression.ty);
+                return Err(error_at(&condition.location, message, "compare it with something"));
+            }
+            stages[at].condition = Some(bound);
+        }
+        Ok(stages)
+    }
+
+    fn bind_skip(&self, skip: &SkipTo) -> Result<Skip, SettingsError> {
+        let stage = |name: &Ident| self.variable_index(name).map(|_| stage_name(&name.name).into());
+        Ok(match skip {
+            SkipTo::NextRow => Skip::ToNext,
+            SkipTo::PastLastRow => Skip::PastLast,
+            SkipTo::First(name) => Skip::ToFirst(stage(name)?),
+            SkipTo::Last(name) => Skip::ToLast(stage(name)?),
+        })
+    }
+
+    /// Binds an expression over the rows of a match. `defining` is the index of the variable that a
+    /// `DEFINE` condition belongs to, or `None` for a measure.
+    fn bind(&self, expr: &Expr, defining: Option<usize>) -> Result<MatchExpr, SettingsError> {
+        let hook = |expr: &Expr| match &expr.kind {
+            ExprKind::Call(call) => self.bind_call(call).transpose(),
+            ExprKind::Name(_) => Some(self.bind_over_rows(expr).map(|(variable, value)| {
+                let is_current = defining.is_some() && (variable.is_none() || variable == defining);
+                if is_current {
+                    value
+                } else {
+                    self.add_ref(variable, value.ty, MatchSelector::Last(0, value))
+                }
+            })),
+            _ => None,
+        };
+        let expression = Binder { hook: &hook, ..self.plain }.bind_expr(expr)?;
+        Ok(MatchExpr { expression, refs: self.refs.take() })
+    }
+
+    /// Binds an expression over the rows of one variable, whose index it returns, or over all rows.
+    fn bind_over_rows(&self, expr: &Expr) -> Result<(Option<usize>, Expression), SettingsError> {
         let found = Cell::new(None);
         let hook = |expr: &Expr| {
             let ExprKind::Name(parts) = &expr.kind else { return None };
             let [variable, column] = &parts[..] else { return None };
-            let at = names.iter().position(|name| *name == variable.name)?;
+            let at = self.names.iter().position(|name| *name == variable.name)?;
             if found.replace(Some(at)).is_some_and(|other| other != at) {
                 let message = "this value has columns of two variables";
                 return Some(Err(error_at(&expr.location, message, "use one function for each")));
             }
             let (kind, location) = (ExprKind::Name(vec![column.clone()]), expr.location.clone());
-            Some(plain.bind_expr(&Expr { kind, location }))
+            Some(self.plain.bind_expr(&Expr { kind, location }))
         };
-        let bound = Binder { hook: &hook, ..plain }.bind_expr(expr)?;
+        let bound = Binder { hook: &hook, ..self.plain }.bind_expr(expr)?;
         Ok((found.get(), bound))
-    };
-    let refs = RefCell::new(Vec::<MatchRef>::new());
-    let add_ref = |variable: Option<usize>, selector: MatchSelector, ty: SqlType| {
-        let mut taken = refs.borrow_mut();
-        taken.push(MatchRef { variable, selector });
-        Expression::column(scope.0.len() + taken.len() - 1, ty)
-    };
-    let bind_call = |call: &FunctionCall| -> Result<Option<Expression>, SettingsError> {
-        let name = call.name.name.to_ascii_uppercase();
-        if call.over.is_some() {
-            return Err(error_at(
-                &call.name.location,
-                "OVER cannot stand in a pattern",
-                "remove it",
-            ));
-        }
-        match (name.as_str(), &call.args[..]) {
-            ("MATCH_ROWTIME", []) => {
-                Ok(Some(add_ref(None, MatchSelector::Time, SqlType::Timestamp(3))))
+    }
+
+    /// Returns the extra column that holds a value of other rows.
+    fn add_ref(&self, variable: Option<usize>, ty: SqlType, selector: MatchSelector) -> Expression {
+        let mut refs = self.refs.borrow_mut();
+        refs.push(MatchRef { variable, selector });
+        Expression::column(self.plain.scope.0.len() + refs.len() - 1, ty)
+    }
+
+    /// Binds a call that reads other rows. Returns `None` for a scalar function.
+    fn bind_call(&self, call: &FunctionCall) -> Result<Option<Expression>, SettingsError> {
+        let (name, location) = (call.name.name.to_ascii_uppercase(), &call.name.location);
+        let aggregate = Aggregate::find(&name).filter(|(function, ..)| !function.is_ranking());
+        Ok(Some(match (name.as_str(), &call.args[..]) {
+            _ if call.over.is_some() => {
+                return Err(error_at(location, "OVER cannot stand in a pattern", "remove it"));
             }
             ("PREV" | "NEXT", _) => {
                 let help = "write LAST(A.column, 1) for the row before";
-                Err(error_at(&call.name.location, format!("{name} is not supported"), help))
+                return Err(error_at(location, format!("{name} is not supported"), help));
             }
+            ("MATCH_ROWTIME", []) => self.add_ref(None, SqlType::Timestamp(3), MatchSelector::Time),
             ("FIRST" | "LAST", [arg, rest @ ..]) => {
-                let (variable, expr) = bind_over_rows(arg)?;
-                let offset = |expr: &Expr| {
-                    let bound = plain.bind_expr(expr)?;
-                    let rows = bound.as_literal().and_then(Value::as_int);
-                    let rows = rows.filter(|_| bound.ty == SqlType::Int && rest.len() == 1);
-                    rows.and_then(|rows| usize::try_from(rows).ok()).ok_or_else(|| {
-                        let message = format!("{name} takes a value and a fixed number of rows");
-                        error_at(&expr.location, message, format!("write {name}(A.column, 1)"))
-                    })
-                };
-                let (row_offset, ty) = (rest.first().map_or(Ok(0), offset)?, expr.ty);
-                let selector = if name == "FIRST" {
-                    MatchSelector::First(row_offset, expr)
-                } else {
-                    MatchSelector::Last(row_offset, expr)
-                };
-                Ok(Some(add_ref(variable, selector, ty)))
+                let (variable, value) = self.bind_over_rows(arg)?;
+                let select =
+                    if name == "FIRST" { MatchSelector::First } else { MatchSelector::Last };
+                self.add_ref(variable, value.ty, select(self.bind_offset(&name, rest)?, value))
             }
             _ => {
-                let Some(found) =
-                    Aggregate::find(&name).filter(|(function, ..)| !function.is_ranking())
-                else {
-                    return Ok(None);
-                };
-                let variable = Cell::new(None);
+                let Some(found) = aggregate else { return Ok(None) };
+                let first_variable = Cell::new(None);
                 let hook = |expr: &Expr| {
-                    let read = bind_over_rows(expr);
-                    Some(read.map(|(read_variable, read)| {
-                        variable.set(variable.get().or(read_variable));
-                        read
+                    Some(self.bind_over_rows(expr).map(|(variable, value)| {
+                        first_variable.set(first_variable.get().or(variable));
+                        value
                     }))
                 };
-                let call = bind_aggregate(call, found, &Binder { hook: &hook, ..plain })?;
-                let ty = call.ty;
-                Ok(Some(add_ref(variable.get(), MatchSelector::Aggregate(call), ty)))
+                let call = bind_aggregate(call, found, &Binder { hook: &hook, ..self.plain })?;
+                self.add_ref(first_variable.get(), call.ty, MatchSelector::Aggregate(call))
             }
-        }
-    };
-    let hook = |expr: &Expr| match &expr.kind {
-        ExprKind::Call(call) => bind_call(call).transpose(),
-        ExprKind::Name(_) => Some(bind_over_rows(expr).map(|(variable, expr)| match defining {
-            Some(_) if variable.is_none() || variable == defining => expr,
-            _ => {
-                let ty = expr.ty;
-                add_ref(variable, MatchSelector::Last(0, expr), ty)
-            }
-        })),
-        _ => None,
-    };
-    let expression = Binder { hook: &hook, ..plain }.bind_expr(expr)?;
-    Ok(MatchExpr { expression, refs: refs.into_inner() })
+        }))
+    }
+
+    /// Binds the number of rows of `FIRST` or `LAST`, given the arguments after the value.
+    fn bind_offset(&self, name: &str, args: &[Expr]) -> Result<usize, SettingsError> {
+        let Some(expr) = args.first() else { return Ok(0) };
+        let bound = self.plain.bind_expr(expr)?;
+        let rows = bound.as_literal().and_then(Value::as_int);
+        let rows = rows.filter(|_| bound.ty == SqlType::Int && args.len() == 1);
+        rows.and_then(|rows| usize::try_from(rows).ok()).ok_or_else(|| {
+            let message = format!("{name} takes a value and a fixed number of rows");
+            error_at(&expr.location, message, format!("write {name}(A.column, 1)"))
+        })
+    }
 }

@@ -8,17 +8,19 @@ use std::sync::Arc;
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::aggregate::AggregateCall;
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::pattern::{MatchSelector, MatchSpec};
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{Ident, TextRange, error_at};
 
-use crate::aggregate::AggregateCall;
-use crate::catalog::Table;
-use crate::datetime::zone::Zone;
-use crate::expression::{Expression, Node, Operation};
-use crate::match_recognize::{MatchSelector, MatchSpec};
-use crate::relation::{Column, Operator, Relation, Role, Step};
+use crate::relation::{Operator, Relation};
 use crate::session::Session;
 use crate::settings::{ScriptNote, ScriptNoteKind};
-use crate::syntax::{Ident, TextRange, error_at};
-use crate::types::SqlType;
 
 struct Resolver<'a> {
     session: &'a Session,
@@ -31,7 +33,7 @@ struct Resolver<'a> {
 }
 
 /// Resolves the query at `location`. Returns a note for each stand-in.
-pub(crate) fn resolve_query(
+pub fn resolve_query(
     query: &mut Relation,
     session: &Session,
     location: &TextRange,
@@ -68,7 +70,7 @@ pub(crate) fn resolve_query(
 }
 
 /// Resolves the computed columns of a table.
-pub(crate) fn resolve_table(
+pub fn resolve_table(
     table: &mut Table,
     session: &Session,
 ) -> Result<Vec<ScriptNote>, SettingsError> {
@@ -356,14 +358,14 @@ impl Resolver<'_> {
             })
             .collect();
         if let Operation::TextAsNumber(mistake) = &operation {
-            let Ident { name, location } = &*mistake.0;
-            self.tolerated.borrow_mut().push(error_at(location, name, "use CAST(... AS ...)"));
+            self.tolerated.borrow_mut().push((**mistake).clone());
             return Expression::call(Operation::Cast { is_try: true }, args, ty);
         }
-        if let Operation::StandIn(name) = &operation
-            && name.1.is_none()
+        if let Operation::StandIn(call) = &operation
+            && call.function.is_none()
         {
-            self.stand_ins.borrow_mut().push((*name.0.clone(), ty));
+            let name = Ident { name: call.name.clone(), location: call.location.clone() };
+            self.stand_ins.borrow_mut().push((name, ty));
         }
         let Some(zone) = self.zone.filter(|_| expression.needs_zone()) else {
             return Expression::call(operation, args, ty);

@@ -2,14 +2,19 @@
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::scalar;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{QueryBody, SetOperator, TextRange, error_at};
 
-use super::{Planner, Subquery, check_comparable, join_subquery};
-use crate::aggregate::{Aggregate, AggregateCall};
-use crate::expression::{Expression, Node, Operation};
-use crate::functions;
-use crate::relation::{Column, JoinType, Operator, Relation, Role, Step};
-use crate::syntax::{QueryBody, SetOperator, TextRange, error_at};
-use crate::types::SqlType;
+use super::subqueries::join_subquery;
+use super::values::plan_values;
+use super::{Planner, Subquery, check_comparable};
+use crate::relation::{Operator, Relation};
 
 impl Planner<'_> {
     /// Plans a query body without `ORDER BY` or correlation.
@@ -20,7 +25,7 @@ impl Planner<'_> {
                 Ok(nested.relation.truncate(nested.width))
             }
             QueryBody::Query(query) => self.plan_query(query),
-            QueryBody::Values(rows) => self.plan_values(rows),
+            QueryBody::Values(rows) => plan_values(rows),
             QueryBody::Set { operator, all, sides, location: place } => plan_set_operation(
                 self.plan_body(&sides[0])?,
                 self.plan_body(&sides[1])?,
@@ -143,7 +148,7 @@ fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation 
     };
     let sums: Vec<Expression> =
         (0..calls.len()).map(|at| Expression::column(width + at, SqlType::BigInt)).collect();
-    let times = match functions::find("LEAST") {
+    let times = match scalar::find("LEAST") {
         Some(least) if intersects => {
             Expression::call(Operation::Function(least.bind(&sums)), sums, SqlType::BigInt)
         }

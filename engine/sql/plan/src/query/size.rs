@@ -1,9 +1,9 @@
 //! The limit on the size of a plan.
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_syntax::{TextRange, error_at};
 
 use crate::relation::Relation;
-use crate::syntax::{TextRange, error_at};
 
 /// Maximum number of operators of a query, with those of its views.
 const MAX_OPERATORS: usize = 2000;

@@ -1,13 +1,15 @@
 //! Planning of `UNNEST` and of user-defined table functions.
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::expression::{Expression, Node, Operation, UserCall};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::step::unnest::Unnest;
+use stormglass_sql_syntax::{Expr, Ident, JoinClause, TableRef, error_at};
 
 use crate::binder::{Binder, Scope};
-use crate::expression::{Expression, Node, Operation};
-use crate::relation::{Column, Relation, Step};
-use crate::syntax::{Expr, JoinClause, error_at};
-use crate::types::SqlType;
-use crate::unnest::Unnest;
+use crate::relation::Relation;
 
 /// Joins the rows of `left`, whose columns `binder` resolves, with the elements of `collection`.
 pub(super) fn plan_unnest(
@@ -15,86 +17,109 @@ pub(super) fn plan_unnest(
     binder: &Binder<'_>,
     collection: &Expr,
     has_ordinality: bool,
-    JoinClause { source, outer, on, using }: &JoinClause,
+    clause: &JoinClause,
 ) -> Result<(Relation, Scope), SettingsError> {
-    if outer[1] {
+    let source = &clause.source;
+    if clause.keeps_right {
         let message = "UNNEST has no rows without a row on its left";
         return Err(error_at(&source.location, message, "use CROSS JOIN or LEFT JOIN"));
     }
-    if using.is_some() {
+    if clause.using.is_some() {
         let message = "UNNEST is not joined by the names of columns";
         return Err(error_at(&source.location, message, "write ON and a condition"));
     }
     let bound = binder.bind_expr(collection)?;
-    let alias = source.alias.as_ref().map(|alias| alias.name.clone());
-    // The stand-in of a table function has one row. Consumers decide the types of its columns.
-    if let (Node::Call(Operation::StandIn(function), args), SqlType::Null) = (&bound.node, bound.ty)
-    {
-        if source.columns.is_empty() {
-            let message = format!("the columns of `{}` are unknown", function.0.name);
-            return Err(error_at(&source.location, message, "name them: AS t(a, b)"));
-        }
-        let (mut scope, mut columns, mut values) =
-            (binder.scope.clone(), left.columns.clone(), Vec::new());
-        for name in &source.columns {
-            let (mut function, column) = (function.clone(), Column::new(&name.name, SqlType::Null));
-            function.0.name += &format!(".{}", name.name);
-            values.push(Expression::call(
-                Operation::StandIn(function),
-                args.clone(),
-                SqlType::Null,
-            ));
-            scope.0.push((alias.clone(), column.clone()));
-            columns.push(column);
-        }
-        let mut joined = left.step(Step::Extend(values), columns.clone());
-        if let Some(on) = on {
-            let condition = Binder { scope: &scope, ..*binder }.bind_condition(on)?;
-            if outer[0] && condition.as_literal() != Some(&true.into()) {
-                let message = "a LEFT JOIN with a table function takes no condition";
-                return Err(error_at(&on.location, message, "write ON TRUE"));
-            }
-            joined = joined.step(Step::Filter(condition), columns);
-        }
-        return Ok((joined, scope));
+    if let (Node::Call(Operation::StandIn(call), args), SqlType::Null) = (&bound.node, bound.ty) {
+        return plan_stand_in(left, binder, call, args, clause);
     }
-    let (mut added, flattens): (Vec<Column>, bool) = match bound.ty {
-        SqlType::Array(SqlType::Row(row)) => {
-            (row.fields.iter().map(|(name, ty)| Column::new(name, *ty)).collect(), true)
-        }
-        SqlType::Array(element) => {
-            (vec![Column::new(alias.as_deref().unwrap_or("EXPR$0"), *element)], false)
-        }
-        SqlType::Map((key, value)) => {
-            (vec![Column::new("KEY", *key), Column::new("VALUE", *value)], true)
-        }
-        other => {
-            let message = format!("UNNEST takes an ARRAY or a MAP, not {other}");
-            let help = "name a column of such a type, or make an array with SPLIT(text, ',')";
-            return Err(error_at(&collection.location, message, help));
-        }
+    let Some(mut added) = element_columns(bound.ty, source.alias.as_ref()) else {
+        let message = format!("UNNEST takes an ARRAY or a MAP, not {}", bound.ty);
+        let help = "name a column of such a type, or make an array with SPLIT(text, ',')";
+        return Err(error_at(&collection.location, message, help));
     };
     added.extend(has_ordinality.then(|| Column::new("ORDINALITY", SqlType::Int)));
-    if !source.columns.is_empty() && source.columns.len() != added.len() {
-        let (width, names) = (added.len(), source.columns.len());
-        let message = format!("this UNNEST has {width} columns, but {names} names");
-        return Err(error_at(&source.location, message, "give each column one name"));
-    }
-    added
-        .iter_mut()
-        .zip(&source.columns)
-        .for_each(|(column, name)| column.name.clone_from(&name.name));
-    let mut scope = binder.scope.clone();
-    scope.0.extend(added.iter().map(|column| (alias.clone(), column.clone())));
-    let on = on.as_ref().map(|on| Binder { scope: &scope, ..*binder }.bind_condition(on));
+    rename(&mut added, source)?;
+    let (scope, on) = bind_on(binder, &added, clause)?;
     let unnest = Unnest {
+        flattens: matches!(bound.ty, SqlType::Array(SqlType::Row(_)) | SqlType::Map(_)),
         collection: bound,
-        flattens,
         has_ordinality,
         width: added.len(),
-        on: on.transpose()?,
-        is_outer: outer[0],
+        on,
+        is_outer: clause.keeps_left,
     };
     let columns = [left.columns.clone(), added].concat();
     Ok((left.step(Step::Unnest(Box::new(unnest)), columns), scope))
+}
+
+/// Returns the columns for one element of an array or a map; `None` for other types.
+fn element_columns(collection: SqlType, alias: Option<&Ident>) -> Option<Vec<Column>> {
+    Some(match collection {
+        SqlType::Array(SqlType::Row(row)) => {
+            row.fields.iter().map(|(name, ty)| Column::new(name, *ty)).collect()
+        }
+        SqlType::Array(element) => {
+            vec![Column::new(alias.map_or("EXPR$0", |alias| &alias.name), *element)]
+        }
+        SqlType::Map((key, value)) => vec![Column::new("KEY", *key), Column::new("VALUE", *value)],
+        _ => return None,
+    })
+}
+
+/// Applies the names in `AS t(a, b)`, if there are any.
+fn rename(columns: &mut [Column], source: &TableRef) -> Result<(), SettingsError> {
+    let (width, names) = (columns.len(), source.columns.len());
+    if names != 0 && names != width {
+        let message = format!("this UNNEST has {width} columns, but {names} names");
+        return Err(error_at(&source.location, message, "give each column one name"));
+    }
+    for (column, name) in columns.iter_mut().zip(&source.columns) {
+        column.name.clone_from(&name.name);
+    }
+    Ok(())
+}
+
+/// Returns the scope with the `added` columns, and the join's condition in it.
+fn bind_on(
+    binder: &Binder<'_>,
+    added: &[Column],
+    clause: &JoinClause,
+) -> Result<(Scope, Option<Expression>), SettingsError> {
+    let alias = clause.source.alias.as_ref().map(|alias| alias.name.clone());
+    let mut scope = binder.scope.clone();
+    scope.0.extend(added.iter().map(|column| (alias.clone(), column.clone())));
+    let joined = Binder { scope: &scope, ..*binder };
+    let on = clause.on.as_ref().map(|on| joined.bind_condition(on)).transpose()?;
+    Ok((scope, on))
+}
+
+/// Plans a table function whose code is not given. Its stand-in has one row, and the consumers
+/// decide the types of its columns.
+fn plan_stand_in(
+    left: Relation,
+    binder: &Binder<'_>,
+    call: &UserCall,
+    args: &[Expression],
+    clause: &JoinClause,
+) -> Result<(Relation, Scope), SettingsError> {
+    let source = &clause.source;
+    if source.columns.is_empty() {
+        let message = format!("the columns of `{}` are unknown", call.name);
+        return Err(error_at(&source.location, message, "name them: AS t(a, b)"));
+    }
+    let value = |column: &Column| {
+        let call = UserCall { name: format!("{}.{}", call.name, column.name), ..call.clone() };
+        Expression::call(Operation::StandIn(Box::new(call)), args.to_vec(), SqlType::Null)
+    };
+    let added: Vec<_> =
+        source.columns.iter().map(|name| Column::new(&name.name, SqlType::Null)).collect();
+    let columns = [&left.columns[..], &added].concat();
+    let joined = left.step(Step::Extend(added.iter().map(value).collect()), columns.clone());
+    let (scope, condition) = bind_on(binder, &added, clause)?;
+    let (Some(condition), Some(on)) = (condition, &clause.on) else { return Ok((joined, scope)) };
+    if clause.keeps_left && condition.as_literal() != Some(&true.into()) {
+        let message = "a LEFT JOIN with a table function takes no condition";
+        return Err(error_at(&on.location, message, "write ON TRUE"));
+    }
+    Ok((joined.step(Step::Filter(condition), columns), scope))
 }

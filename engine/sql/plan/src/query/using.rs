@@ -1,11 +1,13 @@
 //! `JOIN ... USING` and `NATURAL JOIN`.
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{Ident, JoinClause, error_at};
 
 use crate::binder::Scope;
-use crate::expression::{EQUAL, Expression, Operation};
-use crate::relation::{Column, Relation, Step};
-use crate::syntax::{Ident, JoinClause, error_at};
+use crate::relation::Relation;
 
 /// The columns that a join compares by name.
 pub(super) struct UsingColumns {
@@ -22,7 +24,7 @@ impl UsingColumns {
         scope: &Scope,
         width: usize,
     ) -> Result<UsingColumns, SettingsError> {
-        let mut using = UsingColumns { pairs: Vec::new(), keeps_right_rows: clause.outer[1] };
+        let mut using = UsingColumns { pairs: Vec::new(), keeps_right_rows: clause.keeps_right };
         let Some(mut names) = clause.using.clone() else { return Ok(using) };
         let (left, right) = (Scope(scope.0[..width].to_vec()), Scope(scope.0[width..].to_vec()));
         if names.is_empty() {

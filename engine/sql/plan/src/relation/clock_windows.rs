@@ -3,38 +3,35 @@
 //! In the logical plan, such windows are assigned by a column with the clock. The physical plan
 //! moves that assignment into the aggregating operator, so that no row is ever late.
 
-use crate::expression::Expression;
-use crate::relation::{Operator, Relation, Step, WindowAssigner, has_window};
+use stormglass_sql_functions::column::has_window;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::window::clock::ClockShape;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum ClockShape {
-    Fixed(WindowAssigner),
-    /// Sessions with this gap in milliseconds.
-    Sessions(i64),
-}
+use super::{Operator, Relation};
 
 /// The windows in processing time below an operator.
 #[derive(Clone, Debug)]
-pub(crate) struct ClockWindows<'a> {
+pub struct ClockWindows<'a> {
     /// The rows before they get their time.
-    pub(crate) input: &'a Relation,
+    pub input: &'a Relation,
     /// Columns of `input` that are equal within a group.
-    pub(crate) partition: Vec<usize>,
-    pub(crate) shape: ClockShape,
+    pub partition: Vec<usize>,
+    pub shape: ClockShape,
     /// The steps that follow the assignment of windows.
-    pub(crate) steps: Vec<Step>,
+    pub steps: Vec<Step>,
 }
 
 impl ClockWindows<'_> {
     /// Returns the windows of a relation that groups by windows in processing time.
-    pub(crate) fn find(group: &Relation) -> Option<ClockWindows<'_>> {
+    pub fn find(group: &Relation) -> Option<ClockWindows<'_>> {
         let Operator::Group { keys, .. } = &group.operator else { return None };
         let is_windowed = has_window(&group.columns[..keys.len()]);
         ClockWindows::below(&group.inputs[0], keys.clone()).filter(|_| is_windowed)
     }
 
     /// Returns the longest step or gap of all such windows of a query, in milliseconds.
-    pub(crate) fn period(query: &Relation) -> Option<i64> {
+    pub fn period(query: &Relation) -> Option<i64> {
         let own = ClockWindows::find(query).map(|found| match found.shape {
             ClockShape::Fixed(windows) => windows.step,
             ClockShape::Sessions(gap) => gap,
@@ -44,7 +41,7 @@ impl ClockWindows<'_> {
 
     /// Returns the windows that `relation` assigns, or that it reaches through steps. `keys` are
     /// columns of `relation`.
-    pub(crate) fn below(relation: &Relation, keys: Vec<usize>) -> Option<ClockWindows<'_>> {
+    pub fn below(relation: &Relation, keys: Vec<usize>) -> Option<ClockWindows<'_>> {
         let timed = relation.inputs.first()?;
         let (time, shape, mut partition) = match &relation.operator {
             Operator::Step(Step::Windows(time, windows)) => {

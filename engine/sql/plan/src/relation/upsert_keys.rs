@@ -5,28 +5,33 @@
 
 use std::collections::BTreeSet;
 
-use crate::catalog::{ChangelogMode, Table};
-use crate::expression::{Expression, Node, Operation};
-use crate::relation::{JoinType, Operator, Relation, Role, Step, as_equi_join, has_window};
-use crate::types::{STRING, SqlType};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::ChangelogMode;
+use stormglass_sql_functions::column::{Role, has_window};
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::{STRING, SqlType};
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::step::Step;
 
-pub(crate) type ColumnSet = BTreeSet<usize>;
+use super::{Operator, Relation, as_equi_join};
+
+pub type ColumnSet = BTreeSet<usize>;
 
 /// Maximum number of keys of a relation. Each join can multiply their number.
 const MAX_KEYS: usize = 32;
 
 /// Derives the upsert keys of relations over these tables.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct UpsertKeys<'a> {
-    pub(crate) tables: &'a [Table],
+pub struct UpsertKeys<'a> {
+    pub tables: &'a [Table],
     /// Whether a numbered top-N keeps the keys of its input, as in Flink. A row that changes its
     /// rank can then be retracted after its new version, so only refusals may rely on these.
     /// Also whether `-U` is left out where that is a defect of Flink.
-    pub(crate) is_lenient: bool,
+    pub is_lenient: bool,
 }
 
 /// Returns the columns that an expression reads.
-pub(crate) fn columns_read(expr: &Expression) -> ColumnSet {
+pub fn columns_read(expr: &Expression) -> ColumnSet {
     match &expr.node {
         Node::Column(at) => [*at].into(),
         Node::Call(_, args) => args.iter().flat_map(columns_read).collect(),
@@ -61,7 +66,7 @@ fn source_column(expr: &Expression) -> Option<usize> {
 }
 
 /// Returns the expression of each output column of a projection or extension.
-pub(crate) fn projection(relation: &Relation) -> Option<Vec<Expression>> {
+pub fn projection(relation: &Relation) -> Option<Vec<Expression>> {
     match &relation.operator {
         Operator::Step(Step::Project(all)) => Some(all.clone()),
         Operator::Step(Step::Extend(more)) => {
@@ -74,7 +79,7 @@ pub(crate) fn projection(relation: &Relation) -> Option<Vec<Expression>> {
 }
 
 /// Whether a column has the same value in all rows.
-pub(crate) fn is_constant(relation: &Relation, column: usize) -> bool {
+pub fn is_constant(relation: &Relation, column: usize) -> bool {
     let Operator::Step(Step::Extend(more)) = &relation.operator else { return false };
     let at = column.checked_sub(relation.inputs[0].width());
     at.is_some_and(|at| more[at].as_literal().is_some())
@@ -112,7 +117,7 @@ fn project_key(key: &ColumnSet, row: &[Expression]) -> Vec<ColumnSet> {
 
 impl UpsertKeys<'_> {
     /// Returns the upsert keys of a relation, shortest first. An empty key means at most one row.
-    pub(crate) fn of(self, relation: &Relation) -> Vec<ColumnSet> {
+    pub fn of(self, relation: &Relation) -> Vec<ColumnSet> {
         let mut keys = self.derive(relation);
         keys.sort_by(|a, b| (a.len(), a).cmp(&(b.len(), b)));
         keys.dedup();
@@ -169,17 +174,19 @@ impl UpsertKeys<'_> {
         let width = sides[0].width();
         let (columns, unique) = (join_columns(on, width), [0, 1].map(|at| self.of(&sides[at])));
         let [left, right] = [0, 1].map(|side| after_shuffle(&unique[side], &columns[side]));
-        let JoinType::InnerOrOuter(outer) = join_type else { return left };
+        if !join_type.has_right_columns() {
+            return left;
+        }
         let right: Vec<ColumnSet> =
             right.iter().map(|key| key.iter().map(|at| at + width).collect()).collect();
         let has_one_match =
             |side: usize| unique[side].iter().any(|key| key.is_subset(&columns[side]));
         let mut keys: Vec<ColumnSet> =
             left.iter().flat_map(|left| right.iter().map(move |right| left | right)).collect();
-        if has_one_match(1) && !outer[1] {
+        if has_one_match(1) && !join_type.keeps_right() {
             keys.extend(left);
         }
-        if has_one_match(0) && !outer[0] {
+        if has_one_match(0) && !join_type.keeps_left() {
             keys.extend(right);
         }
         keys
@@ -189,7 +196,7 @@ impl UpsertKeys<'_> {
     /// consumer by that key needs no `-U`.
     ///
     /// Unlike in Flink (FLINK-38579), a join with a condition besides its keys needs `-U`.
-    pub(crate) fn can_omit_update_before(self, relation: &Relation) -> bool {
+    pub fn can_omit_update_before(self, relation: &Relation) -> bool {
         let inputs = &relation.inputs;
         match &relation.operator {
             Operator::Table(_) | Operator::Group { .. } | Operator::Rank { .. } => true,
@@ -211,7 +218,7 @@ impl UpsertKeys<'_> {
                         && self.can_omit_update_before(&inputs[0])
                 }
             },
-            Operator::Join { join_type: JoinType::InnerOrOuter(_), on, as_of: None, .. } => {
+            Operator::Join { join_type, on, as_of: None, .. } if join_type.has_right_columns() => {
                 let width = inputs[0].width();
                 let is_keyed = |(input, columns): (&Relation, ColumnSet)| {
                     !after_shuffle(&self.of(input), &columns).is_empty()
@@ -237,11 +244,7 @@ impl UpsertKeys<'_> {
     }
 
     /// Returns, for each side of a join, the shortest upsert key that its shuffle preserves.
-    pub(crate) fn of_join_sides(
-        self,
-        sides: &[Relation],
-        on: &[Expression],
-    ) -> [Option<Vec<usize>>; 2] {
+    pub fn of_join_sides(self, sides: &[Relation], on: &[Expression]) -> [Option<Vec<usize>>; 2] {
         let columns = join_columns(on, sides[0].width());
         [0, 1].map(|side| {
             let keys = after_shuffle(&self.of(&sides[side]), &columns[side]);

@@ -1,9 +1,8 @@
 //! Tells functions that a script's runner registers from those of Flink.
 
 use stormglass_sim::settings::nearest;
-
-use crate::aggregate::Aggregate;
-use crate::functions;
+use stormglass_sql_functions::aggregate::Aggregate;
+use stormglass_sql_functions::scalar;
 
 /// Flink's functions outside of the table of scalar functions, whether supported or not.
 const BUILT_IN: &str = "\
@@ -22,8 +21,8 @@ const BUILT_IN: &str = "\
 
 /// Whether a name is neither that of a built-in function nor a misspelling of one.
 pub(super) fn is_user_function(name: &str) -> bool {
-    functions::find(name).is_none()
+    scalar::find(name).is_none()
         && Aggregate::find(name).is_none()
         && !BUILT_IN.split(' ').any(|known| known.eq_ignore_ascii_case(name))
-        && nearest(name, functions::names().chain(BUILT_IN.split(' '))).is_none()
+        && nearest(name, scalar::names().chain(BUILT_IN.split(' '))).is_none()
 }

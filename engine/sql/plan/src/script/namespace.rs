@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sql_formats::table::description::TableOption;
+use stormglass_sql_syntax::{Ident, ObjectName, error_at};
 
-use crate::description::TableOption;
 use crate::job::WrittenSource;
 use crate::relation::Relation;
-use crate::syntax::{Ident, ObjectName, error_at};
 
 const DEFAULT_CATALOG: &str = "default_catalog";
 const DEFAULT_DATABASE: &str = "default_database";

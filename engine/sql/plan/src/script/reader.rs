@@ -4,21 +4,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_sim::settings::{SettingsError, nearest};
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{TableConnector, TableOption};
+use stormglass_sql_syntax::{
+    CreateTable, Definition, Hint, Ident, InsertInto, Modifiers, ObjectKind, ObjectName,
+    ParsedStatement, Query, Statement, TextRange, error_at,
+};
 
 use super::namespace::{Namespace, ObjectPath, SchemaObject};
 use super::set;
-use crate::catalog::{Declaration, RECORD_KEY, Table, TopicFormats};
-use crate::description::{TableConnector, TableOption};
+use crate::catalog::{
+    Declaration, RECORD_KEY, TopicFormats, column_index, connect_table, declare_table,
+};
 use crate::job::{Insert, WrittenQuery, WrittenSource};
+use crate::query::resolve::resolve_table;
 use crate::query::{Planner, rename_columns};
 use crate::relation::Relation;
-use crate::resolve::resolve_table;
 use crate::session::Session;
 use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, parse_duration};
-use crate::syntax::{
-    ColumnDef, CreateTable, Definition, Hint, Ident, InsertInto, Modifiers, ObjectKind, ObjectName,
-    ParsedStatement, Query, Statement, TextRange, error_at,
-};
 
 mod inserts;
 mod values;
@@ -298,7 +301,7 @@ impl<'a> ScriptReader<'a> {
         }
         let (path, at, is_temporary) = self.find_table(name)?;
         for (column, _) in &change.columns {
-            match self.tables[at].column_index(column) {
+            match column_index(&self.tables[at], column) {
                 Err(unknown) if modifiers.replaces => return Err(unknown.into()),
                 Ok(_) if !modifiers.replaces => {
                     let message = format!("`{}` has a column `{}` already", path[2], column.name);
@@ -378,7 +381,7 @@ impl<'a> ScriptReader<'a> {
 
     fn relation(&self, object: &SchemaObject) -> Result<Arc<Relation>, Refusal> {
         match object {
-            SchemaObject::Table(at) => Ok(Arc::new(self.tables[*at].scan(*at))),
+            SchemaObject::Table(at) => Ok(Arc::new(Relation::scan(&self.tables[*at], *at))),
             SchemaObject::View(relation, _) => Ok(relation.clone()),
             SchemaObject::Broken => Err(Refusal::Dependent),
         }
@@ -425,8 +428,8 @@ impl<'a> ScriptReader<'a> {
             scenario: self.scenario,
             session: &self.session,
         };
-        let mut table = Table::declare(&definition, declaration)?;
-        let connection = match table.connect(declaration) {
+        let mut table = declare_table(&definition, declaration)?;
+        let connection = match connect_table(&mut table, declaration) {
             Err(error) if self.scenario.is_some() => return Err(error),
             connection => Some(connection),
         };
@@ -539,45 +542,4 @@ fn table_names(parsed: &ParsedStatement) -> impl Iterator<Item = &ObjectName> {
 
 fn is_options_of(hint: &Hint, name: &ObjectName) -> bool {
     hint.name == "OPTIONS" && hint.anchor == name.name.location
-}
-
-impl CreateTable {
-    /// Removes the features that `LIKE` excludes.
-    fn without(mut self, excluded: &[&str]) -> CreateTable {
-        let keeps = |feature| !excluded.contains(&feature);
-        self.columns.retain(|(_, column)| match column {
-            ColumnDef::Type(_) => true,
-            ColumnDef::Metadata { .. } => keeps("METADATA"),
-            ColumnDef::Computed(_) => keeps("GENERATED"),
-        });
-        self.not_null
-            .retain(|name| self.columns.iter().any(|(column, _)| column.name == name.name));
-        self.key.retain(|_| keeps("CONSTRAINTS"));
-        self.partitioned_by.retain(|_| keeps("PARTITIONS"));
-        self.options.retain(|_| keeps("OPTIONS"));
-        self.watermark = self.watermark.filter(|_| keeps("WATERMARKS"));
-        self
-    }
-
-    /// Adds the parts of this definition to `base`, where they replace those of the same name.
-    fn over(self, mut base: CreateTable) -> CreateTable {
-        for (name, column) in self.columns {
-            match base.columns.iter_mut().find(|(other, _)| other.name == name.name) {
-                Some(old) => *old = (name, column),
-                None => base.columns.push((name, column)),
-            }
-        }
-        base.options.retain(|old| self.options.iter().all(|new| new.key != old.key));
-        let or = |new: Vec<Ident>, old| if new.is_empty() { old } else { new };
-        CreateTable {
-            name: self.name,
-            database: base.database,
-            columns: base.columns,
-            watermark: self.watermark.or(base.watermark),
-            key: or(self.key, base.key),
-            not_null: [base.not_null, self.not_null].concat(),
-            partitioned_by: or(self.partitioned_by, base.partitioned_by),
-            options: [base.options, self.options].concat(),
-        }
-    }
 }

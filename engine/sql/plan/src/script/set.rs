@@ -2,11 +2,12 @@
 
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
+use stormglass_sql_formats::table::description::TableOption;
+use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_operators::step::constraints::LengthEnforcer;
+use stormglass_sql_syntax::{TextRange, error_at};
 
-use crate::datetime::zone::Zone;
-use crate::description::TableOption;
-use crate::settings::{LengthEnforcer, ScriptSettings, UpsertMaterialize, parse_duration};
-use crate::syntax::{TextRange, error_at};
+use crate::settings::{ScriptSettings, UpsertMaterialize, parse_duration};
 
 /// Maximum of `parallelism.default`, which is Flink's default number of key groups.
 const MAX_PARALLELISM: u64 = 128;
@@ -105,7 +106,7 @@ pub(super) fn cut(TableOption { key, value, .. }: &TableOption) -> Option<String
 }
 
 /// Whether each insert of a job can have its own value of a setting.
-pub(super) fn is_per_insert(key: &str) -> bool {
+pub(crate) fn is_per_insert(key: &str) -> bool {
     key.starts_with("table.") && !key.contains("parallelism") || key == "execution.runtime-mode"
 }
 

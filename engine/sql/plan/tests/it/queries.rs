@@ -35,7 +35,7 @@ fn run(case: &str) -> String {
     match Script::parse(&format!("{TABLES}{query}"), &ScriptOptions::default()) {
         Err(errors) => lines.push(format!("! {}", errors[0].error.message)),
         Ok(script) => {
-            let topology = script.topology("query").unwrap().build().unwrap();
+            let topology = script.plan("query").unwrap().build().unwrap();
             let mut job = TopologyHarness::new(&topology);
             for step in steps.lines().filter(|line| !line.starts_with(['=', '!'])) {
                 match step.split_once(' ').expect("a step has two parts") {

@@ -39,7 +39,12 @@ fn outcome(statements: &str) -> String {
                 script.notes().iter().map(|note| format!("{:?}: {}", note.kind, note.text)),
             );
             lines.extend(script.settings().applied.iter().map(|(key, to)| format!("{key}={to}")));
-            lines.extend(script.explanations().iter().map(|(at, text)| format!("{at}: {text}")));
+            lines.extend(
+                script
+                    .explanations()
+                    .iter()
+                    .map(|shown| format!("{}: {}", shown.statement, shown.text)),
+            );
         }
     }
     lines.join("\n")

@@ -1,6 +1,6 @@
 //! Figure of the state of each operator over a month.
 
-use stormglass_sql::check::OperatorSize;
+use stormglass_flink::hazard_search::OperatorSize;
 use stormglass_studies::sweep::grid::Unit;
 
 use super::report::{DAY, Load};

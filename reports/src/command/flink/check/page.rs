@@ -1,7 +1,7 @@
 //! A check as text, and as JUnit XML.
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use stormglass_sql::check::STATE_SAMPLE;
+use stormglass_flink::hazard_search::STATE_SAMPLE;
 use stormglass_studies::sweep::grid::Unit;
 
 use super::report::{CheckReport, ReportedHazard};

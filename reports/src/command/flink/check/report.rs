@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use stormglass_api::value::Value;
+use stormglass_flink::hazard_search::{CheckFinding, CheckTrial, OperatorSize, SinkCheck};
+use stormglass_flink::step_run::StepRecord;
+use stormglass_flink_rules::{FlinkDefect, HazardKind, flink_defects};
 use stormglass_format::scenario::ScenarioScript;
 use stormglass_sim::units::{Rate, Text as _};
-use stormglass_sql::check::{CheckFinding, CheckTrial, OperatorSize, SinkCheck};
-use stormglass_sql::steps::StepRecord;
-use stormglass_sql::{
-    ColumnOrigin, FlinkDefect, HazardKind, ScriptNoteKind, TableConnector, duration_text,
-};
+use stormglass_sql::{ColumnOrigin, ScriptNoteKind, TableConnector, duration_text};
 
 use crate::command::result::ExitStatus;
 use crate::text::words::{count, plural};
@@ -361,7 +360,7 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
 /// Returns the ways to go wrong that no case shows.
 fn warnings(parsed: &ScenarioScript, sinks: &[SinkCheck], allowed: &[String]) -> Vec<String> {
     let (mut warnings, file) = (Vec::new(), &parsed.file);
-    for FlinkDefect { sink, location, release, issue, message } in parsed.script().flink_defects() {
+    for FlinkDefect { sink, location, release, issue, message } in flink_defects(parsed.script()) {
         let (line, issue) =
             (parsed.line(&location), issue.map_or(String::new(), |issue| format!(" ({issue})")));
         warnings.push(format!(

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use stormglass_api::value::Value;
-use stormglass_format::scenario::ScenarioScript;
-use stormglass_sql::ScriptNoteKind;
-use stormglass_sql::upgrade::{
+use stormglass_flink::upgrade::{
     RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, StateFinding, UpgradeCause,
     UpgradeFindings, UpgradeInput, UpgradeObstacle,
 };
+use stormglass_format::scenario::ScenarioScript;
+use stormglass_sql::ScriptNoteKind;
 
 use crate::command::result::ExitStatus;
 use crate::text::words::plural;

@@ -3,17 +3,20 @@
 use std::collections::BTreeSet;
 
 use stormglass_sim::time::Span;
+use stormglass_sql::physical::facts::TracedOperator;
+use stormglass_sql::physical::state_fields::{AccumulatorRow, StateField};
+use stormglass_sql::relation::clock_windows::ClockWindows;
+use stormglass_sql::relation::slicing::find_slicing;
+use stormglass_sql::relation::upsert_keys::{ColumnSet, UpsertKeys, columns_read, is_constant};
+use stormglass_sql::relation::{Operator, Relation, as_equi_join};
+use stormglass_sql_functions::aggregate::AggregateCall;
+use stormglass_sql_functions::column::{Role, has_window};
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::step::Step;
 
-use super::{Flow, GraphPlanner, INSERTER, PendingWindow, needed_of, operator, state};
-use crate::aggregate::AggregateCall;
-use crate::clock_windows::ClockWindows;
-use crate::expression::Expression;
-use crate::physical::TracedOperator;
-use crate::relation::{JoinType, Operator, Relation, Role, Step, as_equi_join, has_window};
-use crate::slicing::Slicing;
-use crate::state_fields::{AccumulatorRow, StateField};
-use crate::upgrade::graph::{FlinkOperator, StateShape};
-use crate::upsert_keys::{ColumnSet, UpsertKeys, columns_read, is_constant};
+use super::{Flow, GraphPlanner, PendingWindow, needed_of, operator, state};
+use crate::upgrade::graph::{FlinkOperator, OperatorKind, StateShape};
 
 /// Returns grouping columns without the constant that sends all rows to one of our tasks.
 fn variable(input: &Relation, key: &[usize]) -> Vec<usize> {
@@ -48,15 +51,16 @@ impl GraphPlanner<'_> {
         let read = needed_of(input, needed, key.iter().copied().chain([time]));
         let mut flow = self.plan(input, &read, false);
         if is_aggregated {
-            let layout = self.keyed("", bolt, &flow, &key, partition).bolts.remove(0);
+            let layout =
+                self.keyed(OperatorKind::default(), bolt, &flow, &key, partition).bolts.remove(0);
             flow.window = Some(PendingWindow { time: flow.copies[time], shape, rule, layout });
             flow.append(relation);
             return flow;
         }
         let mut fields = self.project(&mut flow, &read);
-        let mut new = FlinkOperator { shape, ..operator("WindowTableFunction") };
+        let mut new = FlinkOperator { shape, ..operator(OperatorKind::WindowTableFunction) };
         if rule.is_some() {
-            new = self.keyed(new.name, bolt, &flow, &fields, partition);
+            new = self.keyed(new.kind, bolt, &flow, &fields, partition);
             new.states = vec![state("session-rows", "map", flow.fields(&fields))];
             new.rules.extend(rule);
         }
@@ -112,16 +116,16 @@ impl GraphPlanner<'_> {
         let is_session = window.as_ref().is_some_and(|window| window.rule.is_some());
         let stores_rows = is_session || clock.is_some();
         let can_split = !settings.is_one_phase && calls.iter().all(AggregateCall::can_merge);
-        let (local, name) = match is_windowed {
-            true if is_old_syntax => (None, "GroupWindowAggregate"),
+        let (local, kind) = match is_windowed {
+            true if is_old_syntax => (None, OperatorKind::GroupWindowAggregate),
             true if can_split && !stores_rows => {
-                (Some("LocalWindowAggregate"), "GlobalWindowAggregate")
+                (Some(OperatorKind::LocalWindowAggregate), OperatorKind::GlobalWindowAggregate)
             }
-            true => (None, "WindowAggregate"),
+            true => (None, OperatorKind::WindowAggregate),
             false if can_split && settings.mini_batch().is_some() => {
-                (Some("LocalGroupAggregate"), "GlobalGroupAggregate")
+                (Some(OperatorKind::LocalGroupAggregate), OperatorKind::GlobalGroupAggregate)
             }
-            false => (None, "GroupAggregate"),
+            false => (None, OperatorKind::GroupAggregate),
         };
         let accumulators = AccumulatorRow::new(
             calls,
@@ -137,7 +141,7 @@ impl GraphPlanner<'_> {
                 FlinkOperator { projection, shape: shape.clone(), ..operator(local) },
             );
         }
-        let mut new = self.keyed(name, bolt, &flow, &key, &key);
+        let mut new = self.keyed(kind, bolt, &flow, &key, &key);
         let (saved, kind) = match is_windowed {
             true if is_session || is_old_syntax => ("window-aggs", "value per window"),
             true => ("window-aggs", "value per slice"),
@@ -148,7 +152,7 @@ impl GraphPlanner<'_> {
             !is_old_syntax && clock.is_none() && calls.iter().all(AggregateCall::merges_slices);
         let layout = &mut new.bolts[0];
         layout.slicing =
-            Slicing::find(relation).map(|found| found.0).filter(|_| self.has_cell(bolt, "slices"));
+            find_slicing(relation).map(|found| found.0).filter(|_| self.has_cell(bolt, "slices"));
         let ours = layout.slicing.as_ref().map_or(keys, |slicing| &slicing.partition);
         layout.key =
             ours.iter().map(|at| key.iter().chain(&bounds).position(|other| other == at)).collect();
@@ -219,59 +223,59 @@ impl GraphPlanner<'_> {
             && self.topology.find(bolt).is_some_and(|component| {
                 component.timing.watermark_slot.is_some() && component.timing.timer_slot == Some(2)
             });
-        let (name, names) = match as_of {
-            Some(_) => ("TemporalJoin", ["left", "right"]),
+        let (kind, names) = match as_of {
+            Some(_) => (OperatorKind::TemporalJoin, ["left", "right"]),
             None if self.has_cell(bolt, "left-cleanup") => {
-                ("IntervalJoin", ["IntervalJoinLeftCache", "IntervalJoinRightCache"])
+                (OperatorKind::IntervalJoin, ["IntervalJoinLeftCache", "IntervalJoinRightCache"])
             }
-            None if is_windowed => ("WindowJoin", ["left-records", "right-records"]),
-            None => ("Join", ["left-records", "right-records"]),
+            None if is_windowed => (OperatorKind::WindowJoin, ["left-records", "right-records"]),
+            None => (OperatorKind::Join, ["left-records", "right-records"]),
         };
-        let mut new = self.keyed(name, bolt, left, left_stored, left_key);
+        let mut new = self.keyed(kind, bolt, left, left_stored, left_key);
         new.bolts[0].rows.push((right.columns.clone(), right_stored.clone()));
         for (field, other) in new.key.iter_mut().flatten().zip(right.fields(right_key)) {
             field.meaning += &format!(" = {}", other.meaning);
         }
-        let (outer, is_semi) = match join_type {
-            JoinType::InnerOrOuter(outer) => (*outer, false),
-            _ => ([true, false], true),
-        };
+        let is_semi = !join_type.has_right_columns();
+        // Flink stores the left rows of a semi join like those of an outer join.
+        let counts_matches = |side: usize| join_type.keeps(side) || is_semi && side == 0;
         let upsert_keys = UpsertKeys { tables: &self.job.tables, is_lenient: false };
         for (side, (flow, stored, key)) in sides.iter().enumerate() {
             let unique = upsert_keys.of(&relation.inputs[side]);
             let is_unique =
-                |by: &[usize]| unique.iter().any(|unique| unique.iter().all(|at| by.contains(at)));
-            let kinds = match name {
-                "WindowJoin" => ["list"; 2],
-                "Join" if is_unique(key) => ["value", "value with match count"],
-                "Join" if is_unique(stored) => ["map by key", "map by key with match counts"],
-                "Join" => ["map", "map with match counts"],
+                |by: &[usize]| unique.iter().any(|key| key.iter().all(|at| by.contains(at)));
+            let kinds = match kind {
+                OperatorKind::WindowJoin => ["list"; 2],
+                OperatorKind::Join if is_unique(key) => ["value", "value with match count"],
+                OperatorKind::Join if is_unique(stored) => {
+                    ["map by key", "map by key with match counts"]
+                }
+                OperatorKind::Join => ["map", "map with match counts"],
                 _ => ["map"; 2],
             };
             new.states.push(state(
                 names[side],
-                kinds[usize::from(outer[side])],
+                kinds[usize::from(counts_matches(side))],
                 flow.fields(stored),
             ));
         }
-        new.is_recorded = matches!(name, "Join" | "IntervalJoin")
+        new.is_recorded = matches!(kind, OperatorKind::Join | OperatorKind::IntervalJoin)
             && !(is_semi || has_constants || left.has_updates || right.has_updates);
         let mut flow = Flow { from: [&left.from[..], &right.from].concat(), ..Flow::default() };
         flow.has_updates = left.has_updates || right.has_updates;
         for (side, (input, ..)) in sides.iter().enumerate() {
             let own = relation.inputs[side].width();
-            let padded =
-                |field: &StateField| field.clone().not_null(field.is_not_null && !outer[1 - side]);
+            let padded = |field: &StateField| {
+                field.clone().not_null(field.is_not_null && !counts_matches(1 - side))
+            };
             flow.columns.extend(input.columns[..own].iter().map(padded));
             flow.copies.extend(input.copies[..own].iter().map(|at| Some(flow.width + (*at)?)));
             flow.width += if is_semi && side == 1 { 0 } else { input.width };
         }
-        new.rules.extend(
-            others.iter().map(|condition| StateField::of(condition, &flow.columns).meaning),
-        );
+        new.rules.extend(others.iter().map(|of| StateField::of(of, &flow.columns).meaning));
         new.rules.extend((*join_type == JoinType::Anti).then(|| "NOT EXISTS".to_string()));
-        let padded = ["LEFT JOIN", "RIGHT JOIN"].into_iter().zip(outer);
-        new.rules.extend(padded.filter(|side| side.1 && !is_semi).map(|side| side.0.to_string()));
+        new.rules.extend(join_type.keeps_left().then(|| "LEFT JOIN".to_string()));
+        new.rules.extend(join_type.keeps_right().then(|| "RIGHT JOIN".to_string()));
         flow.columns.truncate(relation.width());
         flow.copies.truncate(relation.width());
         self.add(&mut flow, new);
@@ -295,31 +299,34 @@ impl GraphPlanner<'_> {
         let (row, sort_key) = (flow.fields(&stored), flow.fields(&sorted));
         let (both, is_deduplication) = ([&sort_key[..], &row].concat(), self.has_cell(bolt, "row"));
         let waits = self.has_cell(bolt, "timers");
-        let (name, saved) = match is_deduplication {
+        let (kind, saved) = match is_deduplication {
             true if order[0].descending => {
-                ("Deduplicate", state("deduplicate-state", "value", row))
+                (OperatorKind::Deduplicate, state("deduplicate-state", "value", row))
             }
-            true if waits => ("Deduplicate", state("waiting-to-emit-on-timer", "value", row)),
+            true if waits => {
+                (OperatorKind::Deduplicate, state("waiting-to-emit-on-timer", "value", row))
+            }
             true => {
                 let seen = vec![StateField::new("TRUE", "BOOLEAN")];
-                ("Deduplicate", state("deduplicate-state", "value", seen))
+                (OperatorKind::Deduplicate, state("deduplicate-state", "value", seen))
             }
-            false if waits => ("WindowRank", state("window_rank", "map", both)),
-            false if flow.has_updates => ("Rank", state("data-state", "map", both)),
-            false if *to == 1 => ("Rank", state("Top1-Rank-State", "value", row)),
-            false => ("Rank", state("data-state-with-append", "map", both)),
+            false if waits => (OperatorKind::WindowRank, state("window_rank", "map", both)),
+            false if flow.has_updates => (OperatorKind::Rank, state("data-state", "map", both)),
+            false if *to == 1 => (OperatorKind::Rank, state("Top1-Rank-State", "value", row)),
+            false => (OperatorKind::Rank, state("data-state-with-append", "map", both)),
         };
         // The key has the order of the input.
         let key = Vec::from_iter(ColumnSet::from_iter(variable(input, partition)));
-        let mut new = self.keyed(name, bolt, &flow, &stored, &key);
+        let mut new = self.keyed(kind, bolt, &flow, &stored, &key);
         new.bolts[0].key =
             partition.iter().map(|at| key.iter().position(|other| other == at)).collect();
         new.bolts[0].order.clone_from(order);
-        (new.states, new.is_recorded) = (vec![saved], name != "WindowRank" && !flow.has_updates);
-        if name != "WindowRank" {
+        (new.states, new.is_recorded) =
+            (vec![saved], kind != OperatorKind::WindowRank && !flow.has_updates);
+        if kind != OperatorKind::WindowRank {
             new.shape = StateShape::Rows(*to);
         }
-        if new.states[0].name == "data-state" {
+        if kind == OperatorKind::Rank && flow.has_updates {
             // The comparator is a part of this state's type.
             let directions = order.iter().map(|by| if by.descending { "DESC" } else { "ASC" });
             let fields = directions.map(|direction| StateField::new("", direction)).collect();
@@ -355,7 +362,7 @@ impl GraphPlanner<'_> {
             flow.copies.fill(None);
         }
         let mut stored = self.project(&mut flow, &read);
-        let mut new = self.keyed("OverAggregate", bolt, &flow, &stored, partition);
+        let mut new = self.keyed(OperatorKind::OverAggregate, bolt, &flow, &stored, partition);
         let (all, is_bounded) = (Vec::from_iter(0..calls.len()), frame.preceding.is_some());
         let accumulators = AccumulatorRow::new(calls, &all, &flow.columns, is_bounded, false);
         new.states = vec![
@@ -375,7 +382,7 @@ impl GraphPlanner<'_> {
         stored.extend(input.width()..relation.width());
         flow.set_fields(&stored);
         // A `Calc` computes a sum or an average from a count and a sum.
-        use crate::aggregate::Aggregate::{Average, Sum};
+        use stormglass_sql_functions::aggregate::Aggregate::{Average, Sum};
         flow.width += calls.iter().filter(|call| matches!(call.function, Sum | Average)).count();
         flow
     }
@@ -387,7 +394,7 @@ impl GraphPlanner<'_> {
         let mut flow = self.plan(input, &all, false);
         let stored = self.project(&mut flow, &all);
         let Operator::Match(pattern) = &relation.operator else {
-            let mut new = self.keyed("TemporalSort", bolt, &flow, &stored, &[]);
+            let mut new = self.keyed(OperatorKind::TemporalSort, bolt, &flow, &stored, &[]);
             new.states = vec![state("dataState", "map", flow.fields(&stored))];
             self.add(&mut flow, new);
             return flow;
@@ -397,11 +404,14 @@ impl GraphPlanner<'_> {
         let bolt = topology
             .find(bolt)
             .map_or("", |component| &topology.component(component.inputs[0].from).name);
-        let mut new = self.keyed("Match", bolt, &flow, &stored, &pattern.partition);
+        let mut new = self.keyed(OperatorKind::Match, bolt, &flow, &stored, &pattern.partition);
         if pattern.is_event_time {
             // The shuffle comes before this operator, and the pattern is chained to it.
             let key = new.key.clone();
-            self.add(&mut flow, FlinkOperator { key, ..operator(INSERTER) });
+            self.add(
+                &mut flow,
+                FlinkOperator { key, ..operator(OperatorKind::StreamRecordTimestampInserter) },
+            );
         }
         new.states = vec![state("sharedBuffer-events", "map", flow.fields(&stored))];
         let mut variables = Vec::new();

@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::value::Value;
-
-use crate::aggregate::{Aggregate, AggregateCall};
-use crate::environment::FixedEnvironment;
-use crate::expression::eval_arithmetic;
-use crate::functions::json;
-use crate::relation::{Order, WindowAssigner};
-use crate::types::{Arithmetic, SqlType};
-use crate::{cast, decimal};
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_functions::expression::eval_arithmetic;
+use stormglass_sql_functions::scalar::json;
+use stormglass_sql_functions::types::{Arithmetic, SqlType};
+use stormglass_sql_functions::{cast, decimal};
+use stormglass_sql_operators::sort::Order;
+use stormglass_sql_operators::window::WindowAssigner;
 
 /// The values that one call aggregates, folded as far as its definition allows.
 #[derive(Clone, Debug, Default)]

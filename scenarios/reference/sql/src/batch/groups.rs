@@ -5,13 +5,14 @@ use std::ops::Range;
 
 use smallvec::{SmallVec, smallvec};
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_operators::late::LateRow;
+use stormglass_sql_operators::window::slicing::Slicing;
 
 use super::definitions::Fold;
+use super::result::BatchResult;
 use super::scan::{ByKey, Emit, Stage, time_of};
-use super::{BatchEvalError, BatchEvaluator, BatchResult, Row};
-use crate::aggregate::{Aggregate, AggregateCall};
-use crate::late::LateRow;
-use crate::slicing::Slicing;
+use super::{BatchEvalError, BatchEvaluator, Row};
 
 /// The calls of a `GROUP BY`.
 #[derive(Clone, Copy)]

@@ -4,20 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::time::LateKind;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql::relation::{Relation, as_equi_join};
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::Arithmetic;
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::late::LateRow;
 
 use super::result::{BatchEvalError, BatchResult, Row};
 use super::scan::{ByKey, Emit, Stage, collect_rows, scan_rows, staged, time_of, without_late};
-use crate::environment::FixedEnvironment;
-use crate::expression::{Expression, Node, Operation};
-use crate::late::LateRow;
-use crate::relation::{Column, JoinType, Relation, Role, as_equi_join};
-use crate::types::Arithmetic;
 
 /// An inner or outer join in which rows match only if their times are near each other. It tests
 /// all conditions on such pairs, and does not use the bounds that the planner has found.
 pub(super) struct NearJoin<'a> {
     on: &'a [Expression],
-    outer: [bool; 2],
+    join_type: JoinType,
     widths: [usize; 2],
     keys: Vec<[Expression; 2]>,
     /// The time column of each side.
@@ -59,7 +61,7 @@ fn key_of(keys: &[[Expression; 2]], side: usize, row: &[Value]) -> BatchResult<R
 
 impl<'a> NearJoin<'a> {
     /// Returns `None` unless the conditions limit the distance of two times in both directions.
-    pub(super) fn new(join: &Relation, on: &'a [Expression], outer: [bool; 2]) -> Option<Self> {
+    pub(super) fn new(join: &Relation, on: &'a [Expression], join_type: JoinType) -> Option<Self> {
         // For two columns: a limit on the milliseconds by which the first exceeds the second.
         let (mut limits, widths) = (BTreeMap::new(), widths(join));
         for condition in on {
@@ -87,7 +89,7 @@ impl<'a> NearJoin<'a> {
         let (keys, rows) = (equated(on, widths[0]), ByKey::new());
         Some(NearJoin {
             on,
-            outer,
+            join_type,
             widths,
             keys,
             times,
@@ -134,7 +136,7 @@ impl Stage for NearJoin<'_> {
             for (side, held) in held.iter_mut().enumerate() {
                 for HeldRow { has_match, mut row, .. } in held.extract_if(.., is_over) {
                     self.row_count -= 1;
-                    if self.outer[side] && !has_match {
+                    if self.join_type.keeps(side) && !has_match {
                         row.resize(self.widths[0] + self.widths[1], Value::Null);
                         row.rotate_right(side * self.widths[0]);
                         emit(&row)?;
@@ -172,13 +174,13 @@ pub(super) fn join_rows(
             if on.as_ref().map_or(Ok(true), |on| on.holds(&joined_row))? {
                 is_unmatched = false;
                 matched_right.insert(*at);
-                if matches!(join_type, JoinType::InnerOrOuter(_)) {
+                if join_type.has_right_columns() {
                     output.push(joined_row);
                 }
             }
         }
         match join_type {
-            JoinType::InnerOrOuter([true, _]) if is_unmatched => {
+            JoinType::Left | JoinType::Full if is_unmatched => {
                 output.push([&row[..], &vec![Value::Null; widths[1]]].concat());
             }
             JoinType::Semi if !is_unmatched => output.push(row.clone()),
@@ -186,7 +188,7 @@ pub(super) fn join_rows(
             _ => {}
         }
     }
-    if matches!(join_type, JoinType::InnerOrOuter([_, true])) {
+    if join_type.keeps_right() {
         let unmatched = right.iter().enumerate().filter(|(at, _)| !matched_right.contains(at));
         output.extend(unmatched.map(|(_, row)| [&vec![Value::Null; widths[0]], &row[..]].concat()));
     }
@@ -202,15 +204,15 @@ pub(super) fn is_processed(late: &LateRow) -> bool {
 pub(super) fn join_with_late(
     [left, right]: [Vec<Row>; 2],
     late: &[LateRow],
-    outer: [bool; 2],
+    join_type: JoinType,
     on: &[Expression],
     relation: &Relation,
 ) -> BatchResult<Vec<Row>> {
     let late: Vec<&LateRow> = late.iter().filter(|late| is_processed(late)).collect();
     let of_side = |side: usize| late.iter().copied().filter(move |late| late.side == side);
     let on_time = [without_late(left, of_side(0))?, without_late(right, of_side(1))?];
-    let (inner, width) = (JoinType::InnerOrOuter([false; 2]), relation.inputs[0].width());
-    let mut pairs = match NearJoin::new(relation, on, [false; 2]) {
+    let (inner, width) = (JoinType::Inner, relation.inputs[0].width());
+    let mut pairs = match NearJoin::new(relation, on, JoinType::Inner) {
         Some(join) => collect_rows(staged(
             join,
             on_time.each_ref().map(|rows| (scan_rows(rows), None)),
@@ -263,7 +265,7 @@ pub(super) fn join_with_late(
             *known = copies.max(*known);
         }
     }
-    for side in (0..2).filter(|side| outer[*side]) {
+    for side in (0..2).filter(|side| join_type.keeps(*side)) {
         let nulls = vec![Value::Null; relation.inputs[1 - side].width()];
         let alone = unmatched.iter().filter(|late| late.side == side).map(|late| &late.row);
         for row in on_time[side].iter().chain(alone) {

@@ -2,12 +2,13 @@
 
 use smallvec::SmallVec;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_operators::over::Frame;
+use stormglass_sql_operators::sort::Order;
 
 use super::definitions::{Fold, compare_rows};
 use super::result::{BatchEvalError, BatchResult, Row};
 use super::scan::{ByKey, Emit, Stage, time_of};
-use crate::aggregate::{Aggregate, AggregateCall};
-use crate::relation::{Frame, Order};
 
 /// Aggregates the frame of each row.
 pub(super) struct Frames<'a> {

@@ -3,13 +3,13 @@
 use stormglass_api::component::ComponentError;
 use stormglass_api::value::Value;
 
-pub(super) type BatchResult<T> = Result<T, BatchEvalError>;
+pub(crate) type BatchResult<T> = Result<T, BatchEvalError>;
 
-pub(crate) type Row = Vec<Value>;
+pub type Row = Vec<Value>;
 
 /// Reason why a batch evaluation has no result.
 #[derive(Debug)]
-pub(crate) enum BatchEvalError {
+pub enum BatchEvalError {
     /// The result depends on the arrival order of rows, for this reason.
     OrderDependent(&'static str),
     /// The result depends on the time at which rows are processed, for this reason.

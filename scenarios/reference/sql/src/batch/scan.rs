@@ -10,21 +10,21 @@ use std::collections::BTreeMap;
 use hashbrown::HashTable;
 use smallvec::{Array, SmallVec};
 use stormglass_api::value::{Value, fingerprint};
+use stormglass_sql_operators::late::LateRow;
 
 use super::result::{BatchEvalError, BatchResult, Row};
-use crate::late::LateRow;
 
 /// Receives a row.
-pub(super) type Emit<'a> = &'a mut dyn FnMut(&[Value]) -> BatchResult<()>;
+pub(crate) type Emit<'a> = &'a mut dyn FnMut(&[Value]) -> BatchResult<()>;
 
 /// The rows of a relation. Each call emits some, and returns whether more can follow.
-pub(super) type Scan<'a> = Box<dyn FnMut(Emit<'_>) -> BatchResult<bool> + 'a>;
+pub(crate) type Scan<'a> = Box<dyn FnMut(Emit<'_>) -> BatchResult<bool> + 'a>;
 
-pub(super) fn scan_rows<'a>(rows: impl AsRef<[Row]> + 'a) -> Scan<'a> {
+pub(crate) fn scan_rows<'a>(rows: impl AsRef<[Row]> + 'a) -> Scan<'a> {
     Box::new(move |emit| rows.as_ref().iter().try_for_each(|row| emit(row)).map(|()| false))
 }
 
-pub(super) fn for_each_row(mut scan: Scan<'_>, mut visit: impl FnMut(&[Value])) -> BatchResult<()> {
+pub(crate) fn for_each_row(mut scan: Scan<'_>, mut visit: impl FnMut(&[Value])) -> BatchResult<()> {
     while scan(&mut |row| {
         visit(row);
         Ok(())
@@ -32,13 +32,13 @@ pub(super) fn for_each_row(mut scan: Scan<'_>, mut visit: impl FnMut(&[Value])) 
     Ok(())
 }
 
-pub(super) fn collect_rows(scan: Scan<'_>) -> BatchResult<Vec<Row>> {
+pub(crate) fn collect_rows(scan: Scan<'_>) -> BatchResult<Vec<Row>> {
     let mut rows = Vec::new();
     for_each_row(scan, |row| rows.push(row.to_vec())).map(|()| rows)
 }
 
 /// Returns the rows of a scan with the effect of the `late` changes undone.
-pub(super) fn undo_changes<'a, 'l>(
+pub(crate) fn undo_changes<'a, 'l>(
     mut scan: Scan<'a>,
     late: impl Iterator<Item = &'l LateRow>,
 ) -> Scan<'a> {
@@ -63,7 +63,7 @@ pub(super) fn undo_changes<'a, 'l>(
 }
 
 /// Returns `rows` with the effect of the `late` changes undone.
-pub(super) fn without_late<'l>(
+pub(crate) fn without_late<'l>(
     rows: Vec<Row>,
     late: impl Iterator<Item = &'l LateRow>,
 ) -> BatchResult<Vec<Row>> {
@@ -72,15 +72,15 @@ pub(super) fn without_late<'l>(
 
 /// The conditions under which stages settle rows.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Settling {
+pub struct Settling {
     /// Minimum number of rows or groups that a stage holds before it settles any.
-    pub(crate) min_held: usize,
+    pub min_held: usize,
     /// Milliseconds by which rows are known to be out of order.
-    pub(crate) disorder: i64,
+    pub disorder: i64,
 }
 
 /// An operator that holds rows.
-pub(super) trait Stage {
+pub(crate) trait Stage {
     fn add(&mut self, side: usize, row: &[Value], emit: Emit<'_>) -> BatchResult<()>;
     /// Number of rows or groups in memory.
     fn held(&self) -> usize;
@@ -90,7 +90,7 @@ pub(super) trait Stage {
 
 /// Returns the time in a column. Without one, a row is before all others.
 #[inline]
-pub(super) fn time_of(row: &[Value], column: Option<usize>) -> i64 {
+pub(crate) fn time_of(row: &[Value], column: Option<usize>) -> i64 {
     column.and_then(|at| row[at].as_int()).unwrap_or(i64::MIN)
 }
 
@@ -135,7 +135,7 @@ impl StageInput<'_> {
 }
 
 /// Returns the output of a stage. Each input comes with its time column, if it has one.
-pub(super) fn staged<'a, const N: usize>(
+pub(crate) fn staged<'a, const N: usize>(
     mut stage: impl Stage + 'a,
     inputs: [(Scan<'a>, Option<usize>); N],
     settling: Option<Settling>,
@@ -174,7 +174,7 @@ pub(super) fn staged<'a, const N: usize>(
 
 /// A value for each key. Its methods never show the order of the hash table. Keys up to the length
 /// of `A` need no allocation.
-pub(super) struct ByKey<T, A: Array = [Value; 1]> {
+pub(crate) struct ByKey<T, A: Array = [Value; 1]> {
     entries: Vec<(SmallVec<A>, T)>,
     /// The fingerprint of each key, and the index of its entry.
     index: HashTable<(u64, usize)>,
@@ -183,17 +183,17 @@ pub(super) struct ByKey<T, A: Array = [Value; 1]> {
 }
 
 impl<T, A: Array<Item = Value>> ByKey<T, A> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         ByKey { entries: Vec::new(), index: HashTable::new(), key: Row::new() }
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
     /// Returns the value of a key, which `new` creates if it is missing.
     #[inline]
-    pub(super) fn entry<'v>(
+    pub(crate) fn entry<'v>(
         &mut self,
         key: impl Iterator<Item = &'v Value>,
         new: impl FnOnce() -> T,
@@ -214,7 +214,7 @@ impl<T, A: Array<Item = Value>> ByKey<T, A> {
 
     /// Visits all entries, and keeps those for which `visit` returns true. With `is_sorted` they
     /// come in the order of their keys, and otherwise in that of their creation.
-    pub(super) fn retain(
+    pub(crate) fn retain(
         &mut self,
         is_sorted: bool,
         mut visit: impl FnMut(&[Value], &mut T) -> BatchResult<bool>,

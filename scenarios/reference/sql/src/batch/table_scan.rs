@@ -5,19 +5,20 @@ use std::sync::Arc;
 use stormglass_api::ids::Partition;
 use stormglass_api::log::{PartitionLog, RecordRange};
 use stormglass_sim::time::Instant;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_operators::row_cache::{ParsedSegment, RowCache};
 
+use super::result::BatchResult;
 use super::scan::{Emit, Scan};
-use super::{BatchResult, set_arrival};
-use crate::catalog::Table;
-use crate::row_cache::{ParsedSegment, RowCache};
+use super::set_arrival;
 
 /// The records of a table.
 #[derive(Clone, Debug)]
-pub(crate) struct TableScan {
-    pub(super) table: Table,
-    pub(super) cache: RowCache,
+pub struct TableScan {
+    pub(crate) table: Table,
+    pub(crate) cache: RowCache,
     /// Each with its number in the topic.
-    pub(super) partitions: Vec<(Partition, PartitionLog)>,
+    pub(crate) partitions: Vec<(Partition, PartitionLog)>,
 }
 
 /// The next record of a partition.
@@ -59,7 +60,7 @@ impl TableScan {
     }
 
     /// Whether at most one partition has rows.
-    pub(super) fn is_single_partition(&self) -> BatchResult<bool> {
+    pub(crate) fn is_single_partition(&self) -> BatchResult<bool> {
         let mut with_rows = 0;
         for partition in 0..self.partitions.len() {
             let (mut next, mut has_rows) = (self.open(partition, 0), false);
@@ -76,7 +77,7 @@ impl TableScan {
 
     /// Scans all partitions in step with their arrival times. With `has_arrivals`, columns of
     /// processing time get the number of their row.
-    pub(super) fn scan(&self, has_arrivals: bool) -> Scan<'_> {
+    pub(crate) fn scan(&self, has_arrivals: bool) -> Scan<'_> {
         let mut open = Vec::from_iter((0..self.partitions.len()).filter_map(|at| self.open(at, 0)));
         let mut arrivals = 0..;
         Box::new(move |emit| {

@@ -1,9 +1,10 @@
 //! `MATCH_RECOGNIZE` without an automaton. It gives up where a row fits two variables, because
 //! Flink's quantifiers then differ from the standard's.
 
+use stormglass_sql_syntax::{Expr, ExprKind, MatchRecognize, SkipTo, Variable};
+
 use super::values::{ANY_TABLE, Datum, has_aggregate, operands};
 use super::{Env, Grid, Known, Line, unknown};
-use crate::syntax::{Expr, ExprKind, MatchRecognize, SkipTo, Variable};
 
 /// Rows with their variables.
 type Matched<'a> = Vec<(&'a str, &'a Line)>;

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 use stormglass_api::value::Value;
+use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
+use stormglass_sql_syntax::{Expr, ExprKind, FunctionCall, Over, SelectItem};
 
 use self::Datum::{Array, Bool, Int, Interval, Null, Text, Time};
 use super::{Env, Known, Line, unknown};
-use crate::syntax::{Expr, ExprKind, FunctionCall, Over, SelectItem};
-use crate::types::{Arithmetic, STRING, SqlType};
 
 /// A value. Times and intervals are in milliseconds.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ impl Datum {
             Bool(truth) => truth.into(),
             Int(number) => number.into(),
             Text(text) => text.into(),
-            Time(time) => crate::timestamp_text(time).into(),
+            Time(time) => stormglass_sql::timestamp_text(time).into(),
             _ => return unknown("the types of this result"),
         })
     }

@@ -9,6 +9,7 @@ use stormglass_api::topology::{ReadPartition, TableChecksum, WholeRun};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
+use stormglass_sql_reference::with_reference;
 
 const ROWS: i64 = 6_000;
 
@@ -18,7 +19,7 @@ fn check(query: &str, is_late: bool) {
     let table = "CREATE TABLE t (k INT, v INT, ms BIGINT, ts AS TO_TIMESTAMP_LTZ(ms, 3),
         WATERMARK FOR ts AS ts)";
     let plan = SqlPlan::read(&format!("{table}; {query}")).unwrap();
-    let topology = plan.topology("long").unwrap().build().unwrap();
+    let topology = plan.plan("long").map(with_reference).unwrap().build().unwrap();
     let (mut harness, mut records) = (TopologyHarness::new(&topology), Vec::new());
     for n in 0..ROWS {
         let delay = match is_late {
@@ -106,7 +107,7 @@ fn a_ranking_keeps_ties_in_the_order_of_arrival() {
         );
         let topologies = [&groups, &top].map(|query| {
             let plan = SqlPlan::read(&format!("CREATE TABLE t (k INT, v INT); {query}")).unwrap();
-            plan.topology("ties").unwrap().build().unwrap()
+            plan.plan("ties").map(with_reference).unwrap().build().unwrap()
         });
         let mut harnesses = topologies.each_ref().map(TopologyHarness::new);
         let (mut model, mut published) = (Vec::<Vec<Value>>::new(), TableChecksum::default());

@@ -7,8 +7,10 @@ use stormglass_api::harness::TopologyHarness;
 use stormglass_api::ids::Root;
 use stormglass_api::topology::{ReadPartition, WholeRun};
 use stormglass_api::value::Value;
+use stormglass_flink_rules::explanations;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{FlinkVersion, Script, ScriptOptions};
+use stormglass_sql_reference::with_reference;
 
 const TABLES: &str = "
 CREATE TABLE log (id INT, k INT, v INT)
@@ -39,7 +41,7 @@ fn plans_are_as_listed() {
         if line.ends_with(';') && !line.starts_with("SET") {
             let script = parse(&std::mem::take(&mut statements), FlinkVersion::V2_3);
             let text =
-                script.map_or_else(|error| error, |script| script.explanations()[0].1.clone());
+                script.map_or_else(|error| error, |script| explanations(&script).remove(0).1);
             let cut = |line: &str| format!("> {}\n", format!("{line:.98}").trim_end());
             actual.extend(text.lines().map(cut));
         }
@@ -104,7 +106,7 @@ const QUERIES: [&str; 14] = [
 
 /// Checks that a keyed sink ends with the rows of the batch evaluation.
 fn check_sink(script: &Script, seed: u64) -> Result<(), String> {
-    let topology = script.topology("job").unwrap().build().unwrap();
+    let topology = script.plan("job").map(with_reference).unwrap().build().unwrap();
     let (mut harness, records) = (TopologyHarness::new(&topology), changes(seed));
     let of_spout =
         |name| records.iter().filter(move |record| record.0 == name).map(|record| record.1.clone());

@@ -7,6 +7,7 @@ use stormglass_api::topology::{ReadPartition, WholeRun};
 use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{Script, ScriptOptions};
+use stormglass_sql_reference::with_reference;
 
 const MINUTE: i64 = 60_000;
 
@@ -20,7 +21,7 @@ fn run(query: &str, format: &str, start: i64) -> (Vec<Vec<Value>>, usize) {
          WITH ('connector' = 'kafka', 'topic' = 't', 'format' = '{format}'); {query}"
     );
     let script = Script::parse(&text, &ScriptOptions::default()).unwrap();
-    let topology = script.topology("slices").unwrap().build().unwrap();
+    let topology = script.plan("slices").map(with_reference).unwrap().build().unwrap();
     let (mut harness, mut records) = (TopologyHarness::new(&topology), Vec::new());
     let now = |n: i64| start + (n + n / 250 * 200) * MINUTE;
     let row = |n: i64| {

@@ -4,21 +4,24 @@ use std::sync::Arc;
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_formats::table::description::ChangelogMode;
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType::{self, *};
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{
+    ColumnDef, CreateTable, Expr, ExprKind, Ident, InsertInto, OnConflict, ParsedStatement,
+    TextRange, error_at,
+};
 
 use super::{Refusal, ScriptReader};
-use crate::catalog::bind_over_columns;
-use crate::description::ChangelogMode;
-use crate::expression::Expression;
-use crate::job::{Insert, OnConflict, WrittenQuery};
-use crate::relation::{Column, Operator, Relation, Role, Step};
-use crate::resolve::resolve_query;
+use crate::catalog::{bind_over_columns, column_index, is_equivalent};
+use crate::job::{Insert, WrittenQuery};
+use crate::query::resolve::resolve_query;
+use crate::relation::upsert_keys::UpsertKeys;
+use crate::relation::{Operator, Relation};
 use crate::script::namespace::SchemaObject;
 use crate::settings::{FlinkVersion, ScriptNoteKind};
-use crate::syntax::{
-    ColumnDef, CreateTable, Expr, ExprKind, Ident, InsertInto, ParsedStatement, TextRange, error_at,
-};
-use crate::types::SqlType::{self, *};
-use crate::upsert_keys::UpsertKeys;
 
 /// Name of the sink of a query without a target.
 const PUBLISH: &str = "publish";
@@ -140,7 +143,7 @@ impl ScriptReader<'_> {
         let (written, table_name) = (table.written_columns(), &table.description.declared_name);
         let mut named = Vec::new();
         for name in partition.iter().map(|(name, _)| name).chain(names) {
-            let at = table.column_index(name)?;
+            let at = column_index(table, name)?;
             if !written.contains(&at) || named.contains(&at) {
                 let why = if named.contains(&at) { "given twice" } else { "computed or VIRTUAL" };
                 let message = format!("`{}` is {why}", name.name);
@@ -243,7 +246,7 @@ impl ScriptReader<'_> {
             let mut earlier = self.inserts.iter().filter_map(|insert| insert.target);
             earlier
                 .find(|other| {
-                    self.tables[*other].description.is_equivalent(&self.tables[at].description)
+                    is_equivalent(&self.tables[*other].description, &self.tables[at].description)
                 })
                 .unwrap_or(at)
         });

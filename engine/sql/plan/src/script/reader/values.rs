@@ -1,13 +1,16 @@
 //! `VALUES` as a stream. Only records start a stream, so the rows are joined with a generated
 //! table of one record.
 
+use stormglass_sql_formats::table::description::TableOption;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{ColumnDef, CreateTable, Ident, TextRange};
+
 use super::{Refusal, ScriptReader};
-use crate::description::TableOption;
-use crate::expression::Expression;
-use crate::oracle::constant_rows;
-use crate::relation::{JoinType, Operator, Relation, Step};
-use crate::syntax::{ColumnDef, CreateTable, Ident, TextRange};
-use crate::types::SqlType;
+use crate::relation::constants::constant_rows;
+use crate::relation::{Operator, Relation};
 
 impl ScriptReader<'_> {
     /// Gives a source to all literal rows of a query, except those that a join holds as constants.
@@ -22,7 +25,7 @@ impl ScriptReader<'_> {
                 let (rows, width) = (rows.clone(), relation.width());
                 let (columns, start) = (relation.columns.clone(), self.one_record(location)?);
                 let joined_columns = [&start.columns[..], &columns].concat();
-                let join_type = JoinType::InnerOrOuter([false; 2]);
+                let join_type = JoinType::Inner;
                 let join = Step::LookUp { rows, on: None, join_type, width };
                 let values =
                     (1..).zip(&columns).map(|(at, column)| Expression::column(at, column.ty));
@@ -31,12 +34,8 @@ impl ScriptReader<'_> {
                 return Ok(());
             }
             Operator::Join { join_type, as_of: None, .. } => match join_type {
-                JoinType::InnerOrOuter([_, false]) | JoinType::Semi | JoinType::Anti
-                    if is_constant(1) =>
-                {
-                    0..1
-                }
-                JoinType::InnerOrOuter([false, _]) if is_constant(0) => 1..2,
+                _ if !join_type.keeps_right() && is_constant(1) => 0..1,
+                JoinType::Inner | JoinType::Right if is_constant(0) => 1..2,
                 _ => 0..2,
             },
             _ => 0..relation.inputs.len(),
@@ -60,7 +59,6 @@ impl ScriptReader<'_> {
             ..CreateTable::named(name("values"))
         };
         let at = self.declare(table, None)?;
-        let columns = self.tables[at].columns.clone();
-        Ok(Relation { operator: Operator::Table(at), inputs: Vec::new(), columns })
+        Ok(Relation::scan(&self.tables[at], at))
     }
 }

@@ -1,0 +1,33 @@
+//! The spouts and bolts that run SQL queries: all code that a row passes through.
+//!
+//! Each operator emits the changes that Flink's operator of the same kind emits. The planner only
+//! configures them. No type here is generic, so that all of them are compiled with this crate.
+//!
+//! * A [`table_source`] decodes records, which the [`row_cache`] shares with the reference.
+//! * A [`bolt`] runs one operator, and then a chain of stateless [`step`]s.
+//! * The operators are [`group`], [`window`], [`join`], [`over`], [`rank`], [`deduplicate`],
+//!   [`sort`], and [`match_recognize`] with its [`pattern`]. [`upserts`] and [`conflicts`] stand in
+//!   front of sinks.
+//! * [`mini_batch`] wraps an operator. [`state`] has time to live and the layouts of stored rows.
+//! * [`late`] reports late rows, and `bugs` declares the planted bugs.
+
+pub mod bolt;
+#[doc(hidden)]
+pub mod bugs;
+pub mod conflicts;
+pub mod deduplicate;
+pub mod group;
+pub mod join;
+pub mod late;
+pub mod match_recognize;
+pub mod mini_batch;
+pub mod over;
+pub mod pattern;
+pub mod rank;
+pub mod row_cache;
+pub mod sort;
+pub mod state;
+pub mod step;
+pub mod table_source;
+pub mod upserts;
+pub mod window;

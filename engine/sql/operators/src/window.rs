@@ -1,0 +1,44 @@
+//! Windows: their assignment to rows, and the operators that aggregate them.
+//!
+//! Windows in event time are aggregated in [`slices`], whose bounds [`slicing`] computes. Those in
+//! processing time follow the [`clock`]. The bounds of [`sessions`] depend on the rows.
+
+use stormglass_sql_functions::datetime::zone::Zone;
+
+pub mod clock;
+pub mod sessions;
+pub mod slices;
+pub mod slicing;
+
+/// Assigner for `TUMBLE`, `HOP` and `CUMULATE` windows. Lengths are in milliseconds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct WindowAssigner {
+    pub size: i64,
+    /// Distance between the ends of consecutive windows.
+    pub step: i64,
+    pub offset: i64,
+    /// Whether windows share their start and grow by `step` (`CUMULATE`).
+    pub is_cumulative: bool,
+    /// Whether the query has the older syntax, for which Flink has another operator.
+    pub in_group_by: bool,
+    /// The zone of the bounds, if the times are instants and the zone is not UTC.
+    pub zone: Option<Zone>,
+}
+
+impl WindowAssigner {
+    /// Returns start and end of each window that contains `timestamp`.
+    pub fn assign(&self, timestamp: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
+        let WindowAssigner { size, step, offset, is_cumulative: grow, zone, .. } = *self;
+        let timestamp = zone.map_or(timestamp, |zone| zone.to_local(timestamp));
+        let unit = if grow { size } else { step };
+        let last_start = timestamp - (timestamp - offset).rem_euclid(unit);
+        let (first, count) = match grow {
+            true => ((timestamp - last_start) / step, size / step),
+            false => (0, (size - (timestamp - last_start) - 1).div_euclid(step) + 1),
+        };
+        (first..count).map(move |n| match grow {
+            true => (last_start, last_start + (n + 1) * step),
+            false => (last_start - n * step, last_start - n * step + size),
+        })
+    }
+}

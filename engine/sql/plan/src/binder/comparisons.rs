@@ -1,0 +1,116 @@
+//! Binds comparisons, and tests of texts against patterns.
+
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
+use stormglass_sql_functions::scalar;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::{Expr, TextRange, error_at};
+
+use super::{Binder, CAST_HELP, fold_constants, special_calls};
+
+impl Binder<'_> {
+    pub(super) fn bind_comparison(
+        &self,
+        orders: [bool; 3],
+        a: &Expr,
+        b: &Expr,
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let is_equality = orders[0] == orders[2];
+        if let Some(equal) = special_calls::equal_fields(a, b).filter(|_| is_equality) {
+            let equal = self.bind_expr(&equal)?;
+            return Ok(if orders[1] {
+                equal
+            } else {
+                Expression::predicate(Operation::Not, vec![equal])
+            });
+        }
+        let mut both = vec![self.bind_expr(a)?, self.bind_expr(b)?];
+        for (at, other) in [(0, both[1].ty), (1, both[0].ty)] {
+            // As in Flink, a text is converted to a time, but to a number only for an order.
+            if !both[at].ty.is_text() {
+                continue;
+            } else if is_equality && other.is_number() {
+                let message = format!("{other} and {} cannot be equal", both[at].ty);
+                let mistake = Box::new(error_at(location, message, "use CAST(... AS ...)"));
+                both[at] = Expression::call(
+                    Operation::TextAsNumber(mistake),
+                    vec![both[at].clone()],
+                    other,
+                );
+                continue;
+            }
+            let converts = other.is_number() || other.is_timestamp() || other == SqlType::Date;
+            if converts && both[at].as_literal().is_none() {
+                both[at] = both[at].clone().cast(other);
+            }
+        }
+        let both = self.coerce_with(SqlType::comparison_type, both, location)?;
+        Ok(Expression::predicate(Operation::Compare(orders), both))
+    }
+
+    /// Binds the operands of a comparison, and casts them to one type.
+    pub(super) fn compare(
+        &self,
+        operation: Operation,
+        a: &Expr,
+        b: &Expr,
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let both = vec![self.bind_expr(a)?, self.bind_expr(b)?];
+        Ok(Expression::predicate(
+            operation,
+            self.coerce_with(SqlType::comparison_type, both, location)?,
+        ))
+    }
+
+    pub(super) fn bind_between(
+        &self,
+        [value, low, high]: &[Expr; 3],
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let at_least =
+            self.compare(Operation::Compare([false, true, true]), value, low, location)?;
+        let at_most =
+            self.compare(Operation::Compare([true, true, false]), value, high, location)?;
+        Ok(Expression::predicate(Operation::And, vec![at_least, at_most]))
+    }
+
+    pub(super) fn bind_in(
+        &self,
+        operand: &Expr,
+        list: &[Expr],
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let equals = |other: &Expr| match special_calls::equal_fields(operand, other) {
+            Some(equal) => self.bind_expr(&equal),
+            None => self.compare(EQUAL, operand, other, location),
+        };
+        Ok(Expression::predicate(Operation::Or, list.iter().map(equals).collect::<Result<_, _>>()?))
+    }
+
+    pub(super) fn bind_like(
+        &self,
+        all: &[Expr],
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let args = self.bind_all(all)?;
+        if let Some(arg) = args.iter().find(|arg| !arg.ty.is_text() && arg.ty != SqlType::Null) {
+            return Err(error_at(location, format!("LIKE cannot take {}", arg.ty), CAST_HELP));
+        }
+        let typed = args.into_iter().map(|arg| arg.typed_if_null(SqlType::STRING));
+        Ok(Expression::predicate(Operation::Like, typed.collect()))
+    }
+
+    /// Binds `SIMILAR TO` as `REGEXP` with a translated pattern.
+    pub(super) fn bind_similar(
+        &self,
+        all: &[Expr],
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let mut args = self.bind_all(all)?;
+        let regex = self.build_function(&scalar::SIMILAR_PATTERN, args.split_off(1), location)?;
+        args.push(fold_constants(regex, location)?);
+        self.build_function(&scalar::REGEXP, args, location)
+    }
+}

@@ -1,0 +1,96 @@
+//! Resolves the names of columns and fields.
+
+use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::{Ident, TextRange, error_at};
+
+use super::{Binder, Scope, special_calls};
+
+impl Binder<'_> {
+    /// Binds a column, which may follow its table and be followed by fields.
+    pub(super) fn bind_name(
+        &self,
+        parts: &[Ident],
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let columns = || self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
+        let is_column = |at: usize| {
+            let table = at.checked_sub(1).map(|before| &parts[before].name);
+            columns().any(|(qualifier, column)| {
+                column.name == parts[at].name
+                    && table.is_none_or(|table| qualifier.as_ref() == Some(table))
+                    && (at + 1 == parts.len() || matches!(column.ty, SqlType::Row(_)))
+            })
+        };
+        let column = [1, 0].into_iter().find(|at| *at < parts.len() && is_column(*at));
+        let (name, fields) = parts.split_at(column.map_or(parts.len(), |at| at + 1));
+        fields.iter().try_fold(self.bind_column(name, location)?, special_calls::field)
+    }
+
+    fn bind_column(
+        &self,
+        parts: &[Ident],
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
+        let [qualifiers @ .., last] = parts else {
+            return Err(error_at(location, "a name is missing", "write the name of a column"));
+        };
+        if qualifiers.len() > 1 {
+            let message = "a column has one name before it: that of its table";
+            return Err(error_at(location, message, format!("write TABLE.{}", last.name)));
+        }
+        let (last, table) = (&last.name, qualifiers.last().map(|table| table.name.as_str()));
+        let find = |scope: &Scope| {
+            let help = format!("name the table, too: TABLE.{last}");
+            scope.find(table, last).map_err(|why| error_at(location, why, help))
+        };
+        if let Some(at) = find(self.scope)? {
+            return Ok(Expression::column(at, self.scope.0[at].1.ty));
+        }
+        if let Some(outer) = self.outer
+            && let Some(at) = find(outer)?
+        {
+            return Ok(Expression::new(Node::Outer(at), outer.0[at].1.ty));
+        }
+        if let Some(clock) = special_calls::clock_function(last).filter(|_| table.is_none()) {
+            return Ok(clock);
+        }
+        // As in Flink, a field of a `ROW` column is found without the name of that column.
+        let mut fields = self.scope.0.iter().enumerate().filter_map(|(at, (qualifier, column))| {
+            let field = special_calls::field(Expression::column(at, column.ty), parts.last()?);
+            field.ok().filter(|_| table.is_none() || qualifier.as_deref() == table)
+        });
+        if let (Some(field), None) = (fields.next(), fields.next()) {
+            return Ok(field);
+        }
+        Err(self.unknown_column(table, last, location))
+    }
+
+    /// Returns the error for a column that does not exist, or whose table does not.
+    fn unknown_column(
+        &self,
+        table: Option<&str>,
+        last: &str,
+        location: &TextRange,
+    ) -> SettingsError {
+        let columns = self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
+        let mut tables: Vec<&str> = columns.filter_map(|(table, _)| table.as_deref()).collect();
+        tables.dedup();
+        if let Some(table) = table.filter(|table| !tables.contains(table)) {
+            let help = match tables.is_empty() {
+                true => format!("write `{last}` alone"),
+                false => suggest(table, tables, "tables"),
+            };
+            return error_at(location, format!("there is no table `{table}` here"), help);
+        }
+        let in_table = |(qualifier, _): &&(Option<String>, Column)| {
+            table.is_none() || qualifier.as_deref() == table
+        };
+        let names = self.scope.0.iter().filter(in_table).map(|(_, column)| column.name.as_str());
+        let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
+        let help = suggest(last, names, "columns");
+        error_at(location, format!("unknown column `{last}`"), help)
+    }
+}

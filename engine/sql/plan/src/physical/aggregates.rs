@@ -1,0 +1,230 @@
+//! Physical planning of `GROUP BY`, `OVER` and session windows.
+
+use std::sync::Arc;
+
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
+use stormglass_sql_functions::column::{Column, Role, has_window};
+use stormglass_sql_operators::bolt::StreamOperator;
+use stormglass_sql_operators::group::GroupAggregate;
+use stormglass_sql_operators::mini_batch::KeyResult;
+use stormglass_sql_operators::over::{OverTime, OverValue};
+use stormglass_sql_operators::sort::Order;
+use stormglass_sql_operators::state::expiry::Renewal;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::window::clock::{ClockAggregate, ClockShape};
+use stormglass_sql_operators::window::sessions::SessionWindows;
+use stormglass_sql_operators::window::slices::SliceAggregate;
+use stormglass_sql_operators::window::slicing::Slicing;
+
+use super::bolts::constant_key;
+use super::facts::StateContent;
+use super::retention::expiring;
+use super::{PhysicalPlanner, PlanResult, Stream, fail_at, traits_of};
+use crate::relation::changelog::{ChangelogTraits, Monotonicity};
+use crate::relation::clock_windows::ClockWindows;
+use crate::relation::slicing::find_slicing;
+use crate::relation::{Operator, Relation};
+
+/// Returns the window-end column, if `among` contains both the start and the end of a window.
+pub(super) fn window_end_column(columns: &[Column], among: &[usize]) -> Option<usize> {
+    let has = |role| among.iter().copied().find(|at| columns[*at].role == role);
+    has(Role::WindowStart).and(has(Role::WindowEnd))
+}
+
+/// Returns the direction in which the result of a call moves while rows are only added.
+fn trend(call: &AggregateCall) -> Monotonicity {
+    match call.function {
+        Aggregate::Count => Monotonicity::Count,
+        Aggregate::Maximum => Monotonicity::Increasing,
+        Aggregate::Minimum => Monotonicity::Decreasing,
+        _ => Monotonicity::Unknown,
+    }
+}
+
+impl PhysicalPlanner<'_> {
+    pub(super) fn plan_group(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
+        let Operator::Group { keys, calls, ttl: hint } = &relation.operator else {
+            unreachable!("the relation is a group");
+        };
+        let child = &relation.inputs[0];
+        let (input, slicing) = self.plan_group_input(relation)?;
+        self.is_order_sensitive |= !calls.iter().all(AggregateCall::is_commutative);
+        let has_windows =
+            input.changes.follows_watermark && has_window(&relation.columns[..keys.len()]);
+        let window_end = window_end_column(&child.columns, keys).filter(|_| has_windows);
+        let is_final = window_end.is_some();
+        let ttl = if is_final { None } else { self.ttl(*hint, None, StateContent::Groups) };
+
+        let retracts = input.changes.has_updates;
+        // For Flink's sinks, `DISTINCT` is an updating query like any other aggregation.
+        let repeats = ttl.is_some() || self.insert.target.is_some();
+        let mut monotonicity = vec![Monotonicity::Constant; keys.len()];
+        monotonicity.extend(calls.iter().map(trend));
+        if retracts {
+            monotonicity[keys.len()..].fill(Monotonicity::Unknown);
+        }
+        let changes = ChangelogTraits {
+            has_updates: !is_final && (retracts || repeats || !calls.is_empty()),
+            has_deletes: !is_final && retracts,
+            pairs_updates: true,
+            follows_watermark: is_final,
+            key: Some((0..keys.len()).collect()),
+            monotonicity,
+        };
+
+        let settings = &self.insert.settings;
+        let is_two_phase = settings.mini_batch().is_some()
+            && !settings.is_one_phase
+            && calls.iter().all(AggregateCall::can_merge);
+        let calls = Accumulators { calls: calls.clone().into(), has_retractions: retracts };
+        let (operator, keys): (Arc<dyn StreamOperator>, _) = match slicing {
+            Some(slicing) => {
+                let keys = or_constant_key(&slicing.partition, child);
+                (Arc::new(SliceAggregate { slicing, calls }), keys)
+            }
+            None => {
+                let zone = relation.window_zone();
+                let group = GroupAggregate {
+                    zone,
+                    keys: keys.clone(),
+                    calls,
+                    window_end,
+                    ttl,
+                    is_two_phase,
+                };
+                let operator = expiring(Arc::new(group), ttl, Renewal::EachRow);
+                let result = KeyResult::OneRow { repeats: ttl.is_some() };
+                (if is_final { operator } else { self.batched(operator, result) }, keys.clone())
+            }
+        };
+        let name = self.add_bolt("group", operator, &[input.by(&keys)], relation.width(), steps);
+        Ok(Stream::new(name, input.delay, changes, steps))
+    }
+
+    /// Plans the input of an aggregate, in slices if it has windows that allow that.
+    fn plan_group_input(
+        &mut self,
+        group: &Relation,
+    ) -> Result<(Stream, Option<Slicing>), SettingsError> {
+        if !self.is_probe
+            && let Some((slicing, input)) = find_slicing(group)
+            && traits_of(self.job, self.insert, &input)
+                .is_some_and(|traits| traits.follows_watermark)
+        {
+            let routing = slicing.partition.is_empty().then(constant_key);
+            return Ok((self.plan(&input, &routing.unwrap_or_default())?, Some(slicing)));
+        }
+        Ok((self.plan(&group.inputs[0], &[])?, None))
+    }
+
+    /// Plans a `GROUP BY` of windows in processing time.
+    pub(super) fn plan_clock_aggregate(
+        &mut self,
+        relation: &Relation,
+        windows: ClockWindows<'_>,
+        steps: &[Step],
+    ) -> PlanResult {
+        let Operator::Group { keys, calls, .. } = &relation.operator else {
+            unreachable!("windows are found only below a group");
+        };
+        let routing = if windows.partition.is_empty() { constant_key() } else { Vec::new() };
+        let rows = Stream { delay: 0, ..self.plan(windows.input, &routing)? };
+        self.is_order_sensitive = true;
+        let has_retractions = rows.changes.has_updates;
+        let operator = Arc::new(ClockAggregate {
+            width: windows.input.width(),
+            shape: windows.shape,
+            steps: windows.steps,
+            keys: keys.clone(),
+            calls: Accumulators { calls: calls.clone().into(), has_retractions },
+        });
+        let partition = or_constant_key(&windows.partition, windows.input);
+        let name =
+            self.add_bolt("group", operator, &[rows.by(&partition)], relation.width(), steps);
+        let mut changes = ChangelogTraits::unknown(relation.width(), false, false);
+        changes.key = Some((0..keys.len()).collect());
+        Ok(Stream::new(name, 0, changes, steps))
+    }
+
+    /// Refuses an operator that would wait for the watermark of a window in processing time.
+    pub(super) fn check_clock_windows(&self, relation: &Relation) -> Result<(), SettingsError> {
+        let has_clock_window = |input: &Relation| {
+            let is_window = |role| matches!(role, Role::WindowStart | Role::WindowEnd);
+            input.columns.iter().any(|column| is_window(column.role))
+                && ClockWindows::below(input, Vec::new()).is_some()
+        };
+        let is_refused = match &relation.operator {
+            Operator::Sessions { .. } => ClockWindows::below(relation, Vec::new())
+                .is_some_and(|found| matches!(found.shape, ClockShape::Sessions(_))),
+            Operator::Step(_) => false,
+            Operator::Group { keys, .. } if !has_window(&relation.columns[..keys.len()]) => false,
+            _ => relation.inputs.iter().any(has_clock_window),
+        };
+        if is_refused {
+            let help = "GROUP BY window_start and window_end first, or use event time";
+            let message = "windows in processing time can only be aggregated";
+            return fail_at(&self.insert.location, message, help);
+        }
+        Ok(())
+    }
+
+    /// Plans `OVER`. Inserts in the order of time get final results; other results are updated.
+    pub(super) fn plan_over(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
+        let Operator::Over { partition, order, calls, frame, location } = &relation.operator else {
+            unreachable!("the relation is an OVER");
+        };
+        let input = self.plan(&relation.inputs[0], &[])?;
+        self.is_order_sensitive = true;
+        let (columns, width) = (&relation.inputs[0].columns, relation.width());
+        let ChangelogTraits { has_updates, follows_watermark, .. } = input.changes;
+        let role = match order[..] {
+            [Order { column, descending: false, .. }] => columns[column].role,
+            _ => Role::Plain,
+        };
+        let is_by_time = role == Role::Proctime || role == Role::Rowtime && follows_watermark;
+        let calls = Accumulators { calls: calls.clone().into(), has_retractions: has_updates };
+        let (operator, changes): (Arc<dyn StreamOperator>, _) = if is_by_time && !has_updates {
+            let time = (role == Role::Rowtime).then(|| order[0].column);
+            let over = Arc::new(OverTime { width: columns.len(), time, calls, frame: *frame });
+            // A range of time limits the state by itself.
+            let expires = frame.by_rows || frame.preceding.is_none();
+            let ttl =
+                if expires { self.ttl(None, Some(location), StateContent::Frames) } else { None };
+            let changes = ChangelogTraits::unknown(width, false, follows_watermark);
+            (expiring(over, ttl, Renewal::CleanupTimer), changes)
+        } else if order.iter().any(|by| by.descending && columns[by.column].role == Role::Proctime)
+        {
+            let help = "sort ascending, or limit ROW_NUMBER in a query around";
+            return fail_at(location, "OVER cannot go back in processing time", help);
+        } else if frame.preceding.is_some() {
+            let help = "sort by event time, or begin with UNBOUNDED PRECEDING";
+            return fail_at(location, "this window needs an order by time", help);
+        } else {
+            let over = OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
+            (Arc::new(over), ChangelogTraits::unknown(width, true, false))
+        };
+        let name = self.add_bolt("over", operator, &[input.by(partition)], width, steps);
+        Ok(Stream::new(name, input.delay, changes, steps))
+    }
+
+    pub(super) fn plan_sessions(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
+        let Operator::Sessions { partition, time, gap } = &relation.operator else {
+            unreachable!("the relation has sessions");
+        };
+        let input = self.plan(&relation.inputs[0], &[])?;
+        input.check_event_time("the input of SESSION", &(0..0))?;
+        // Whether a row exactly at a session's end extends it depends on the watermark.
+        self.is_order_sensitive = true;
+        let (operator, width) =
+            (Arc::new(SessionWindows { time: *time, gap: *gap }), relation.width());
+        let name = self.add_bolt("sessions", operator, &[input.by(partition)], width, steps);
+        let changes = ChangelogTraits::unknown(width, input.changes.has_updates, true);
+        Ok(Stream::new(name, input.delay, changes, steps))
+    }
+}
+
+/// Returns the columns of a partition, or else the column that [`constant_key`] appends to `input`.
+fn or_constant_key(partition: &[usize], input: &Relation) -> Vec<usize> {
+    if partition.is_empty() { vec![input.width()] } else { partition.to_vec() }
+}

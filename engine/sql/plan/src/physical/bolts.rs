@@ -1,0 +1,167 @@
+//! Adds bolts to the topology, and subscribes them to their inputs.
+
+use std::sync::Arc;
+
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::TableConnector;
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::bolt::{PassThrough, SqlBolt, StreamOperator};
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::step::chain::Chain;
+
+use super::{PhysicalPlanner, Stream};
+use crate::relation::changelog::ChangelogTraits;
+
+/// Default parallelism of a bolt, unless it needs a single task to preserve order.
+const PARALLELISM: u16 = 2;
+
+/// An input of a bolt.
+#[derive(Clone, Copy)]
+pub(super) struct BoltInput<'a> {
+    stream: &'a Stream,
+    /// The columns by which rows are grouped.
+    keys: &'a [usize],
+}
+
+impl Stream {
+    pub(super) fn by<'a>(&'a self, keys: &'a [usize]) -> BoltInput<'a> {
+        BoltInput { stream: self, keys }
+    }
+}
+
+impl BoltInput<'_> {
+    pub(super) fn has_updates(self) -> bool {
+        self.stream.changes.has_updates
+    }
+}
+
+/// A bolt's subscription to one emitter of one of its inputs.
+struct Subscription<'a> {
+    side: usize,
+    emitter: String,
+    keys: &'a [usize],
+}
+
+/// Returns the step that appends a constant, which as a key routes all rows to one task.
+pub(super) fn constant_key() -> Vec<Step> {
+    vec![Step::Extend(vec![Expression::literal(0_i64, SqlType::Int)])]
+}
+
+/// Returns tuple field names for columns, made distinct from each other and from `change`.
+pub(super) fn field_names(columns: &[Column]) -> Vec<String> {
+    let mut fields = Vec::new();
+    for column in columns {
+        let numbered = (2..).map(|number| format!("{}-{number}", column.name));
+        let mut names = [column.name.clone()].into_iter().chain(numbered);
+        fields.extend(names.find(|name| name != "change" && !fields.contains(name)));
+    }
+    fields
+}
+
+/// Returns the tuple field names after `steps` are applied to rows of `width` columns.
+pub(super) fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
+    let width = steps.iter().fold(width, |width, step| match step {
+        Step::Project(all) => all.len(),
+        Step::Extend(more) => width + more.len(),
+        Step::Windows(..) => width + 3,
+        Step::Unnest(unnest) => width + unnest.width,
+        Step::LookUp { join_type, width: more, .. } if join_type.has_right_columns() => {
+            width + more
+        }
+        _ => width,
+    });
+    let mut fields = vec!["change".to_string()];
+    match steps.last() {
+        Some(Step::Format(all, _)) => fields.extend(all.iter().map(|(name, _)| name.clone())),
+        _ => fields.extend((1..=width).map(|at| format!("column-{at}"))),
+    }
+    fields
+}
+
+impl PhysicalPlanner<'_> {
+    pub(super) fn parallelism(&self) -> u16 {
+        self.insert.settings.parallelism.unwrap_or(PARALLELISM)
+    }
+
+    /// Returns `name`, with a numeric suffix if a component or table already has it.
+    pub(super) fn unique_name(&self, name: &str) -> String {
+        let taken = |name: &String| {
+            self.fields.contains_key(name)
+                || self.job.inserts.iter().any(|insert| insert.sink == *name)
+                || self.tables.iter().any(|table| table.name == *name)
+        };
+        let numbered = (2..).map(|number| format!("{name}-{number}"));
+        let mut names = [name.to_string()].into_iter().chain(numbered);
+        names.find(|name| !taken(name)).unwrap_or_default()
+    }
+
+    /// Adds a bolt that runs `operator`, whose rows have `width` columns, and then `steps`. Returns
+    /// its name.
+    pub(super) fn add_bolt(
+        &mut self,
+        name: &str,
+        operator: Arc<dyn StreamOperator>,
+        inputs: &[BoltInput<'_>],
+        width: usize,
+        steps: &[Step],
+    ) -> String {
+        let name = self.unique_name(name);
+        self.assign_expiring_state(&name);
+        let fields = output_fields_after(width, steps);
+        let subscriptions = self.subscriptions(inputs);
+        let bolt = SqlBolt {
+            operator,
+            sides: subscriptions.iter().map(|subscription| subscription.side).collect(),
+            delay: inputs.iter().map(|input| input.stream.delay).max().unwrap_or(0),
+            steps: Chain::new(width, steps.to_vec()),
+            buffer: Vec::new(),
+            fields: fields.clone().into(),
+        };
+        let is_flink_table =
+            |table: &Table| table.description.connector != TableConnector::Scenario;
+        let is_script = self.tables.iter().any(is_flink_table);
+        let is_keyed = inputs.iter().any(|input| !input.keys.is_empty());
+        // Changes without a key stay in order only in a single task. So do the rows of a script,
+        // because Flink chains such steps to their source.
+        let needs_one_task = !is_keyed && (inputs[0].has_updates() || is_script);
+        let tasks = if needs_one_task { 1 } else { self.parallelism() };
+        let component = self.topology.bolt(&name, bolt, tasks);
+        for Subscription { emitter, keys, .. } in subscriptions {
+            if self.untimed.contains(&emitter) {
+                component.without_watermarks_from(&emitter);
+            }
+            let emitter_fields = &self.fields[&emitter];
+            let keys: Vec<&str> = keys.iter().map(|at| emitter_fields[at + 1].as_str()).collect();
+            match keys[..] {
+                [] if is_script => component.global(&emitter, DEFAULT_STREAM),
+                [] => component.shuffle(&emitter),
+                _ => component.fields(&emitter, &keys),
+            };
+        }
+        self.fields.insert(name.clone(), fields);
+        name
+    }
+
+    /// A bolt can subscribe to each emitter only once, so this adds a relay for a second use.
+    fn subscriptions<'k>(&mut self, inputs: &[BoltInput<'k>]) -> Vec<Subscription<'k>> {
+        let mut all: Vec<Subscription<'k>> = Vec::new();
+        for (side, input) in inputs.iter().enumerate() {
+            for emitter in &input.stream.emitters {
+                let is_used = all.iter().any(|other| other.emitter == *emitter);
+                let emitter = if is_used { self.add_relay(emitter) } else { emitter.clone() };
+                all.push(Subscription { side, emitter, keys: input.keys });
+            }
+        }
+        all
+    }
+
+    /// Adds a bolt that emits the tuples of a component again, and returns its name.
+    pub(super) fn add_relay(&mut self, from: &str) -> String {
+        let width = self.fields[from].len() - 1;
+        let stream = Stream::new(from.into(), 0, ChangelogTraits::unknown(width, true, true), &[]);
+        self.add_bolt("again", Arc::new(PassThrough), &[stream.by(&[])], width, &[])
+    }
+}

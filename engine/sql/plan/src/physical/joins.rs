@@ -1,0 +1,280 @@
+//! Physical planning of joins of two streams, and of a stream with constant rows.
+
+use std::sync::Arc;
+
+use stormglass_api::state::cell::Ttl;
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::bolt::StreamOperator;
+use stormglass_sql_operators::join::interval::IntervalJoin;
+use stormglass_sql_operators::join::temporal::TemporalJoin;
+use stormglass_sql_operators::join::{
+    JoinSide, JoinSpec, JoinType, RegularJoin, SemiJoin, WindowJoin,
+};
+use stormglass_sql_operators::mini_batch::KeyResult;
+use stormglass_sql_operators::state::expiry::Renewal;
+use stormglass_sql_operators::step::{Step, drops_update_before};
+use stormglass_sql_syntax::TextRange;
+
+use super::facts::StateContent;
+use super::join_conditions::{IntervalBounds, JoinConditions};
+use super::retention::expiring;
+use super::{PhysicalPlanner, PlanResult, Stream, fail_at};
+use crate::relation::changelog::ChangelogTraits;
+use crate::relation::constants::constant_rows;
+use crate::relation::{AsOf, Operator, Relation, as_equi_join};
+
+/// A join whose inputs are planned.
+struct PlannedSides<'a> {
+    relation: &'a Relation,
+    join_type: JoinType,
+    location: &'a TextRange,
+    streams: [Stream; 2],
+    spec: JoinSpec,
+    /// Number of columns that the operator emits, with those of computed keys.
+    width: usize,
+    /// The steps that follow the operator.
+    steps: Vec<Step>,
+}
+
+/// The bolt of a join, and the properties of its output.
+struct JoinBolt {
+    name: String,
+    has_updates: bool,
+    follows_watermark: bool,
+}
+
+/// If one side of a join is constant, returns the other side and the steps that perform the join.
+fn as_constant_join<'r>(
+    relation: &'r Relation,
+    join_type: JoinType,
+    on: &[Expression],
+) -> Option<(&'r Relation, Vec<Step>)> {
+    let [left, right] = &relation.inputs[..] else { return None };
+    if on.iter().any(|condition| relation.reads_proctime(condition)) {
+        return None;
+    }
+    let (left_width, right_width) = (left.width(), right.width());
+    if !join_type.keeps_right()
+        && let Some(rows) = constant_rows(right)
+    {
+        let on = Expression::conjunction(on.to_vec());
+        return Some((
+            left,
+            vec![Step::LookUp { rows: rows.into(), on, join_type, width: right_width }],
+        ));
+    }
+    // The step puts the stream's columns first, so swap the sides and project back.
+    let join_type = match join_type {
+        JoinType::Inner => JoinType::Inner,
+        JoinType::Right => JoinType::Left,
+        _ => return None,
+    };
+    let rows = constant_rows(left)?.into();
+    let swap = |at: usize| if at < left_width { at + right_width } else { at - left_width };
+    let on = Expression::conjunction(
+        on.iter().map(|condition| condition.remap_columns(&swap)).collect(),
+    );
+    let look_up = Step::LookUp { rows, on, join_type, width: left_width };
+    Some((right, vec![look_up, project_columns(relation, &swap)]))
+}
+
+/// Returns the step that takes each column of a relation from the index `source` of it.
+fn project_columns(relation: &Relation, source: &dyn Fn(usize) -> usize) -> Step {
+    let columns = relation.columns.iter().enumerate();
+    Step::Project(columns.map(|(at, column)| Expression::column(source(at), column.ty)).collect())
+}
+
+/// Refuses processing time in conditions that are no bounds of an interval.
+fn check_clock_conditions(
+    join: &Relation,
+    on: &[Expression],
+    residual: &[Expression],
+    location: &TextRange,
+) -> Result<(), SettingsError> {
+    let keys =
+        on.iter().filter(|condition| as_equi_join(condition, join.inputs[0].width()).is_some());
+    if !keys.chain(residual).any(|condition| join.reads_proctime(condition)) {
+        return Ok(());
+    }
+    let message = "processing time in ON must limit the distance of both sides in both directions";
+    let help = "join rows that are not updated, ON a.time BETWEEN b.time - INTERVAL '1' MINUTE \
+                AND b.time";
+    fail_at(location, message, help)
+}
+
+impl PhysicalPlanner<'_> {
+    /// Plans a join as a step, or as a temporal, window, interval, semi or regular join.
+    pub(super) fn plan_join(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
+        let Operator::Join { join_type, on, as_of, location, .. } = &relation.operator else {
+            unreachable!("the relation is a join");
+        };
+        if as_of.is_none()
+            && let Some((stream, join)) = as_constant_join(relation, *join_type, on)
+        {
+            return self.plan(stream, &[&join, steps].concat());
+        }
+        let left_width = relation.inputs[0].width();
+        let mut conditions = JoinConditions::new(on, left_width, as_of.as_ref());
+        let [(left, left_keys), (right, right_keys)] = [0, 1]
+            .map(|side| relation.inputs[side].clone().with_keys(conditions.keys[side].clone()));
+
+        // A join passes its consumer's need for upserts on to its inputs.
+        let needs = Vec::from_iter(drops_update_before(steps).then_some(Step::DropUpdateBefore));
+        let streams = [
+            self.plan(&left, &needs)?,
+            if as_of.is_some() {
+                self.plan_versions(&right, &[])?
+            } else {
+                self.plan(&right, &needs)?
+            },
+        ];
+        let has_updates = streams.iter().any(|stream| stream.changes.has_updates);
+        let follows_watermark = streams.iter().all(|stream| stream.changes.follows_watermark);
+        let mut delay = streams[0].delay.max(streams[1].delay);
+
+        let is_by_clock = on.iter().any(|condition| relation.reads_proctime(condition));
+        let interval = match join_type.has_right_columns() && as_of.is_none() && !has_updates {
+            true if is_by_clock => conditions.take_interval(relation, Role::Proctime),
+            true if follows_watermark => conditions.take_interval(relation, Role::Rowtime),
+            _ => None,
+        };
+        check_clock_conditions(relation, on, &conditions.residual, location)?;
+        let window_ends =
+            conditions.window_ends(relation).filter(|_| follows_watermark && !has_updates);
+        let longest = interval.as_ref().map(|bounds| bounds.upper[0].max(bounds.upper[1]));
+
+        // Computed keys are further columns of their side, which the first step removes.
+        let shifted = |at: usize| if at < left_width { at } else { at - left_width + left.width() };
+        let width = left.width() + if join_type.has_right_columns() { right.width() } else { 0 };
+        let removal = (width != relation.width()).then(|| project_columns(relation, &shifted));
+        let residual =
+            conditions.residual.iter().map(|condition| condition.remap_columns(&shifted));
+        conditions.null_safe.resize(left_keys.len(), false);
+        let spec = JoinSpec {
+            keys: [left_keys, right_keys],
+            null_safe: conditions.null_safe,
+            on: Expression::conjunction(residual.collect()),
+            widths: [left.width(), right.width()],
+        };
+        let all_steps = removal.into_iter().chain(steps.to_vec()).collect();
+        let sides = PlannedSides {
+            relation,
+            join_type: *join_type,
+            location,
+            streams,
+            spec,
+            width,
+            steps: all_steps,
+        };
+
+        let bolt = match (as_of, window_ends, interval) {
+            (Some(as_of), ..) => self.add_temporal_join(&sides, as_of)?,
+            (_, Some(window_ends), _) => self.add_window_join(&sides, window_ends),
+            (.., Some(bounds)) if is_by_clock => self.add_clock_join(sides, &bounds),
+            (.., Some(bounds)) => {
+                delay += longest.unwrap_or(0).max(0);
+                self.add_interval_join(&sides, &bounds)
+            }
+            _ => self.add_unbounded_join(&sides),
+        };
+        self.add_state(&bolt.name, relation, longest.or(bolt.follows_watermark.then_some(0)));
+        let changes =
+            ChangelogTraits::unknown(relation.width(), bolt.has_updates, bolt.follows_watermark);
+        Ok(Stream::new(bolt.name, delay, changes, steps))
+    }
+
+    fn add_join_bolt(
+        &mut self,
+        name: &str,
+        operator: Arc<dyn StreamOperator>,
+        sides: &PlannedSides<'_>,
+    ) -> String {
+        let inputs = [0, 1].map(|side| sides.streams[side].by(&sides.spec.keys[side]));
+        self.add_bolt(name, operator, &inputs, sides.width, &sides.steps)
+    }
+
+    fn add_temporal_join(
+        &mut self,
+        sides: &PlannedSides<'_>,
+        as_of: &AsOf,
+    ) -> Result<JoinBolt, SettingsError> {
+        for stream in &sides.streams {
+            stream.check_event_time("a side of this join", sides.location)?;
+        }
+        self.is_order_sensitive = true;
+        let (spec, outer) = (sides.spec.clone(), sides.join_type.keeps_left());
+        let join = Arc::new(TemporalJoin { spec, outer, times: as_of.times });
+        let ttl = self.ttl(None, Some(sides.location), StateContent::Versions);
+        let name =
+            self.add_join_bolt("versions", expiring(join, ttl, Renewal::CleanupTimer), sides);
+        let has_updates = sides.streams[0].changes.has_updates;
+        Ok(JoinBolt { name, has_updates, follows_watermark: true })
+    }
+
+    fn add_window_join(&mut self, sides: &PlannedSides<'_>, window_ends: [usize; 2]) -> JoinBolt {
+        let (zone, spec) = (sides.relation.window_zone(), sides.spec.clone());
+        let join = WindowJoin { zone, spec, join_type: sides.join_type, window_ends };
+        let name = self.add_join_bolt("join", Arc::new(join), sides);
+        JoinBolt { name, has_updates: false, follows_watermark: true }
+    }
+
+    fn add_interval_join(&mut self, sides: &PlannedSides<'_>, bounds: &IntervalBounds) -> JoinBolt {
+        let (spec, join_type) = (sides.spec.clone(), sides.join_type);
+        self.is_order_sensitive |= join_type != JoinType::Inner;
+        let join =
+            IntervalJoin { spec, join_type, times: Some(bounds.times), upper_bounds: bounds.upper };
+        let name = self.add_join_bolt("join", Arc::new(join), sides);
+        JoinBolt { name, has_updates: false, follows_watermark: true }
+    }
+
+    /// Adds an interval join in processing time, which waits for no watermark.
+    fn add_clock_join(&mut self, mut sides: PlannedSides<'_>, bounds: &IntervalBounds) -> JoinBolt {
+        self.is_order_sensitive = true;
+        sides.streams.iter_mut().for_each(|stream| stream.delay = 0);
+        let (spec, join_type) = (sides.spec.clone(), sides.join_type);
+        let join = IntervalJoin { spec, join_type, times: None, upper_bounds: bounds.upper };
+        let name = self.add_join_bolt("join", Arc::new(join), &sides);
+        JoinBolt { name, has_updates: false, follows_watermark: false }
+    }
+
+    /// Adds a join that stores all rows of both sides.
+    fn add_unbounded_join(&mut self, sides: &PlannedSides<'_>) -> JoinBolt {
+        let (spec, join_type) = (sides.spec.clone(), sides.join_type);
+        let takes_upserts = drops_update_before(&sides.steps);
+        let stored = [0, 1].map(|side| self.stored_side(sides, side));
+        let operator: Arc<dyn StreamOperator> = if join_type.has_right_columns() {
+            let join = Arc::new(RegularJoin { spec, join_type, sides: stored, takes_upserts });
+            // The delete of an upsert also removes the versions before it, so they cannot cancel.
+            if takes_upserts { join } else { self.batched(join, KeyResult::Rows) }
+        } else {
+            Arc::new(SemiJoin { spec, is_anti: join_type == JoinType::Anti, sides: stored })
+        };
+        let name = self.add_join_bolt("join", operator, sides);
+        let has_updates = sides.streams.iter().any(|stream| stream.changes.has_updates)
+            || !matches!(join_type, JoinType::Inner | JoinType::Semi);
+        JoinBolt { name, has_updates, follows_watermark: false }
+    }
+
+    /// Chooses the time to live of one side of an unbounded join, and how it finds a stored row.
+    fn stored_side(&mut self, sides: &PlannedSides<'_>, side: usize) -> JoinSide {
+        let Relation { operator: Operator::Join { on, ttl: hints, .. }, inputs, .. } =
+            sides.relation
+        else {
+            unreachable!("the relation is a join");
+        };
+        let ttl = self.ttl(hints[side], Some(sides.location), StateContent::JoinSide(side));
+        // The search by key is slower than that by the whole row, which finds the same unless a
+        // retraction is left out, is lost, or differs from its row.
+        let needs_key = || {
+            let all = (0..inputs[side].width()).collect();
+            sides.streams[side].changes.has_updates
+                && (drops_update_before(&sides.steps)
+                    || self.insert.settings.state_ttl.is_some()
+                    || !self.unstable_values(&inputs[side], &all, false).is_empty())
+        };
+        let key = self.upsert_keys().of_join_sides(inputs, on)[side].take();
+        JoinSide::new(side, ttl.map(Ttl::new), key.filter(|_| needs_key()))
+    }
+}

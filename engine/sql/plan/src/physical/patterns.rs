@@ -1,0 +1,48 @@
+//! Physical planning of `MATCH_RECOGNIZE`.
+
+use std::sync::Arc;
+
+use stormglass_sql_operators::bolt::PassThrough;
+use stormglass_sql_operators::match_recognize::MatchMeasures;
+use stormglass_sql_operators::pattern::MatchSpec;
+use stormglass_sql_operators::step::Step;
+
+use super::{PhysicalPlanner, PlanResult, Stream, fail_at};
+use crate::relation::Relation;
+use crate::relation::changelog::ChangelogTraits;
+
+impl PhysicalPlanner<'_> {
+    /// Adds the bolt that detects a pattern and the bolt that computes its measures.
+    pub(super) fn plan_match(
+        &mut self,
+        relation: &Relation,
+        pattern: &Arc<MatchSpec>,
+        steps: &[Step],
+    ) -> PlanResult {
+        let child = &relation.inputs[0];
+        let input = self.plan(child, &[])?;
+        if input.changes.has_updates || input.delay > 0 {
+            let help = "look for it in a table whose rows are not updated";
+            return fail_at(&(0..0), "this input of MATCH_RECOGNIZE changes later", help);
+        }
+        if pattern.is_event_time {
+            input.check_event_time("the input of MATCH_RECOGNIZE", &(0..0))?;
+        }
+        self.is_order_sensitive = true;
+        let emitter = match &input.emitters[..] {
+            [only] => only.clone(),
+            _ => self.add_bolt("rows", Arc::new(PassThrough), &[input.by(&[])], child.width(), &[]),
+        };
+        let fields = self.fields[&emitter].clone();
+        let (name, tasks) = (self.unique_name("match"), self.parallelism());
+        let keys: Vec<&str> = pattern.key_fields().map(|at| fields[at].as_str()).collect();
+        self.topology.bolt(&name, pattern.pattern_bolt(&fields), tasks).fields(&emitter, &keys);
+        self.fields.insert(name.clone(), pattern.output_fields(&fields));
+        self.add_state(&name, relation, None);
+
+        let (matches, width) = (Stream { emitters: vec![name], ..input }, relation.width());
+        let operator = Arc::new(MatchMeasures { spec: Arc::clone(pattern), width: child.width() });
+        let name = self.add_bolt("measures", operator, &[matches.by(&[])], width, steps);
+        Ok(Stream::new(name, 0, ChangelogTraits::unknown(width, false, true), steps))
+    }
+}

@@ -1,0 +1,162 @@
+//! Physical planning of top-N, deduplication and sort.
+
+use std::sync::Arc;
+
+use stormglass_api::state::cell::Ttl;
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::deduplicate::KeepFirstRow;
+use stormglass_sql_operators::rank::{RankStrategy, TopN};
+use stormglass_sql_operators::sort::{EventTimeSort, Order};
+use stormglass_sql_operators::state::expiry::Renewal;
+use stormglass_sql_operators::step::Step;
+
+use super::aggregates::window_end_column;
+use super::bolts::BoltInput;
+use super::facts::StateContent;
+use super::retention::expiring;
+use super::{PhysicalPlanner, PlanResult, Stream, fail_at, prepend};
+use crate::relation::changelog::{ChangelogTraits, Monotonicity};
+use crate::relation::upsert_keys::is_constant;
+use crate::relation::{Operator, Relation};
+
+/// Chooses the rows that a top-N must store, given the changes of its input.
+fn rank_strategy(
+    child: &Relation,
+    input: &ChangelogTraits,
+    partition: &[usize],
+    order: &[Order],
+) -> RankStrategy {
+    use Monotonicity::{Constant, Count, Decreasing, Increasing};
+    if !input.has_updates {
+        return RankStrategy::AppendOnly;
+    }
+    let Some(key) = &input.key else { return RankStrategy::Retract };
+    let trend = |by: &Order| input.monotonicity.get(by.column).copied();
+    let only_moves_up = |by: &Order| match trend(by) {
+        Some(Constant) => true,
+        Some(Count | Increasing) => by.descending,
+        Some(Decreasing) => !by.descending,
+        _ => false,
+    };
+    let falls_from_null =
+        |by: &Order| by.nulls_first && matches!(trend(by), Some(Increasing | Decreasing));
+    let stays_in_partition = partition.iter().all(|at| key.contains(at) || is_constant(child, *at));
+    if input.has_deletes
+        || !stays_in_partition
+        || order.is_empty()
+        || !order.iter().all(only_moves_up)
+    {
+        RankStrategy::Retract
+    } else if order.iter().any(falls_from_null) {
+        RankStrategy::UpdateStoreAll(key.clone())
+    } else {
+        RankStrategy::UpdateFast(key.clone())
+    }
+}
+
+impl PhysicalPlanner<'_> {
+    /// Plans a top-N. A top-1 of inserts that are ordered by time becomes a deduplication.
+    pub(super) fn plan_rank(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
+        let Operator::Rank { partition, order, from, to, needs_row_number, .. } =
+            &relation.operator
+        else {
+            unreachable!("the relation is a ranking");
+        };
+        let child = &relation.inputs[0];
+        let input = self.plan(child, &[])?;
+        self.is_order_sensitive = true;
+        let ChangelogTraits { has_updates, follows_watermark, .. } = input.changes;
+        let window_end = window_end_column(&child.columns, partition)
+            .filter(|_| !has_updates && follows_watermark);
+        let is_final = window_end.is_some();
+        let role = |by: &Order| child.columns[by.column].role;
+        // Processing times are unique, so later sort keys are irrelevant.
+        let by_clock = order.iter().position(|by| role(by) == Role::Proctime);
+        let order = &order[..by_clock.map_or(order.len(), |at| at + 1)];
+        let is_top_one = (*from, *to) == (1, 1);
+
+        // Only the partition key stays constant when another row takes first place.
+        let mut monotonicity = vec![Monotonicity::Unknown; relation.width()];
+        partition.iter().for_each(|at| monotonicity[*at] = Monotonicity::Constant);
+        let changes = ChangelogTraits {
+            has_updates: !is_final,
+            has_deletes: has_updates || !is_top_one,
+            pairs_updates: is_top_one,
+            follows_watermark: is_final,
+            key: is_top_one.then(|| partition.clone()),
+            monotonicity,
+        };
+
+        if let [by] = order
+            && (role(by) == Role::Proctime || role(by) == Role::Rowtime && follows_watermark)
+            && is_top_one
+            && !has_updates
+            && !is_final
+        {
+            let name = self.add_deduplication(child, input.by(partition), by, steps);
+            let changes =
+                ChangelogTraits { has_updates: by.descending, follows_watermark, ..changes };
+            return Ok(Stream::new(name, input.delay, changes, steps));
+        }
+
+        let strategy = rank_strategy(child, &input.changes, partition, order);
+        let retracts = strategy == RankStrategy::Retract;
+        let ttl = if is_final { None } else { self.ttl(None, None, StateContent::Ranking) };
+        let top = TopN {
+            ttl: ttl.filter(|_| retracts).map(Ttl::new),
+            zone: relation.window_zone(),
+            order: order.to_vec(),
+            newest_first: by_clock.is_some_and(|at| order[at].descending),
+            width: child.width(),
+            from: *from,
+            to: *to,
+            // A top-1 has row numbers, unless it retracts.
+            needs_row_number: if is_top_one { !retracts } else { *needs_row_number },
+            strategy,
+            window_end,
+        };
+        let operator = expiring(Arc::new(top), ttl, Renewal::EachRow);
+        let name = self.add_bolt("rank", operator, &[input.by(partition)], relation.width(), steps);
+        Ok(Stream::new(name, input.delay, changes, steps))
+    }
+
+    /// Adds the bolt that keeps the first or the last row of each key, with the row number 1.
+    fn add_deduplication(
+        &mut self,
+        child: &Relation,
+        input: BoltInput<'_>,
+        by: &Order,
+        steps: &[Step],
+    ) -> String {
+        let time = (child.columns[by.column].role == Role::Rowtime).then_some(by.column);
+        let (name, operator) = if by.descending {
+            ("latest", self.keep_last_row(time, None, None))
+        } else {
+            let ttl = self.ttl(None, None, StateContent::FirstRows);
+            ("first", expiring(Arc::new(KeepFirstRow { time }), ttl, Renewal::FirstRow))
+        };
+        let row_number = Step::Extend(vec![Expression::literal(1_i64, SqlType::BigInt)]);
+        self.add_bolt(name, operator, &[input], child.width(), &prepend(&row_number, steps))
+    }
+
+    /// Plans a sort by event time. The last column of its input is a constant key.
+    pub(super) fn plan_sort(
+        &mut self,
+        relation: &Relation,
+        order: &[Order],
+        steps: &[Step],
+    ) -> PlanResult {
+        let (input, width) = (self.plan(&relation.inputs[0], &[])?, relation.width());
+        if input.changes.has_updates || !input.changes.follows_watermark {
+            let message = "rows that are updated or joined cannot be sorted by event time";
+            return fail_at(&(0..0), message, "add LIMIT, or remove ORDER BY");
+        }
+        self.is_order_sensitive = true;
+        let key = [relation.inputs[0].width() - 1];
+        let operator = Arc::new(EventTimeSort { order: order.to_vec() });
+        let name = self.add_bolt("sort", operator, &[input.by(&key)], width, steps);
+        Ok(Stream::new(name, input.delay, ChangelogTraits::unknown(width, false, true), steps))
+    }
+}

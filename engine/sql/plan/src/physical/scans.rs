@@ -1,0 +1,141 @@
+//! Physical planning of the scans of tables.
+
+use std::sync::Arc;
+
+use stormglass_api::time::WatermarkStrategy;
+use stormglass_sim::time::Span;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
+use stormglass_sql_operators::bolt::PassThrough;
+use stormglass_sql_operators::step::chain::Chain;
+use stormglass_sql_operators::step::{Step, drops_update_before};
+use stormglass_sql_operators::table_source::TableSpout;
+
+use super::bolts::{field_names, output_fields_after};
+use super::{PhysicalPlanner, PlanResult, Stream, prepend};
+use crate::relation::changelog::ChangelogTraits;
+use crate::relation::determinism::unstable_columns;
+use crate::relation::{Operator, Relation, count_scans};
+use crate::settings::FlinkVersion;
+
+/// Whether a relation only applies stateless steps to a table with a primary key, whose records
+/// have both rows of an update.
+pub(super) fn scans_change_events(relation: &Relation, tables: &[Table]) -> bool {
+    match &relation.operator {
+        Operator::Step(_) => scans_change_events(&relation.inputs[0], tables),
+        Operator::Table(at) => {
+            let table = &tables[*at];
+            table.mode == ChangelogMode::All && table.format.has_changes() && !table.key.is_empty()
+        }
+        _ => false,
+    }
+}
+
+impl PhysicalPlanner<'_> {
+    /// Plans a scan of upserts. Flink's `ChangelogNormalize` adds the old rows, unless the consumer
+    /// needs only the keys of deleted rows and nothing of updated ones.
+    pub(super) fn plan_normalized(&mut self, table_index: usize, steps: &[Step]) -> Stream {
+        let table = &self.tables[table_index];
+        let needs_old_rows = |step: &Step| match step {
+            Step::Enforce(constraints) => constraints.needs_whole_rows,
+            step => matches!(step, Step::Filter(_)),
+        };
+        if drops_update_before(steps)
+            && table.mode == ChangelogMode::Upsert
+            && self.job.version != FlinkVersion::V1_20
+            && !steps.iter().any(needs_old_rows)
+        {
+            return self.plan_scan(table_index, steps);
+        }
+        let input = self.plan_scan(table_index, &[]);
+        let is_flink_table = table.description.connector != TableConnector::Scenario;
+        let can_filter = is_flink_table || drops_update_before(steps);
+        let (filter, later_steps) = match steps {
+            [Step::Filter(filter), rest @ ..] if can_filter && filter.is_deterministic() => {
+                (Some(filter.clone()), rest)
+            }
+            _ => (None, steps),
+        };
+        let operator = self.keep_last_row(None, filter, Some(&table.description.location));
+        let inputs = [input.by(&table.key)];
+        let name = self.add_bolt("latest", operator, &inputs, table.columns.len(), later_steps);
+        self.add_state(&name, &Relation::scan(table, table_index), None);
+        Stream::new(name, 0, ChangelogTraits { pairs_updates: true, ..input.changes }, steps)
+    }
+
+    /// Plans a scan of a table's raw changes, followed by `steps`.
+    pub(super) fn plan_scan(&mut self, table_index: usize, steps: &[Step]) -> Stream {
+        let table = &self.tables[table_index];
+        let width = table.columns.len();
+        let changes = ChangelogTraits {
+            key: Some(table.key.clone()).filter(|key| !key.is_empty()),
+            pairs_updates: self.sinks_change_events,
+            ..ChangelogTraits::unknown(width, table.mode != ChangelogMode::Insert, true)
+        };
+        let scans =
+            self.job.inserts.iter().map(|insert| count_scans(&insert.relation, table_index));
+        // Other scans, and the watermarks, need the rows of the spout as they are.
+        let can_chain = scans.sum::<usize>() == 1 && table.watermark.is_none();
+        let name = if steps.is_empty() || can_chain {
+            self.add_spout(table_index, steps)
+        } else {
+            let rows = Stream::new(self.add_spout(table_index, &[]), 0, changes.clone(), &[]);
+            self.add_bolt("rows", Arc::new(PassThrough), &[rows.by(&[])], width, steps)
+        };
+        Stream::new(name, 0, changes, steps)
+    }
+
+    /// Plans the versioned (right) side of a temporal join. Upserts are not normalized: a delete
+    /// ends a version at its own time, not at the time of the deleted row.
+    pub(super) fn plan_versions(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
+        match &relation.operator {
+            Operator::Table(at) => {
+                if let Some(line) = self.begin_line() {
+                    self.end_line(line, &format!("Versions of {}", self.tables[*at].name));
+                }
+                Ok(self.plan_scan(*at, steps))
+            }
+            Operator::Step(step) => self.plan_versions(&relation.inputs[0], &prepend(step, steps)),
+            _ => self.plan(relation, steps),
+        }
+    }
+
+    /// Returns the name of a table's spout. The first call adds the spout, with `steps` chained to
+    /// it.
+    fn add_spout(&mut self, table_index: usize, steps: &[Step]) -> String {
+        let table = &self.tables[table_index];
+        let name = table.name.clone();
+        if !self.spouts.insert(table_index) {
+            return name;
+        }
+        let mut fields = output_fields_after(table.columns.len(), steps);
+        if steps.is_empty() {
+            fields.splice(1.., field_names(&table.columns));
+            self.add_emitter(&name, &Relation::scan(table, table_index), &[]);
+        }
+        let is_pure = unstable_columns(table).iter().all(|at| !table.used[*at]);
+        let is_cached = is_pure && !self.sinks_change_events;
+        let spout = TableSpout {
+            table: Arc::new(table.clone()),
+            steps: Chain::new(table.columns.len(), steps.to_vec()),
+            cache: is_cached.then(|| self.row_caches[table_index].clone()),
+            parsed: Vec::new(),
+            fields: fields.clone().into(),
+            rows: Vec::new(),
+            splits_key_changes: self.sinks_change_events,
+        };
+        let component = self.topology.spout(&name, spout, 2);
+        if let Some((time, delay)) = table.watermark {
+            // The engine subtracts a millisecond by itself.
+            let disorder = Span::millis(delay.saturating_sub(1).max(0) as u64);
+            let mut strategy = WatermarkStrategy::bounded(disorder);
+            strategy.idle = table.idle_timeout;
+            component.watermarks(&fields[time + 1], strategy);
+        }
+        if let Some(topic) = &table.topic {
+            component.reads(topic);
+        }
+        self.fields.insert(name.clone(), fields);
+        name
+    }
+}

@@ -1,0 +1,386 @@
+//! Queries with `GROUP BY` or aggregates.
+
+use std::cell::RefCell;
+
+use stormglass_api::value::Value;
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::expression::{EQUAL, Expression, Node};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::{
+    Expr, ExprKind, FunctionCall, Select, SelectItem, TextRange, error_at,
+};
+
+use super::group_windows::{
+    add_group_window, as_group_window, bind_window_property, window_column,
+};
+use super::grouping::GroupingSets;
+use super::over::OverCalls;
+use super::selection::{Selection, bind_selection};
+use super::sets::with_default_rows;
+use super::subqueries::{ScalarSubqueries, split_correlation};
+use super::windows::end_clock_windows;
+use super::{EmptyGroup, Planner, SelectBlock, Subquery, check_uncorrelated, index_or_push};
+use crate::binder::{Binder, Scope};
+use crate::relation::{Operator, Relation, clear_time_roles};
+
+/// The keys by which a query groups its rows.
+struct GroupKeys {
+    /// Those of `GROUP BY`, followed by those that correlate the query with the one around.
+    exprs: Vec<Expression>,
+    /// Number of keys of `GROUP BY`.
+    written: usize,
+    /// For each correlating key, the expression of the outer query that it equals.
+    outer: Vec<Expression>,
+    sets: GroupingSets,
+}
+
+impl GroupKeys {
+    /// Binds `GROUP BY`, and adds a key for each of the correlated conditions `on`.
+    fn bind(
+        select: &Select,
+        on: &[Expression],
+        binder: &Binder<'_>,
+    ) -> Result<Self, SettingsError> {
+        // Per item of `GROUP BY`: the indices of its keys.
+        let (mut exprs, mut item_keys) = (Vec::new(), Vec::new());
+        for by in &select.group {
+            let first = exprs.len();
+            if as_group_window(by).is_some() {
+                exprs.extend((0..3).map(|part| window_column(binder.scope, part)));
+                item_keys.push(first..exprs.len());
+                continue;
+            }
+            let key = binder.bind_expr(by)?;
+            check_uncorrelated(&key, &by.location)?;
+            // Grouping sets share a key that is written twice.
+            let known = exprs.iter().position(|other| *other == key);
+            let at = known.filter(|_| select.grouping_sets.is_some()).unwrap_or(first);
+            exprs.extend((at == first).then_some(key));
+            item_keys.push(at..at + 1);
+        }
+        let keys_of = |set: &Vec<usize>| set.iter().flat_map(|at| item_keys[*at].clone()).collect();
+        let sets = GroupingSets(match &select.grouping_sets {
+            Some(_) if !on.is_empty() => {
+                let message = "grouping sets are not supported where a query depends on another";
+                return Err(error_at(&select.location, message, "use a join"));
+            }
+            Some(sets) => sets.iter().map(keys_of).collect(),
+            None => vec![(0..exprs.len()).collect()],
+        });
+        let mut keys = GroupKeys { written: exprs.len(), exprs, outer: Vec::new(), sets };
+        for condition in on {
+            let Some((outer, inner)) = split_correlation(condition) else {
+                let help = "only equality is possible here";
+                return Err(error_at(&select.location, "this query depends on another one", help));
+            };
+            keys.outer.push(outer.clone());
+            keys.exprs.push(inner.clone());
+        }
+        Ok(keys)
+    }
+
+    /// Returns the input of the aggregate, the indices of the keys in it, and their columns in the
+    /// output.
+    fn add_to(
+        &self,
+        relation: Relation,
+        binder: &Binder<'_>,
+    ) -> (Relation, Vec<usize>, Vec<Column>) {
+        let (relation, mut keys) = self.sets.expand(relation, &self.exprs, self.written);
+        if !keys.iter().any(|key| binder.role(key) == Role::WindowEnd) {
+            let times = keys.iter_mut().filter(|key| binder.role(key) == Role::Proctime);
+            times.for_each(|key| *key = Expression::now());
+        }
+        let column = |key: &Expression| match key.as_column().and_then(|at| binder.scope.0.get(at))
+        {
+            Some((_, column)) => column.clone(),
+            None => Column::new("", key.ty),
+        };
+        let mut columns = match keys.is_empty() {
+            true => vec![Column::new("", SqlType::Int)],
+            false => keys.iter().map(column).collect(),
+        };
+        clear_time_roles(&mut columns);
+        let (input, indices) = relation.with_keys(keys);
+        (input, indices, columns)
+    }
+
+    /// Returns the conditions that correlate the groups with the outer query.
+    fn correlations(&self) -> Vec<Expression> {
+        let is_equal = |(at, outer): (usize, &Expression)| {
+            Expression::predicate(EQUAL, vec![outer.clone(), Expression::column(at, outer.ty)])
+        };
+        (self.written..).zip(&self.outer).map(is_equal).collect()
+    }
+
+    /// Returns the row of each empty grouping set for an input without rows.
+    fn default_rows(&self, no_rows: &[Value]) -> Vec<Vec<Value>> {
+        let empty_sets = (0_i64..).zip(&self.sets.0).filter(|(_, set)| set.is_empty());
+        let row = |(number, _)| {
+            let mut row = no_rows.to_vec();
+            row[self.exprs.len()] = Value::Int(number);
+            row
+        };
+        empty_sets.map(row).collect()
+    }
+}
+
+/// Binds expressions over groups, whose columns are the keys and then the results of `calls`.
+struct GroupBinder<'a> {
+    /// Binds over the rows before they are grouped.
+    input: &'a Binder<'a>,
+    keys: &'a GroupKeys,
+    first_call: usize,
+    calls: RefCell<Vec<AggregateCall>>,
+}
+
+impl GroupBinder<'_> {
+    /// Binds an aggregate or a key. Returns `None` for an expression that is bound by its parts.
+    fn bind(&self, expr: &Expr) -> Option<Result<Expression, SettingsError>> {
+        if let ExprKind::Call(call) = &expr.kind
+            && call.over.is_none()
+            && let Some(found) = Aggregate::find(&call.name.name)
+            && !found.0.is_ranking()
+        {
+            return Some(bind_aggregate(call, found, self.input).map(|call| self.add_call(call)));
+        }
+        let stand_in = self.bind_user_aggregate(expr).map(Ok);
+        let grouping = || self.keys.sets.bind_grouping(expr, &self.keys.exprs, self.input);
+        stand_in.or_else(grouping).or_else(|| self.bind_key(expr))
+    }
+
+    fn add_call(&self, call: AggregateCall) -> Expression {
+        let ty = call.ty;
+        Expression::column(self.first_call + index_or_push(&mut self.calls.borrow_mut(), call), ty)
+    }
+
+    /// A user-defined function of columns that are not grouped is an aggregate. Its stand-in takes
+    /// the number of values of each argument, which does not depend on their order.
+    fn bind_user_aggregate(&self, expr: &Expr) -> Option<Expression> {
+        let ExprKind::UserCall(.., None) = &expr.kind else { return None };
+        let (bound, keys) = (self.input.bind_expr(expr).ok()?, &self.keys.exprs);
+        if keys.contains(&bound) || bound.is_correlated() || bound.over_keys(keys).is_some() {
+            return None;
+        }
+        let Node::Call(stand_in, args) = bound.node else { return None };
+        let count = |arg| {
+            let (function, ty) = (Aggregate::Count, SqlType::BigInt);
+            self.add_call(AggregateCall {
+                function,
+                args: vec![arg],
+                distinct: false,
+                filter: None,
+                ty,
+            })
+        };
+        Some(Expression::call(stand_in, args.into_iter().map(count).collect(), bound.ty))
+    }
+
+    /// Binds an expression that equals a key, and refuses the name of any other column.
+    fn bind_key(&self, expr: &Expr) -> Option<Result<Expression, SettingsError>> {
+        let name = if let ExprKind::Name(parts) = &expr.kind { parts.last() } else { None };
+        let bound = match self.input.bind_expr(expr) {
+            Ok(bound) => bound,
+            Err(mistake) => {
+                let is_window_property = (self.input.hook)(expr).is_some();
+                return (name.is_some() || is_window_property).then_some(Err(mistake));
+            }
+        };
+        if let Some(at) = self.keys.exprs.iter().position(|key| *key == bound) {
+            return Some(Ok(Expression::column(at, bound.ty)));
+        }
+        let message = format!("`{}` is neither grouped nor aggregated", name?.name);
+        Some(check_uncorrelated(&bound, &expr.location).and_then(|()| {
+            // `CURRENT_TIMESTAMP`, or a field of a grouped row.
+            let over_keys = bound.over_keys(&self.keys.exprs);
+            over_keys.ok_or_else(|| error_at(&expr.location, message, "add it to GROUP BY"))
+        }))
+    }
+}
+
+/// The clauses of a query that are computed from its groups.
+struct GroupClauses {
+    selection: Selection,
+    having: Option<Expression>,
+    subqueries: ScalarSubqueries,
+    overs: OverCalls,
+}
+
+impl GroupClauses {
+    /// Returns the result for an outer row without rows in this query, unless `HAVING` rejects it.
+    fn empty_group(
+        &self,
+        no_rows: &[Value],
+        location: &TextRange,
+    ) -> Result<Option<EmptyGroup>, SettingsError> {
+        if !self.subqueries.is_empty() || !self.overs.is_empty() {
+            let message = "aggregates that depend on the query around cannot be combined with \
+                           OVER or with a further query";
+            return Err(error_at(location, message, "use a join"));
+        }
+        let passes = self.having.as_ref().is_none_or(|having| having.holds(no_rows) == Ok(true));
+        let value = self.selection.exprs[0].eval(no_rows).unwrap_or(Value::Null);
+        Ok(passes.then_some(EmptyGroup { value, has_having: self.having.is_some() }))
+    }
+
+    fn apply(mut self, groups: Relation, on: Vec<Expression>) -> Result<Subquery, SettingsError> {
+        let (relation, subquery_index) = self.subqueries.join_to(groups);
+        let having =
+            self.having.iter().flat_map(|having| having.remap_columns(&subquery_index).conjuncts());
+        let relation = relation.filter(having.collect());
+        let (relation, over_index) = self.overs.add_to(relation, !on.is_empty())?;
+        self.selection.remap_columns(&|at| over_index(subquery_index(at)));
+        Ok(self.selection.project(relation, on))
+    }
+}
+
+impl Planner<'_> {
+    /// Plans a query with aggregation. `on` are its correlated conditions.
+    pub(super) fn plan_aggregation(
+        &self,
+        block: &SelectBlock<'_>,
+        relation: Relation,
+        on: &[Expression],
+    ) -> Result<Subquery, SettingsError> {
+        let select = block.select;
+        for item in &select.items {
+            if let SelectItem::Wildcard(_, location) = item {
+                let help = "name the columns of GROUP BY";
+                return Err(error_at(location, "* has columns without a group", help));
+            }
+        }
+        let (relation, scope) = add_group_window(select, relation, block.scope)?;
+        let window_hook = |expr: &Expr| bind_window_property(expr, select, &scope);
+        let binder = Binder { scope: &scope, outer: block.outer, hook: &window_hook };
+        let keys = GroupKeys::bind(select, on, &binder)?;
+        let (input, key_indices, mut columns) = keys.add_to(relation, &binder);
+        let groups = GroupBinder {
+            input: &binder,
+            keys: &keys,
+            first_call: key_indices.len(),
+            calls: RefCell::default(),
+        };
+        let clauses = self.bind_group_clauses(block, &groups, &columns)?;
+
+        let calls = groups.calls.take();
+        let accumulators = Accumulators { calls: calls.clone().into(), has_retractions: false };
+        let mut no_rows = vec![Value::Null; key_indices.len()];
+        no_rows.extend(accumulators.results(&accumulators.initial_states()));
+        columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
+        let ttl = self.hinted_ttl(select, 0).filter(|_| select.from.len() == 1);
+        let operator = Operator::Group { keys: key_indices, calls, ttl };
+        let mut relation = Relation { operator, inputs: vec![input], columns };
+
+        // On a stream, an aggregate over no rows yields a row only for a correlated subquery.
+        let mut empty = None;
+        if keys.written == 0 && !on.is_empty() {
+            empty = clauses.empty_group(&no_rows, &select.location)?;
+        } else if self.is_bounded {
+            relation = with_default_rows(relation, keys.default_rows(&no_rows));
+        }
+        let subquery = clauses.apply(end_clock_windows(relation), keys.correlations())?;
+        Ok(Subquery {
+            is_single_row: keys.written == 0 && keys.sets.0.len() == 1,
+            empty,
+            ..subquery
+        })
+    }
+
+    fn bind_group_clauses(
+        &self,
+        block: &SelectBlock<'_>,
+        groups: &GroupBinder<'_>,
+        key_columns: &[Column],
+    ) -> Result<GroupClauses, SettingsError> {
+        let scope = Scope(key_columns.iter().map(|column| (None, column.clone())).collect());
+        let (subqueries, overs) = (ScalarSubqueries::default(), OverCalls::default());
+        // Each of these binders accepts one more kind of expression than the one before it.
+        let in_over = Binder { scope: &scope, outer: None, hook: &|expr| groups.bind(expr) };
+        let having_hook = |expr: &Expr| {
+            subqueries.bind(self, expr, &Scope::default()).or_else(|| groups.bind(expr))
+        };
+        let in_having = Binder { hook: &having_hook, ..in_over };
+        let select_hook =
+            |expr: &Expr| overs.bind(expr, block.select, &in_over).or_else(|| having_hook(expr));
+        let selection = bind_selection(block, &Binder { hook: &select_hook, ..in_over })?;
+        let having = block
+            .select
+            .having
+            .as_ref()
+            .map(|having| in_having.bind_condition(having))
+            .transpose()?;
+        Ok(GroupClauses { selection, having, subqueries, overs })
+    }
+}
+
+/// Whether a query has `GROUP BY`, `HAVING` or aggregates.
+pub(super) fn is_aggregation(block: &SelectBlock<'_>) -> bool {
+    let SelectBlock { select, order, scope, outer } = *block;
+    if !select.group.is_empty() || select.grouping_sets.is_some() || select.having.is_some() {
+        return true;
+    }
+    let found = std::cell::Cell::new(false);
+    let null = || Ok(Expression::literal(Value::Null, SqlType::Null));
+    let hook = |expr: &Expr| match &expr.kind {
+        ExprKind::Call(call) if call.over.is_none() => {
+            Aggregate::find(&call.name.name).filter(|(function, ..)| !function.is_ranking())?;
+            found.set(true);
+            Some(null())
+        }
+        ExprKind::Call(_) | ExprKind::Query(_) => Some(null()),
+        _ => None,
+    };
+    let binder = Binder { scope, outer, hook: &hook };
+    let items = select.items.iter().filter_map(|item| match item {
+        SelectItem::Expr(expr, _) => Some(expr),
+        SelectItem::Wildcard(..) => None,
+    });
+    for expr in items.chain(order.iter().map(|by| &by.expr)) {
+        // Errors are reported later, when the expression is bound for real.
+        let _ = binder.bind_expr(expr);
+    }
+    found.get()
+}
+
+pub(super) fn bind_aggregate(
+    call: &FunctionCall,
+    (mut function, min_args, max_args): (Aggregate, usize, usize),
+    binder: &Binder<'_>,
+) -> Result<AggregateCall, SettingsError> {
+    let name = call.name.name.to_ascii_uppercase();
+    let refuse =
+        |what: &str, help: &str| Err(error_at(&call.name.location, format!("{name} {what}"), help));
+    if !(min_args..=max_args).contains(&call.args.len()) {
+        let help = format!("it takes {min_args} to {max_args}");
+        return refuse(&format!("has {} arguments", call.args.len()), &help);
+    }
+    let mut args =
+        call.args.iter().map(|arg| binder.bind_expr(arg)).collect::<Result<Vec<_>, _>>()?;
+    if function.is_ranking() && (call.distinct || call.filter.is_some()) {
+        return refuse("takes neither DISTINCT nor FILTER", "remove it");
+    }
+    if function == Aggregate::ListAgg
+        && args.get(1).is_some_and(|arg| arg.as_literal().and_then(Value::as_str).is_none())
+    {
+        return refuse("has a fixed text as its separator", "write LISTAGG(column, ', ')");
+    }
+    if let (Aggregate::Lag(_), Some(offset)) = (function, args.get(1)) {
+        let offset = offset.as_literal().and_then(Value::as_int);
+        let Some(offset) = offset.and_then(|offset| u32::try_from(offset).ok()) else {
+            return refuse("looks a fixed number of rows back", "write LAG(column, 1)");
+        };
+        function = Aggregate::Lag(offset as usize);
+        args.truncate(1);
+    }
+    let Some(ty) = function.result_type(args.first().map(|arg| arg.ty)) else {
+        let ty = args.first().map_or(SqlType::Null, |arg| arg.ty);
+        return refuse(&format!("cannot take {ty}"), "cast it to DOUBLE");
+    };
+    let filter = call.filter.as_ref().map(|filter| binder.bind_condition(filter)).transpose()?;
+    args.iter()
+        .chain(&filter)
+        .try_for_each(|expr| check_uncorrelated(expr, &call.name.location))?;
+    Ok(AggregateCall { function, args, distinct: call.distinct, filter, ty })
+}

@@ -1,0 +1,93 @@
+//! Windows in the older syntax: `GROUP BY TUMBLE(time, ...)`, with `TUMBLE_START(time, ...)`.
+
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_syntax::{Expr, ExprKind, FunctionCall, Select, WindowCall, error_at};
+
+use super::windows::assign_windows;
+use crate::binder::{Binder, Scope};
+use crate::relation::Relation;
+
+/// Matches the legacy group window syntax: `TUMBLE(time, ...)`, `HOP` or `SESSION` in `GROUP BY`.
+pub(super) fn as_group_window(by: &Expr) -> Option<&FunctionCall> {
+    let ExprKind::Call(call) = &by.kind else { return None };
+    let names = ["TUMBLE", "HOP", "SESSION"];
+    names.iter().any(|name| call.name.name.eq_ignore_ascii_case(name)).then_some(call)
+}
+
+/// Returns the start (0), end (1) or time (2) of the window in `GROUP BY`.
+pub(super) fn window_column(scope: &Scope, part: usize) -> Expression {
+    let at = scope.0.len() - 3 + part;
+    Expression::column(at, scope.0[at].1.ty)
+}
+
+/// Binds a window property such as `TUMBLE_START(time, ...)`, which must repeat the window of
+/// `GROUP BY`.
+pub(super) fn bind_window_property(
+    expr: &Expr,
+    select: &Select,
+    scope: &Scope,
+) -> Option<Result<Expression, SettingsError>> {
+    let ExprKind::Call(call) = &expr.kind else { return None };
+    let name = call.name.name.to_ascii_uppercase();
+    let (kind, part) = name.split_once('_')?;
+    let parts = ["START", "END", "ROWTIME", "PROCTIME"];
+    let at = parts.iter().position(|other| *other == part)?;
+    let window = select.group.iter().find_map(as_group_window)?;
+    let binder = Binder { scope, outer: None, hook: &|_| None };
+    let args = |call: &FunctionCall| {
+        call.args.iter().map(|arg| binder.bind_expr(arg).ok()).collect::<Vec<_>>()
+    };
+    if !window.name.name.eq_ignore_ascii_case(kind) || args(window) != args(call) {
+        let message = format!("{name} names another window than GROUP BY");
+        return Some(Err(error_at(
+            &expr.location,
+            message,
+            "give both the same kind and arguments",
+        )));
+    }
+    let column = window_column(scope, at.min(2));
+    if part == "ROWTIME" && binder.role(&column) == Role::Proctime {
+        let message = "a window in processing time has no event time";
+        return Some(Err(error_at(&expr.location, message, format!("write {kind}_PROCTIME"))));
+    }
+    Some(Ok(column))
+}
+
+/// Appends the columns of the window in `GROUP BY`, if there is one.
+pub(super) fn add_group_window(
+    select: &Select,
+    relation: Relation,
+    scope: &Scope,
+) -> Result<(Relation, Scope), SettingsError> {
+    let Some(call) = select.group.iter().find_map(as_group_window) else {
+        return Ok((relation, scope.clone()));
+    };
+    if let Some(second) = select.group.iter().filter_map(as_group_window).nth(1) {
+        return Err(error_at(
+            &second.name.location,
+            "GROUP BY has two windows",
+            "remove one of them",
+        ));
+    }
+    let Some((time, lengths)) = call.args.split_first() else {
+        let help = "write TUMBLE(time, INTERVAL '10' SECOND)";
+        return Err(error_at(&call.name.location, "a window has a time and a length", help));
+    };
+    // Sessions are partitioned by the other grouping keys.
+    let others = select.group.iter().filter(|by| as_group_window(by).is_none());
+    let call = WindowCall {
+        name: call.name.clone(),
+        partition: others.cloned().collect(),
+        time: time.clone(),
+        lengths: lengths.iter().map(|length| (None, length.clone())).collect(),
+    };
+    let relation = assign_windows(&call, relation, scope, true)?;
+    let tables = scope.0.iter().map(|(table, column)| (table.clone(), column.name.clone()));
+    let unnamed = std::iter::repeat((None, String::new()));
+    let columns = relation.columns.iter().zip(tables.chain(unnamed));
+    let columns = columns.map(|(column, (table, name))| (table, Column { name, ..column.clone() }));
+    let scope = Scope(columns.collect());
+    Ok((relation, scope))
+}

@@ -1,0 +1,232 @@
+//! The select list with its `ORDER BY` and `QUALIFY`, and queries without aggregation.
+
+use std::cell::RefCell;
+
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{Expr, ExprKind, Ident, Select, SelectItem, SortKey, error_at};
+
+use super::over::OverCalls;
+use super::subqueries::ScalarSubqueries;
+use super::{Planner, SelectBlock, Subquery, check_uncorrelated, index_or_push, is_proctime_call};
+use crate::binder::{Binder, Scope};
+use crate::relation::Relation;
+
+/// The output expressions of a query: the selected ones, then those needed only for sorting.
+pub(super) struct Selection {
+    pub(super) exprs: Vec<Expression>,
+    columns: Vec<Column>,
+    /// Number of selected columns.
+    width: usize,
+    /// The `ORDER BY` columns.
+    order: Vec<usize>,
+    /// The conditions of `QUALIFY`.
+    qualify: Vec<Expression>,
+}
+
+impl Selection {
+    /// Resolves `ORDER BY`: a number is a position, and the name of a selected column shadows a
+    /// table column. Other expressions become extra columns.
+    fn new(
+        exprs: Vec<Expression>,
+        columns: Vec<Column>,
+        order: &[SortKey],
+        binder: &Binder<'_>,
+    ) -> Result<Selection, SettingsError> {
+        let width = exprs.len();
+        let selected = |expr: &Expr| {
+            let ExprKind::Name(parts) = &expr.kind else { return None };
+            let [name] = &parts[..] else { return None };
+            let named = exprs.iter().zip(&columns).filter(|(_, column)| column.name == name.name);
+            let mut named = named.map(|(expr, _)| expr);
+            let first = named.next()?;
+            Some(match named.all(|other| other == first) {
+                true => Ok(first.clone()),
+                false => {
+                    let message = format!("several selected columns are called `{}`", name.name);
+                    Err(error_at(
+                        &expr.location,
+                        message,
+                        "name the table, too, or give the position",
+                    ))
+                }
+            })
+        };
+        let hook = |expr: &Expr| selected(expr).or_else(|| (binder.hook)(expr));
+        let bind_key = |by: &SortKey| {
+            let ExprKind::Number(number) = &by.expr.kind else {
+                return Binder { hook: &hook, ..*binder }.bind_expr(&by.expr);
+            };
+            let found = number.parse::<usize>().ok().and_then(|at| exprs.get(at.checked_sub(1)?));
+            found.cloned().ok_or_else(|| {
+                let help = format!("a number in ORDER BY is a position from 1 to {width}");
+                error_at(&by.expr.location, format!("there is no column {number}"), help)
+            })
+        };
+        let keys = order.iter().map(bind_key).collect::<Result<Vec<_>, _>>()?;
+        let mut selection =
+            Selection { exprs, columns, width, order: Vec::new(), qualify: Vec::new() };
+        for (key, by) in keys.into_iter().zip(order) {
+            check_uncorrelated(&key, &by.expr.location)?;
+            let existing = selection.exprs.iter().position(|expr| *expr == key);
+            selection.order.push(existing.unwrap_or(selection.exprs.len()));
+            if existing.is_none() {
+                selection.columns.push(Column::new("", key.ty).with_role(binder.role(&key)));
+                selection.exprs.push(key);
+            }
+        }
+        Ok(selection)
+    }
+
+    /// Replaces the placeholders of columns that were added after the expressions were bound.
+    pub(super) fn remap_columns(&mut self, new_index: &dyn Fn(usize) -> usize) {
+        for expr in self.exprs.iter_mut().chain(&mut self.qualify) {
+            *expr = expr.remap_columns(new_index);
+        }
+    }
+
+    /// Applies `QUALIFY`. Then projects the expressions, and the columns that `on` needs.
+    pub(super) fn project(self, relation: Relation, on: Vec<Expression>) -> Subquery {
+        let Selection { mut exprs, mut columns, width, order, qualify } = self;
+        let (relation, first_extra) = (relation.filter(qualify), exprs.len());
+        let extra = RefCell::new(Vec::new());
+        let new_index = |at: usize| first_extra + index_or_push(&mut extra.borrow_mut(), at);
+        let on = on.iter().map(|condition| condition.remap_columns(&new_index)).collect();
+        for at in extra.into_inner() {
+            let column = &relation.columns[at];
+            exprs.push(Expression::column(at, column.ty));
+            columns.push(Column { name: String::new(), ..column.clone() });
+        }
+        let relation = relation.step(Step::Project(exprs), columns);
+        Subquery { width, on, order, ..Subquery::uncorrelated(relation) }
+    }
+}
+
+impl Planner<'_> {
+    /// Plans a query without aggregation. `on` are its correlated conditions.
+    pub(super) fn plan_projection(
+        &self,
+        block: &SelectBlock<'_>,
+        relation: Relation,
+        on: Vec<Expression>,
+    ) -> Result<Subquery, SettingsError> {
+        let SelectBlock { select, scope, outer, .. } = *block;
+        let (subqueries, overs) = (ScalarSubqueries::default(), OverCalls::default());
+        let inner = Binder { scope, outer, hook: &|_| None };
+        let hook = |expr: &Expr| {
+            overs.bind(expr, select, &inner).or_else(|| subqueries.bind(self, expr, scope))
+        };
+        let binder = Binder { hook: &hook, ..inner };
+        let mut selection = bind_selection(block, &binder)?;
+        let (relation, subquery_index) = subqueries.join_to(relation);
+        let (relation, over_index) = overs.add_to(relation, !on.is_empty())?;
+        selection.remap_columns(&|at| over_index(subquery_index(at)));
+        Ok(selection.project(relation, on))
+    }
+}
+
+/// Binds the select list, the `ORDER BY` keys and `QUALIFY`.
+pub(super) fn bind_selection(
+    block: &SelectBlock<'_>,
+    binder: &Binder<'_>,
+) -> Result<Selection, SettingsError> {
+    let mut selected = Vec::new();
+    for item in &block.select.items {
+        match item {
+            SelectItem::Expr(expr, alias) => {
+                selected.push(bind_item(expr, alias.as_ref(), selected.len(), binder)?);
+            }
+            SelectItem::Wildcard(table, location) => {
+                let columns = expand_wildcard(table.as_ref(), binder.scope);
+                if columns.is_empty() {
+                    let help = "name a table that stands behind FROM";
+                    return Err(error_at(location, "there are no such columns", help));
+                }
+                selected.extend(columns);
+            }
+        }
+    }
+    let (exprs, columns) = selected.into_iter().unzip();
+    let selection = Selection::new(exprs, columns, block.order, binder)?;
+    Ok(Selection { qualify: bind_qualify(block.select, &selection, binder)?, ..selection })
+}
+
+/// Binds the item at `position` of a select list, and names its column.
+fn bind_item(
+    expr: &Expr,
+    alias: Option<&Ident>,
+    position: usize,
+    binder: &Binder<'_>,
+) -> Result<(Expression, Column), SettingsError> {
+    let bound = binder.bind_expr(expr)?;
+    check_uncorrelated(&bound, &expr.location)?;
+    let name = match (alias, &expr.kind) {
+        (Some(name), _) => name.name.clone(),
+        (None, ExprKind::Name(parts)) => {
+            parts.last().map(|part| part.name.clone()).unwrap_or_default()
+        }
+        _ => format!("EXPR${position}"),
+    };
+    let role = match binder.role(&bound) {
+        _ if is_proctime_call(expr) => Role::Proctime,
+        Role::Watermark => Role::Plain,
+        role => role,
+    };
+    let column = Column::new(name, bound.ty).with_role(role);
+    Ok((bound, column))
+}
+
+/// Returns the columns for which `*` or `table.*` stands.
+fn expand_wildcard(table: Option<&Ident>, scope: &Scope) -> Vec<(Expression, Column)> {
+    let mut selected = Vec::new();
+    for (at, (qualifier, column)) in scope.0.iter().enumerate() {
+        let is_meant = match table {
+            Some(table) => qualifier.as_ref() == Some(&table.name),
+            None => scope.merged(&column.name).is_none_or(|merged| merged == at),
+        };
+        if is_meant && !column.name.is_empty() {
+            selected.push((Expression::column(at, column.ty), column.clone()));
+        }
+    }
+    selected
+}
+
+/// Binds the conditions of `QUALIFY`. A name that no table has can be that of a selected column.
+fn bind_qualify(
+    select: &Select,
+    selection: &Selection,
+    binder: &Binder<'_>,
+) -> Result<Vec<Expression>, SettingsError> {
+    let Some(condition) = &select.qualify else { return Ok(Vec::new()) };
+    let hook = |expr: &Expr| {
+        if let ExprKind::Name(parts) = &expr.kind
+            && let [name] = &parts[..]
+            && let Some(at) = selection.columns.iter().position(|column| column.name == name.name)
+            && binder.bind_expr(expr).is_err()
+        {
+            return Some(Ok(selection.exprs[at].clone()));
+        }
+        (binder.hook)(expr)
+    };
+    let bound = Binder { hook: &hook, ..*binder }.bind_condition(condition)?;
+    check_uncorrelated(&bound, &condition.location)?;
+    Ok(bound.conjuncts())
+}
+
+/// Resolves the `ORDER BY` columns of a set operation.
+pub(super) fn resolve_order(
+    relation: Relation,
+    order: &[SortKey],
+) -> Result<Subquery, SettingsError> {
+    if order.is_empty() {
+        return Ok(Subquery::uncorrelated(relation));
+    }
+    let scope = Scope(relation.columns.iter().map(|column| (None, column.clone())).collect());
+    let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
+    let exprs =
+        relation.columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty));
+    let selection = Selection::new(exprs.collect(), relation.columns.clone(), order, &binder)?;
+    Ok(selection.project(relation, Vec::new()))
+}

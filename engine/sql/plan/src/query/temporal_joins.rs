@@ -1,0 +1,137 @@
+//! Joins with `FOR SYSTEM_TIME AS OF`: look-ups in processing time, and versions in event time.
+
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{Expr, JoinClause, TextRange, error_at};
+
+use super::{Planner, is_proctime};
+use crate::binder::{Binder, Scope};
+use crate::relation::{AsOf, Operator, Relation, as_equi_join};
+
+impl Planner<'_> {
+    /// Makes a join a look-up or a join with versions, as its `time` says. `scope` has the columns
+    /// of both sides.
+    pub(super) fn make_temporal(
+        &self,
+        join: &mut Relation,
+        scope: &mut Scope,
+        time: &Expr,
+        clause: &JoinClause,
+    ) -> Result<(), SettingsError> {
+        if clause.keeps_right {
+            let message = "versions are joined only with the rows on their left";
+            return Err(error_at(&clause.source.location, message, "use JOIN or LEFT JOIN"));
+        }
+        let Operator::Join { on, as_of, location, .. } = &mut join.operator else {
+            unreachable!("the relation is a join");
+        };
+        let (width, locations) = (join.inputs[0].width(), [&clause.source.location, &*location]);
+        let left_scope = Scope(scope.0[..width].to_vec());
+        let left = Binder { scope: &left_scope, outer: None, hook: &|_| None };
+        // Flink also takes the processing time of the table that is looked up.
+        if is_proctime(time, &left).or_else(|_| is_proctime(time, &Binder { scope, ..left }))? {
+            self.check_lookup(&join.inputs, on, locations)?;
+            let (on, location) = (std::mem::take(on), location.clone());
+            join.operator = Operator::LookupJoin { is_outer: clause.keeps_left, on, location };
+            // A row that was looked up has no time attributes.
+            join.columns[width..].iter_mut().for_each(|column| column.role = Role::Plain);
+            scope.0[width..].iter_mut().for_each(|(_, column)| column.role = Role::Plain);
+            return Ok(());
+        }
+        let bound = left.bind_expr(time)?;
+        let Some(column) = bound.as_column().filter(|_| left.role(&bound) == Role::Rowtime) else {
+            let help = "it is the column for which the left table has a WATERMARK";
+            let message = "FOR SYSTEM_TIME AS OF needs the event time of the left table";
+            return Err(error_at(&time.location, message, help));
+        };
+        *as_of = Some(self.resolve_as_of(&join.inputs, column, on, locations)?);
+        Ok(())
+    }
+
+    /// Checks that the right side of a join in processing time can be looked up by a key.
+    /// `locations` are those of that side and of the join condition.
+    fn check_lookup(
+        &self,
+        sides: &[Relation],
+        on: &[Expression],
+        locations: [&TextRange; 2],
+    ) -> Result<(), SettingsError> {
+        if !matches!(sides[1].operator, Operator::Table(at)
+            if self.tables[at].description.supports_lookup())
+        {
+            let message = "a temporal join in processing time needs a table that can be looked up";
+            let help = "use a table in a database, such as 'connector' = 'jdbc', or join by the \
+                        event time of the left table";
+            return Err(error_at(locations[0], message, help));
+        }
+        // A comparison with a constant is a key, too.
+        let width = sides[0].width();
+        let is_constant_key = |condition: &Expression| {
+            matches!(&condition.node, Node::Call(EQUAL, args)
+                if args[0].as_column() >= Some(width) && args[1].as_literal().is_some())
+        };
+        if !on
+            .iter()
+            .any(|condition| as_equi_join(condition, width).is_some() || is_constant_key(condition))
+        {
+            let help = "compare a column of the table with `=`";
+            return Err(error_at(locations[1], "a look-up needs a key, and ON has none", help));
+        }
+        Ok(())
+    }
+
+    /// Finds the time column and key of the versioned side of a temporal join. `locations` are
+    /// those of that side and of the join condition, for errors.
+    fn resolve_as_of(
+        &self,
+        sides: &[Relation],
+        time: usize,
+        on: &[Expression],
+        locations: [&TextRange; 2],
+    ) -> Result<AsOf, SettingsError> {
+        let right = &sides[1];
+        let version_time = right.columns.iter().position(|column| column.role == Role::Rowtime);
+        let (Some(since), Some(key)) = (version_time, self.version_key(right)) else {
+            let help = "declare a WATERMARK and a PRIMARY KEY for it, or use a view that keeps the \
+                        latest row of each key; a view selects both, and has no further WHERE";
+            return Err(error_at(locations[0], "this table has no versions", help));
+        };
+        let column = |expr: &Expression| match &expr.node {
+            Node::Call(Operation::Cast { .. } | Operation::Coalesce, args) if args.len() == 1 => {
+                args[0].as_column()
+            }
+            _ => expr.as_column(),
+        };
+        let compared =
+            |condition: &Expression| column(&as_equi_join(condition, sides[0].width())?.1);
+        let find = |at: &usize| {
+            on.iter().position(|condition| compared(condition) == Some(*at)).ok_or_else(|| {
+                let name = &right.columns[*at].name;
+                let message = format!("versions are found by their key, and ON lacks `{name}`");
+                error_at(locations[1], message, "compare each column of the key with `=`")
+            })
+        };
+        Ok(AsOf { times: [time, since], keys: key.iter().map(find).collect::<Result<_, _>>()? })
+    }
+
+    /// Returns the key of a versioned table or view, or `None` if the relation is not versioned.
+    fn version_key(&self, relation: &Relation) -> Option<Vec<usize>> {
+        match &relation.operator {
+            Operator::Table(at) => Some(self.tables[*at].key.clone()).filter(|key| !key.is_empty()),
+            Operator::Step(Step::Project(all)) => {
+                let projected_index =
+                    |at: &usize| all.iter().position(|expr| expr.as_column() == Some(*at));
+                self.version_key(&relation.inputs[0])?.iter().map(projected_index).collect()
+            }
+            Operator::Rank { partition, order, from: 1, to: 1, .. } => match order[..] {
+                [by] if by.descending && relation.columns[by.column].role == Role::Rowtime => {
+                    Some(partition.clone())
+                }
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+}

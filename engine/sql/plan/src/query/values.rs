@@ -1,0 +1,53 @@
+//! The `VALUES` clause.
+
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::{Expr, error_at};
+
+use crate::binder::{Binder, Scope};
+use crate::relation::{Operator, Relation};
+
+pub(super) fn plan_values(rows: &[Vec<Expr>]) -> Result<Relation, SettingsError> {
+    let scope = Scope::default();
+    let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
+    let mut bound: Vec<Vec<Expression>> = Vec::new();
+    for row in rows {
+        bound.push(row.iter().map(|value| binder.bind_expr(value)).collect::<Result<_, _>>()?);
+        if row.len() != rows[0].len() {
+            let help = "give each row the same number of values";
+            return Err(error_at(&row[0].location, "this row has another length", help));
+        }
+    }
+    let mut columns = Vec::new();
+    for at in 0..rows[0].len() {
+        let mut ty = SqlType::Null;
+        for (row, values) in rows.iter().zip(&bound) {
+            ty = ty.common_type(values[at].ty).ok_or_else(|| {
+                let message = format!("{ty} and {} have no common type", values[at].ty);
+                error_at(&row[at].location, message, "use CAST(... AS ...)")
+            })?;
+        }
+        columns.push(Column::new(format!("EXPR${at}"), ty));
+    }
+    let typed = |values: &[Expression]| -> Vec<Expression> {
+        values.iter().zip(&columns).map(|(value, column)| value.clone().cast(column.ty)).collect()
+    };
+    // Values that depend on the session or the clock are not known yet: each row is a projection.
+    if bound.iter().flatten().any(|value| value.as_literal().is_none()) {
+        let project = |values: &Vec<_>| {
+            Relation::one_row().step(Step::Project(typed(values)), columns.clone())
+        };
+        let inputs = bound.iter().map(project).collect();
+        return Ok(Relation { operator: Operator::Union, inputs, columns });
+    }
+    let mut literal_rows = Vec::new();
+    for (row, values) in rows.iter().zip(&bound) {
+        let values: Result<Vec<_>, _> = typed(values).iter().map(|value| value.eval(&[])).collect();
+        let help = "write values that fit their column";
+        literal_rows.push(values.map_err(|error| error_at(&row[0].location, error.0, help))?);
+    }
+    Ok(Relation { operator: Operator::Values(literal_rows.into()), inputs: Vec::new(), columns })
+}

@@ -1,0 +1,113 @@
+//! The kinds of changes that a relation has, and the directions in which its values move.
+
+use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_operators::step::Step;
+
+/// Monotonicity of a column across the updates of one key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Monotonicity {
+    Constant,
+    /// Increasing and never null.
+    Count,
+    /// Increasing, but possibly null at first.
+    Increasing,
+    /// Decreasing, but possibly null at first.
+    Decreasing,
+    Unknown,
+}
+
+/// Static properties of a relation's changelog.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ChangelogTraits {
+    /// Whether rows are updated or deleted.
+    pub has_updates: bool,
+    /// Whether a row can be removed without being replaced by a row with the same `key`.
+    pub has_deletes: bool,
+    /// Whether each `-U` is followed by a `+U` with the same `key`, so that only `-D` removes rows.
+    pub pairs_updates: bool,
+    /// Whether rows are emitted in step with the watermark. An unbounded join or a top-N emits a
+    /// row whenever another row triggers it, so no operator may drop its output as late.
+    pub follows_watermark: bool,
+    /// The upsert key: columns that identify a row across updates.
+    pub key: Option<Vec<usize>>,
+    pub monotonicity: Vec<Monotonicity>,
+}
+
+impl ChangelogTraits {
+    /// Returns traits with no key and unknown monotonicity.
+    pub fn unknown(width: usize, has_updates: bool, follows_watermark: bool) -> ChangelogTraits {
+        let monotonicity = vec![Monotonicity::Unknown; width];
+        ChangelogTraits {
+            has_updates,
+            has_deletes: has_updates,
+            pairs_updates: false,
+            follows_watermark,
+            key: None,
+            monotonicity,
+        }
+    }
+
+    /// Returns the traits of rows of `width` columns, of which the first `kept` are these rows'.
+    pub(crate) fn with_columns_after(&self, kept: usize, width: usize) -> ChangelogTraits {
+        let mut traits = self.clone();
+        traits.monotonicity.truncate(kept);
+        traits.monotonicity.resize(width, Monotonicity::Unknown);
+        traits
+    }
+
+    /// Accounts for a filter, which can turn an update into a delete.
+    fn apply_filter(&mut self, condition: &Expression) {
+        let changes = |at: &usize| {
+            self.monotonicity.get(*at).is_some_and(|trend| *trend != Monotonicity::Constant)
+        };
+        let can_change =
+            condition.any_leaf(&|node| matches!(node, Node::Column(at) if changes(at)));
+        let is_key = |at: &usize| self.key.as_ref().is_some_and(|key| key.contains(at));
+        let splits_updates = condition
+            .any_leaf(&|node| matches!(node, Node::Column(at) if changes(at) && !is_key(at)));
+        self.has_deletes |= self.has_updates && can_change;
+        self.pairs_updates &= !splits_updates;
+    }
+}
+
+/// Derives the changelog traits after `steps` from those of the input.
+pub fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> ChangelogTraits {
+    for step in steps {
+        match step {
+            Step::Format(..) | Step::DropUpdateBefore | Step::Enforce(_) => {}
+            Step::Filter(condition) => changes.apply_filter(condition),
+            Step::Extend(more) => {
+                changes.monotonicity.extend(more.iter().map(|_| Monotonicity::Unknown))
+            }
+            Step::Windows(..) => {
+                changes.pairs_updates = false;
+                changes.monotonicity.extend([Monotonicity::Unknown; 3]);
+            }
+            Step::Repeat(_) => changes.key = None,
+            Step::Unnest(unnest) => {
+                (changes.key, changes.has_deletes) = (None, changes.has_updates);
+                changes.monotonicity.extend(vec![Monotonicity::Unknown; unnest.width]);
+            }
+            Step::LookUp { join_type, width, .. } if join_type.has_right_columns() => {
+                changes.key = None;
+                changes
+                    .monotonicity
+                    .resize(changes.monotonicity.len() + width, Monotonicity::Unknown);
+            }
+            Step::LookUp { on, .. } => on.iter().for_each(|on| changes.apply_filter(on)),
+            Step::Project(row) => {
+                let trend = |expr: &Expression| {
+                    let at = expr.as_column().and_then(|at| changes.monotonicity.get(at).copied());
+                    at.unwrap_or(Monotonicity::Unknown)
+                };
+                let monotonicity = row.iter().map(trend).collect();
+                let projected_index =
+                    |at: &usize| row.iter().position(|expr| expr.as_column() == Some(*at));
+                let key =
+                    changes.key.as_ref().and_then(|key| key.iter().map(projected_index).collect());
+                changes = ChangelogTraits { monotonicity, key, ..changes };
+            }
+        }
+    }
+    changes
+}

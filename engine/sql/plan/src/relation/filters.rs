@@ -1,0 +1,176 @@
+//! Pushes filters towards the tables and into joins, and turns a limited `ROW_NUMBER` into a top-N.
+
+use stormglass_sql_functions::aggregate::Aggregate;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::step::Step;
+
+use super::{Operator, Relation};
+
+impl Relation {
+    /// Filters by all `conditions`, pushing them down as far as possible. Conditions on both sides
+    /// of an inner join become join conditions.
+    pub fn filter(mut self, conditions: Vec<Expression>) -> Relation {
+        if conditions.is_empty() {
+            return self;
+        }
+        // The clock and random values are read where the query says, and only once.
+        if !conditions.iter().all(Expression::is_deterministic) {
+            let (pushed, kept) = conditions.into_iter().partition(Expression::is_deterministic);
+            return self.filter(pushed).add_filter(kept);
+        }
+        match &mut self.operator {
+            Operator::Step(step) if !step.is_deterministic() => self.add_filter(conditions),
+            Operator::Step(Step::Project(row)) if outgrows(&conditions, row, 0) => {
+                self.add_filter(conditions)
+            }
+            Operator::Step(Step::Extend(more))
+                if outgrows(&conditions, more, self.inputs[0].width()) =>
+            {
+                self.add_filter(conditions)
+            }
+            // Inner conditions stay first: they may guard the outer ones against errors.
+            Operator::Step(Step::Filter(inner)) => {
+                let all = [inner.clone().conjuncts(), conditions].concat();
+                Relation { columns: self.columns, ..self.inputs.remove(0).filter(all) }
+            }
+            Operator::Step(step @ (Step::Project(_) | Step::Extend(_))) => {
+                let input = self.inputs.remove(0);
+                let conditions = match step {
+                    Step::Project(row) => {
+                        conditions.iter().map(|condition| condition.substitute(row)).collect()
+                    }
+                    Step::Extend(more) => {
+                        let kept = input.columns.iter().enumerate();
+                        let kept = kept.map(|(at, column)| Expression::column(at, column.ty));
+                        let row: Vec<Expression> = kept.chain(more.iter().cloned()).collect();
+                        conditions.iter().map(|condition| condition.substitute(&row)).collect()
+                    }
+                    _ => conditions,
+                };
+                input.filter(conditions).step(step.clone(), self.columns)
+            }
+            Operator::Union => {
+                let inputs = std::mem::take(&mut self.inputs).into_iter();
+                self.inputs = inputs.map(|input| input.filter(conditions.clone())).collect();
+                self
+            }
+            Operator::Join { join_type, as_of: None, .. } if join_type.has_right_columns() => {
+                self.push_into_join(conditions)
+            }
+            Operator::Over { .. } => self.rewrite_as_top_n(conditions),
+            _ => self.add_filter(conditions),
+        }
+    }
+
+    fn add_filter(self, conditions: Vec<Expression>) -> Relation {
+        let columns = self.columns.clone();
+        match Expression::conjunction(conditions) {
+            Some(condition) => self.step(Step::Filter(condition), columns),
+            None => self,
+        }
+    }
+
+    fn push_into_join(mut self, conditions: Vec<Expression>) -> Relation {
+        let Operator::Join { join_type, on, .. } = &mut self.operator else {
+            return self.add_filter(conditions);
+        };
+        let left_width = self.inputs[0].width();
+        let (is_left, is_right) = (|at: usize| at < left_width, |at: usize| at >= left_width);
+        // A condition that rejects null-padded rows removes that outer side of the join.
+        let passes_nulls = |is_null: &dyn Fn(usize) -> bool| {
+            !conditions.iter().any(|condition| condition.cannot_be(true, is_null))
+        };
+        *join_type = JoinType::keeping(
+            join_type.keeps_left() && passes_nulls(&is_right),
+            join_type.keeps_right() && passes_nulls(&is_left),
+        );
+        let (mut pushed, mut residual) = ([Vec::new(), Vec::new()], Vec::new());
+        for condition in conditions {
+            let reads = |is_wanted: &dyn Fn(usize) -> bool| {
+                condition.any_leaf(&|node| matches!(node, Node::Column(at) if is_wanted(*at)))
+            };
+            match (reads(&is_left), reads(&is_right)) {
+                (true, false) if !join_type.keeps_right() => pushed[0].push(condition),
+                (false, true) if !join_type.keeps_left() => {
+                    pushed[1].push(condition.remap_columns(&|at| at - left_width))
+                }
+                _ if *join_type == JoinType::Inner => on.push(condition),
+                _ => residual.push(condition),
+            }
+        }
+        let inputs = std::mem::take(&mut self.inputs).into_iter().zip(pushed);
+        self.inputs = inputs.map(|(input, conditions)| input.filter(conditions)).collect();
+        self.add_filter(residual)
+    }
+
+    /// Rewrites `ROW_NUMBER` with an upper bound into a top-N.
+    fn rewrite_as_top_n(self, conditions: Vec<Expression>) -> Relation {
+        let Operator::Over { partition, order, calls, .. } = &self.operator else {
+            return self.add_filter(conditions);
+        };
+        let is_row_number = matches!(&calls[..], [call] if call.function == Aggregate::RowNumber);
+        let number = self.width() - 1;
+        let (mut from, mut to, mut residual) = (1, i64::MAX, Vec::new());
+        for condition in conditions {
+            match row_number_bounds(&condition, number).filter(|_| is_row_number) {
+                Some((least, most)) => (from, to) = (from.max(least), to.min(most)),
+                None => residual.push(condition),
+            }
+        }
+        if to == i64::MAX {
+            let mut filters = residual;
+            if from > 1 {
+                let least = Expression::literal(from, SqlType::BigInt);
+                let number = Expression::column(number, SqlType::BigInt);
+                let at_least = Operation::Compare([false, true, true]);
+                filters.push(Expression::predicate(at_least, vec![number, least]));
+            }
+            return self.add_filter(filters);
+        }
+        let operator = Operator::Rank {
+            partition: partition.clone(),
+            order: order.clone(),
+            from,
+            to,
+            needs_row_number: true,
+            unread: Vec::new(),
+        };
+        Relation { operator, ..self }.add_filter(residual)
+    }
+}
+
+/// Whether a condition becomes huge if `exprs` replace the columns from `first` on. Through a chain
+/// of views it could double with each.
+fn outgrows(conditions: &[Expression], exprs: &[Expression], first: usize) -> bool {
+    const MAX_GROWN_SIZE: usize = 1000;
+    let replaced = |at: usize| at.checked_sub(first).map_or(1, |at| exprs[at].size());
+    conditions
+        .iter()
+        .any(|condition| condition.size_with(&replaced) > condition.size().max(MAX_GROWN_SIZE))
+}
+
+/// Returns the inclusive bounds that a comparison with a literal puts on a row number column.
+fn row_number_bounds(condition: &Expression, column: usize) -> Option<(i64, i64)> {
+    let Node::Call(Operation::Compare(orders), args) = &condition.node else { return None };
+    let (a, b) = (&args[0], &args[1]);
+    if !a.ty.is_integer() {
+        return None;
+    }
+    let (limit, orders) = match (a.as_column(), b.as_column()) {
+        (Some(at), None) if at == column => (b.as_literal()?.as_int()?, *orders),
+        (None, Some(at)) if at == column => {
+            (a.as_literal()?.as_int()?, [orders[2], orders[1], orders[0]])
+        }
+        _ => return None,
+    };
+    Some(match orders {
+        [false, true, false] => (limit, limit),
+        [true, true, false] => (1, limit),
+        [true, false, false] => (1, limit.saturating_sub(1)),
+        [false, true, true] => (limit, i64::MAX),
+        [false, false, true] => (limit.saturating_add(1), i64::MAX),
+        _ => return None,
+    })
+}

@@ -1,0 +1,91 @@
+//! Finds the columns that a query does not read.
+
+use stormglass_api::value::Value;
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_operators::step::Step;
+
+use super::upsert_keys::columns_read;
+use super::{Operator, Relation};
+
+/// Prunes unused columns, given the output columns that are `needed`. Decides which top-Ns must
+/// output row numbers, and marks the columns read from each table in `tables`.
+pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &mut [Vec<bool>]) {
+    let width = relation.inputs.first().map_or(0, Relation::width);
+    let all = |input: &Relation| vec![true; input.width()];
+    let input_needed = match &mut relation.operator {
+        Operator::Table(at) => {
+            tables[*at].iter_mut().zip(needed).for_each(|(read, needed)| *read |= needed);
+            return;
+        }
+        Operator::Step(step) => vec![prune_step(step, width, needed)],
+        Operator::Union => vec![needed.to_vec(); relation.inputs.len()],
+        Operator::Group { keys, calls, .. } => {
+            let mut wanted = vec![false; width];
+            keys.iter().for_each(|at| wanted[*at] = true);
+            mark_read(
+                &mut wanted,
+                calls.iter().flat_map(|call| call.args.iter().chain(&call.filter)),
+            );
+            vec![wanted]
+        }
+        Operator::Sessions { partition, time, .. } => {
+            let mut wanted = needed[..width].to_vec();
+            partition.iter().chain([&*time]).for_each(|at| wanted[*at] = true);
+            vec![wanted]
+        }
+        Operator::Rank { needs_row_number, unread, .. } => {
+            *needs_row_number = needed[width];
+            *unread = (0..width).filter(|at| !needed[*at]).collect();
+            vec![vec![true; width]]
+        }
+        Operator::Join { on, .. } => {
+            // The join strategy can depend on time and window columns.
+            let columns = relation.inputs.iter().flat_map(|input| &input.columns);
+            let mut wanted: Vec<bool> = columns.map(|column| column.role != Role::Plain).collect();
+            wanted.iter_mut().zip(needed).for_each(|(wanted, needed)| *wanted |= needed);
+            mark_read(&mut wanted, &*on);
+            vec![wanted[..width].to_vec(), wanted[width..].to_vec()]
+        }
+        _ => relation.inputs.iter().map(all).collect(),
+    };
+    for (input, needed) in relation.inputs.iter_mut().zip(&input_needed) {
+        prune_columns(input, needed, tables);
+    }
+}
+
+/// Removes the calls whose results are not `needed`. Returns the columns that the step then needs
+/// of its input, which has `width` columns.
+fn prune_step(step: &mut Step, width: usize, needed: &[bool]) -> Vec<bool> {
+    let mut wanted = match step {
+        Step::Project(_) => vec![false; width],
+        _ => needed[..width].to_vec(),
+    };
+    match step {
+        Step::Filter(one) | Step::Repeat(one) => mark_read(&mut wanted, [&*one]),
+        Step::Project(exprs) | Step::Extend(exprs) => {
+            let needed = &needed[needed.len() - exprs.len()..];
+            for (expr, is_needed) in exprs.iter_mut().zip(needed) {
+                if *is_needed {
+                    mark_read(&mut wanted, [&*expr]);
+                } else if matches!(expr.node, Node::Call(..)) {
+                    // The call's inputs may be pruned, which could make it fail.
+                    expr.node = Node::Literal(Value::Null);
+                }
+            }
+        }
+        Step::Windows(time, _) => wanted[*time] = true,
+        Step::LookUp { .. } => wanted.fill(true),
+        Step::Unnest(unnest) => {
+            wanted.resize(width + unnest.width, false);
+            mark_read(&mut wanted, unnest.on.iter().chain([&unnest.collection]));
+            wanted.truncate(width);
+        }
+        Step::Format(..) | Step::DropUpdateBefore | Step::Enforce(_) => {}
+    }
+    wanted
+}
+
+fn mark_read<'a>(wanted: &mut [bool], exprs: impl IntoIterator<Item = &'a Expression>) {
+    exprs.into_iter().flat_map(columns_read).for_each(|at| wanted[at] = true);
+}

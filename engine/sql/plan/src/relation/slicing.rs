@@ -1,0 +1,58 @@
+//! Finds window aggregates that can add each row to one slice, instead of to each of its windows.
+
+use stormglass_sql_functions::aggregate::AggregateCall;
+use stormglass_sql_functions::column::has_window;
+use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::window::WindowAssigner;
+use stormglass_sql_operators::window::slicing::{Bound, Slicing};
+
+use super::{Operator, Relation};
+
+fn reads_bound(expression: &Expression, bounds: &[Option<Bound>]) -> bool {
+    expression.any_leaf(&|node| matches!(node, Node::Column(at) if bounds[*at].is_some()))
+}
+
+/// Replaces the windows below some steps by their slices. Returns the windows and the bound in each
+/// column, or `None` if a step computes with a bound.
+fn slice(relation: &mut Relation) -> Option<(WindowAssigner, Vec<Option<Bound>>)> {
+    let Operator::Step(step) = &mut relation.operator else { return None };
+    if let Step::Windows(_, assigner) = step {
+        let (windows, mut bounds) = (*assigner, vec![None; relation.inputs[0].width()]);
+        *assigner = WindowAssigner { size: windows.step, is_cumulative: false, ..windows };
+        bounds.extend([Bound::Start, Bound::End, Bound::Time].map(Some));
+        return (windows.size % windows.step == 0).then_some((windows, bounds));
+    }
+    let (windows, bounds) = slice(&mut relation.inputs[0])?;
+    let bound_of = |expr: &Expression| match expr.as_column() {
+        Some(at) => Some(bounds[at]),
+        None => (expr.is_deterministic() && !reads_bound(expr, &bounds)).then_some(None),
+    };
+    let kept = bounds.iter().copied().map(Some);
+    let after: Option<Vec<_>> = match step {
+        Step::Filter(condition) => bound_of(condition).and(kept.collect()),
+        Step::Extend(more) => kept.chain(more.iter().map(bound_of)).collect(),
+        Step::Project(all) => all.iter().map(bound_of).collect(),
+        _ => None,
+    };
+    Some((windows, after?))
+}
+
+/// Returns the slicing of an aggregate, and its input with slices in place of windows.
+pub fn find_slicing(group: &Relation) -> Option<(Slicing, Relation)> {
+    let Operator::Group { keys, calls, .. } = &group.operator else { return None };
+    let mut input = has_window(&group.columns[..keys.len()]).then(|| group.inputs[0].clone())?;
+    let (windows, bounds) = slice(&mut input)?;
+    let column_of = |bound| keys.iter().copied().find(|at| bounds[*at] == Some(bound));
+    let slicing = Slicing {
+        windows,
+        partition: keys.iter().copied().filter(|at| bounds[*at].is_none()).collect(),
+        key_bounds: keys.iter().map(|at| bounds[*at]).collect(),
+        end_column: column_of(Bound::Start).and(column_of(Bound::End))?,
+    };
+    let fits = |call: &AggregateCall| {
+        call.merges_slices()
+            && !call.args.iter().chain(&call.filter).any(|arg| reads_bound(arg, &bounds))
+    };
+    (!slicing.is_shared() || calls.iter().all(fits)).then_some((slicing, input))
+}

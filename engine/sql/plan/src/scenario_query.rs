@@ -1,0 +1,117 @@
+//! The query of a scenario.
+
+use stormglass_sim::settings::{SettingsError, suggest};
+
+use crate::job::Job;
+use crate::physical::facts::PlannedJob;
+use crate::script::{Script, ScriptOptions};
+
+/// The query of a scenario: a [`Script`] with one query, whose tables read the scenario's topics.
+#[derive(Clone, Debug)]
+pub struct SqlPlan {
+    job: Job,
+}
+
+impl SqlPlan {
+    /// Parses and plans a script of tables, views and one query.
+    ///
+    /// # Errors
+    /// The first error, with its location in the script.
+    pub fn read(script: &str) -> Result<SqlPlan, SettingsError> {
+        SqlPlan::read_with(script, &|_| None)
+    }
+
+    /// Like [`SqlPlan::read`]. `formats` returns the name of the format of a topic's records, if it
+    /// is known. That format applies to tables without the option `'format'`.
+    ///
+    /// # Errors
+    /// The first error, with its location in the script.
+    pub fn read_with(
+        script: &str,
+        formats: &dyn Fn(&str) -> Option<&'static str>,
+    ) -> Result<SqlPlan, SettingsError> {
+        let (Script { mut job, .. }, errors) =
+            Script::read(script, &ScriptOptions::default(), Some(formats));
+        let refuse = |message, help| Err(SettingsError::new(0..script.len(), message, help));
+        match (errors.into_iter().next(), job.inserts.len()) {
+            (Some(first), _) => return Err(first.error),
+            (None, 0) => return refuse("there is no query", "end with SELECT ... FROM ..."),
+            (None, 1) => {}
+            _ => {
+                return refuse(
+                    "there are several queries",
+                    "use UNION ALL, or one scenario for each",
+                );
+            }
+        }
+        job.inserts[0].sink = "publish".into();
+        let target = job.inserts[0]
+            .target
+            .filter(|at| !job.inserts[0].relation.scanned_tables().contains(at));
+        let tables = &mut job.tables;
+        if let Some(at) = target {
+            tables[at].topic = Some(tables[at].name.clone());
+        }
+        for at in 0..tables.len() {
+            let readers = tables.iter().filter(|table| table.topic == tables[at].topic);
+            let readers =
+                readers.filter(|table| table.format_name.or(tables[at].format_name).is_none());
+            tables[at].topic_tables = readers.map(|table| table.name.clone()).collect();
+        }
+        Ok(SqlPlan { job })
+    }
+
+    /// Checks that each table of the query reads one of the `known` topics.
+    ///
+    /// # Errors
+    /// The first unknown topic, with the location of its option.
+    pub fn check_topics(&self, known: &[&str]) -> Result<(), SettingsError> {
+        for (at, table) in self.job.tables.iter().enumerate() {
+            if let Some(topic) = table.topic.as_deref()
+                && !known.contains(&topic)
+                && self.job.inserts[0].relation.scanned_tables().contains(&at)
+            {
+                let message = format!("the scenario has no topic `{topic}` for `{}`", table.name);
+                let help = suggest(topic, known.iter().copied(), "topics");
+                let location = table.description.location_of("topic").clone();
+                return Err(SettingsError::new(location, message, help));
+            }
+        }
+        Ok(())
+    }
+
+    /// Names and types of the columns of the result.
+    pub fn columns(&self) -> Vec<(String, String)> {
+        let columns = self.job.inserts[0].relation.columns.iter();
+        columns.map(|column| (column.name.clone(), column.ty.to_string())).collect()
+    }
+
+    /// Returns the watermark delay of a table in milliseconds, or `None` if the table has no
+    /// watermark or the query needs none.
+    pub fn watermark(&self, table: &str) -> Option<i64> {
+        let table = self.job.tables.iter().find(|other| other.name == table)?;
+        table.watermark.map(|(_, behind)| behind)
+    }
+
+    /// Plans the topology that runs the query: one spout per table, named after it, and the sink
+    /// `publish`.
+    ///
+    /// # Errors
+    /// If an operator does not support its inputs.
+    pub fn plan(&self, name: &str) -> Result<PlannedJob, SettingsError> {
+        self.job.plan(name)
+    }
+
+    /// Like [`SqlPlan::plan`], but `publish` is an idempotent sink. Its key is the query's
+    /// upsert key, or all columns if the result has none. There is no `-U`: `-D` deletes the
+    /// row of its key, and an update is one `+U`, unless a filter may reject its new row or the
+    /// result has no upsert key.
+    ///
+    /// # Errors
+    /// As [`SqlPlan::plan`].
+    pub fn plan_upserts(&self, name: &str) -> Result<PlannedJob, SettingsError> {
+        let mut job = self.job.clone();
+        job.inserts[0].is_keyed = true;
+        job.plan(name)
+    }
+}

@@ -1,0 +1,13 @@
+//! What is known about the plans of Apache Flink, without running them.
+//!
+//! * `hazards` are causes in Flink's design by which a sink can differ from what its query means.
+//! * `defects` are known bugs of Flink that a job can meet.
+//! * `growth` tells the limits of each operator's state.
+
+pub use crate::defects::{FlinkDefect, flink_defects};
+pub use crate::growth::{StateGrowth, state_growth};
+pub use crate::hazards::{HazardKind, PlanHazard, explanations, script_hazards, sink_hazards};
+
+mod defects;
+mod growth;
+mod hazards;
