@@ -140,17 +140,20 @@ pub struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
     /// Reads `len` bytes.
+    #[inline]
     pub fn take(&mut self, len: usize) -> Option<&'a [u8]> {
         let (head, rest) = self.0.split_at_checked(len)?;
         self.0 = rest;
         Some(head)
     }
     /// Reads a number that is `bytes` wide (1 to 8).
+    #[inline]
     pub fn number(&mut self, bytes: usize) -> Option<u64> {
         let mut word = [0; 8];
         word[..bytes].copy_from_slice(self.take(bytes)?);
         Some(u64::from_le_bytes(word))
     }
+    #[inline]
     pub fn u32(&mut self) -> Option<u32> {
         self.number(4).map(|n| n as u32)
     }

@@ -165,6 +165,7 @@ impl Router {
     }
 
     /// Returns the id that an emitted tuple has at the target `to`.
+    #[inline]
     pub fn child_at(&self, child: Child, to: TaskId) -> Child {
         child.via(self.input, if self.numbers_copies { to.0 - self.first_task } else { 0 })
     }
@@ -225,6 +226,7 @@ impl Router {
     }
 
     /// Returns the task with this index among those of the subscriber.
+    #[inline]
     pub fn target(&self, index: u16) -> TaskId {
         TaskId(self.first_task + index)
     }
@@ -239,11 +241,13 @@ impl Router {
     }
 
     /// Returns the hash of the grouping fields; 0 if there are none.
+    #[inline]
     pub fn key_hash(&self, values: &[Value]) -> i32 {
         if let Rule::Fields(fields) = &self.rule { hash_of_several(fields, values) } else { 0 }
     }
 
     /// Whether the router needs the loads of its targets.
+    #[inline]
     pub fn is_load_aware(&self) -> bool {
         matches!(self.rule, Rule::LoadAware(_))
     }

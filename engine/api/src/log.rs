@@ -118,9 +118,11 @@ impl InputLog {
         InputLog { is_unbounded: self.is_unbounded, ..all }
     }
     /// Number of records of all partitions.
+    #[inline]
     pub fn len(&self) -> u64 {
         self.partitions.iter().map(PartitionLog::len).sum()
     }
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -227,6 +229,7 @@ impl PartitionLog {
     pub fn len(&self) -> u64 {
         self.len
     }
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }

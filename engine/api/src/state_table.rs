@@ -215,6 +215,7 @@ impl KeyedState {
 
     /// Returns a key's row without changing the current key. The row is empty if the key has none,
     /// and `None` if another task owns the key.
+    #[inline]
     pub fn peek(&self, hash: i32, key: &[Value]) -> Option<&[Value]> {
         self.local_group(hash)?;
         Some(self.rows.find(hash, key).map_or(&[], |position| self.rows.row(position)))

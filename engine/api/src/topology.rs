@@ -172,6 +172,7 @@ impl Delivery {
         matches!(self, Delivery::Plain)
     }
     /// Whether each record has a key, and replaces or adds to the row with that key.
+    #[inline]
     pub const fn is_keyed(self) -> bool {
         matches!(self, Delivery::Idempotent | Delivery::Aggregating)
     }
@@ -284,6 +285,7 @@ pub struct ServiceBinding {
 
 impl Component {
     /// All tasks, ascending.
+    #[inline]
     pub fn tasks(&self) -> impl DoubleEndedIterator<Item = TaskId> + Clone + use<> {
         let first = self.first_task.0;
         (first..first + self.parallelism).map(TaskId)
@@ -297,6 +299,7 @@ impl Component {
         );
     }
     /// Whether the component has keyed state.
+    #[inline]
     pub fn is_keyed(&self) -> bool {
         !self.cells.is_empty()
     }
@@ -319,6 +322,7 @@ impl Component {
         Root::new(Partition(partition), record.offset())
     }
     /// Returns the index of the subscription to a stream, if there is one.
+    #[inline]
     pub fn input(&self, from: ComponentId, stream: StreamId) -> Option<usize> {
         self.inputs.iter().position(|input| input.from == from && input.stream == stream)
     }
@@ -384,12 +388,14 @@ impl Topology {
     pub fn sinks(&self) -> impl Iterator<Item = &Component> + Clone {
         self.components.iter().filter(|component| matches!(component.kind, ComponentKind::Sink(_)))
     }
+    #[inline]
     pub fn component(&self, id: ComponentId) -> &Component {
         &self.components[id.0 as usize]
     }
     pub fn services(&self) -> &[ServiceBinding] {
         &self.services
     }
+    #[inline]
     pub fn service(&self, id: ServiceId) -> &ServiceBinding {
         &self.services[id.index()]
     }
@@ -451,6 +457,7 @@ impl Topology {
     ///
     /// # Panics
     /// If the task does not exist.
+    #[inline]
     pub fn component_of(&self, task: TaskId) -> &Component {
         let has_task =
             |c: &&Component| c.first_task <= task && task.0 < c.first_task.0 + c.parallelism;
@@ -461,6 +468,7 @@ impl Topology {
         self.component(input.from).timing.stream == Some(input.stream)
     }
     /// Number of tasks of all components; their ids are `1..=tasks()`.
+    #[inline]
     pub fn tasks(&self) -> u16 {
         self.components.iter().map(|c| c.parallelism).sum()
     }

@@ -65,6 +65,7 @@ pub struct Tuple<'a> {
 
 impl<'a> Tuple<'a> {
     /// The value of a declared field.
+    #[inline]
     pub fn get(&self, field: &str) -> Option<&'a Value> {
         self.fields.index_of(field).map(|at| &self.values[at])
     }
@@ -185,15 +186,18 @@ impl OpenBatch {
         Some(())
     }
     /// Number of tuples.
+    #[inline]
     pub fn len(&self) -> usize {
         self.heads.len()
     }
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.heads.is_empty()
     }
 
     /// Finishes the batch: computes size and fingerprints. The values of a batch `to_bolt` are not
     /// fingerprinted, because state and outputs have their own fingerprints.
+    #[inline]
     pub fn close(mut self, to_bolt: bool) -> Batch {
         if self.is_empty() {
             return Batch::default();
@@ -226,34 +230,42 @@ impl Batch {
         batches
     }
     /// Whether the receiver is a bolt, in which case values are not fingerprinted.
+    #[inline]
     pub fn is_to_bolt(&self) -> bool {
         self.to_bolt
     }
     /// Number of tuples.
+    #[inline]
     pub fn len(&self) -> usize {
         self.tuples.len()
     }
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.tuples.is_empty()
     }
     /// Size on the wire in bytes.
+    #[inline]
     pub fn size(&self) -> u64 {
         self.size
     }
     /// Size of the values alone.
+    #[inline]
     pub fn values_size(&self) -> u64 {
         self.size - HEAD_SIZE * self.len() as u64
     }
     /// The fingerprint of heads and values.
+    #[inline]
     pub fn fingerprint(&self) -> u64 {
         self.fingerprint
     }
     /// Headers in order, each with the fingerprint of its tuple's values (zero unless the receiver
     /// is a sink).
+    #[inline]
     pub fn heads(&self) -> core::slice::Iter<'_, (Head, u64)> {
         self.tuples.heads.iter()
     }
     /// The tuples in order.
+    #[inline]
     pub fn iter(&self) -> impl Iterator<Item = (&Head, &[Value])> {
         let mut rest = self.tuples.values.as_slice();
         self.heads().map(move |(head, _)| (head, take_values(&mut rest, head)))

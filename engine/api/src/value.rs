@@ -104,6 +104,7 @@ impl Value {
         }
     }
     /// The double, if it is one.
+    #[inline]
     pub fn as_float(&self) -> Option<f64> {
         match self {
             Value::Float(x) => Some(*x),
@@ -111,6 +112,7 @@ impl Value {
         }
     }
     /// The string, if it is one.
+    #[inline]
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Value::Str(s) => Some(s),
@@ -304,6 +306,7 @@ pub fn prefetch<'a>(rows: impl Iterator<Item = &'a [Value]>) {
 }
 
 /// Whether state of this many rows, of which `sample` is one, is large enough for [`prefetch`].
+#[inline]
 pub fn needs_prefetch(rows: usize, sample: &[Value]) -> bool {
     let nested = |cell: &Value| if let Value::List(items) = cell { 4 + items.len() } else { 0 };
     rows >= 64 && rows * sample.iter().map(nested).sum::<usize>() >= 8_192

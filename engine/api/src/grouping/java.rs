@@ -87,6 +87,7 @@ const fn long_hash_code(bits: u64) -> i32 {
 ///
 /// # Panics
 /// If `n` is zero.
+#[inline]
 pub const fn floor_mod(hash: i32, n: u16) -> u16 {
     assert!(n > 0, "nothing to choose from");
     // Divisions are slow, and most numbers of key groups are powers of two.
@@ -97,6 +98,7 @@ pub const fn floor_mod(hash: i32, n: u16) -> u16 {
 }
 
 /// Flink's `MathUtils.murmurHash` of a hash code: never negative.
+#[inline]
 pub const fn murmur_hash(code: i32) -> i32 {
     let mut h = (code as u32).wrapping_mul(0xcc9e_2d51).rotate_left(15).wrapping_mul(0x1b87_3593);
     h = h.rotate_left(13).wrapping_mul(5).wrapping_add(0xe654_6b64) ^ 4;

@@ -34,6 +34,7 @@ impl OperatorState {
     }
 
     /// Returns the value of a cell; `None` if it was never set.
+    #[inline]
     pub fn get(&self, slot: u16) -> Option<&Value> {
         self.row.get(usize::from(slot)).filter(|value| !matches!(value, Value::Null))
     }

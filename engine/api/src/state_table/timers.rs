@@ -108,6 +108,7 @@ impl KeyedState {
         }
     }
 
+    #[inline]
     pub fn has_timers(&mut self) -> bool {
         self.first_timer(TimeDomain::Event).is_some()
             || self.first_timer(TimeDomain::Processing).is_some()
@@ -156,6 +157,7 @@ impl KeyedState {
     }
 
     /// Returns the time of the earliest timer in a time domain.
+    #[inline]
     pub fn first_timer(&mut self, domain: TimeDomain) -> Option<i64> {
         self.due_timer(domain, i64::MAX).map(|(at, _)| at)
     }

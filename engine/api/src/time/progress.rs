@@ -56,6 +56,7 @@ pub struct AlignedPartition {
 }
 
 impl PartitionTime {
+    #[inline]
     pub fn watermark(&self, disorder: i64) -> i64 {
         match self.highest {
             _ if self.has_ended => END,
@@ -96,6 +97,7 @@ impl SourceProgress {
 
     /// Marks a partition active before its next record is read. Returns the status to send first if
     /// the task was idle.
+    #[inline]
     pub fn mark_active(&mut self, partition: Partition) -> Option<WatermarkEvent> {
         if let Some(progress) = self.partition_mut(partition) {
             progress.is_idle = false;
@@ -104,6 +106,7 @@ impl SourceProgress {
     }
 
     /// Records that a record was read. `time` is the highest event time of its tuples.
+    #[inline]
     pub fn on_record(&mut self, partition: Partition, time: Option<i64>, is_last: bool) {
         if let Some(progress) = self.partition_mut(partition) {
             progress.highest = progress.highest.max(time);
@@ -119,11 +122,13 @@ impl SourceProgress {
         }
     }
 
+    #[inline]
     pub fn has_ended(&self, partition: Partition) -> bool {
         self.partitions.iter().any(|progress| progress.partition == partition && progress.has_ended)
     }
 
     /// Whether a partition is neither idle nor ended.
+    #[inline]
     pub fn is_active(&self, partition: Partition) -> bool {
         self.partitions.iter().any(|progress| {
             progress.partition == partition && !progress.is_idle && !progress.has_ended

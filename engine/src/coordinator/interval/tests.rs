@@ -2,6 +2,8 @@
 
 use std::vec::Vec;
 
+use stormglass_sim::units::Share;
+
 use super::*;
 
 const SETTINGS: Adaptive =
