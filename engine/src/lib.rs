@@ -1,4 +1,4 @@
-//! The runtime of the stream processor: topologies on a cluster that fails, with exactly-once effects.
+//! The runtime: topologies on a cluster that fails, with exactly-once effects.
 //!
 //! A [`Node`](node::Node) is one process of the cluster: coordinator, supervisor, worker, broker,
 //! store or receiver. Each is a state machine without I/O that acts only through the

@@ -1,9 +1,10 @@
 //! The worker: a process that runs tasks.
 //!
 //! Lane 0 is the worker's main thread; each task runs on the lane with its own number. A worker
-//! holds the tasks of one generation at a time, and the [regions](stormglass_protocol::cluster::regions) that this has
-//! spared. When a service rejects it as stale, it asks the coordinator. If it has no tasks in the
-//! current generation it exits, and the supervisor restarts it.
+//! holds the tasks of one generation at a time, and the
+//! [regions](stormglass_protocol::cluster::regions) that this has spared. When a service rejects it
+//! as stale, it asks the coordinator. If it has no tasks in the current generation it exits, and
+//! the supervisor restarts it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

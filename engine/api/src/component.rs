@@ -178,8 +178,8 @@ pub trait BoltContext: Collector {
     /// for tuples that it emits on the stream [`LATE`](crate::operators::window::LATE).
     fn late(&mut self, _kind: LateKind, _time: i64, _values: &[Value]) {}
     /// Acks a tuple. Needed in bolts that declare
-    /// [`Declarer::manual_ack`](crate::topology::stream::Declarer::manual_ack); other bolts ack when
-    /// `execute` returns. Ignored if the tuple was already acked or failed, or if the job has
+    /// [`Declarer::manual_ack`](crate::topology::stream::Declarer::manual_ack); other bolts ack
+    /// when `execute` returns. Ignored if the tuple was already acked or failed, or if the job has
     /// restarted since, in which case its record is replayed.
     fn ack(&mut self, tuple: MessageId);
     /// Fails a tuple: its record is replayed immediately. With checkpoints this is a bolt error,
@@ -209,7 +209,8 @@ pub trait BoltContext: Collector {
     ///
     /// # Panics
     /// If the bolt has not declared it with
-    /// [`Declarer::reads`](crate::topology::stream::Declarer::reads), or the tuple lacks the fields.
+    /// [`Declarer::reads`](crate::topology::stream::Declarer::reads), or the tuple lacks the
+    /// fields.
     fn read(&mut self, component: &str, _state: ValueState) -> Option<Value> {
         panic!("there is no state of `{component}` here that could be read")
     }
@@ -219,7 +220,8 @@ pub trait BoltContext: Collector {
     ///
     /// # Panics
     /// If the bolt has not declared it with
-    /// [`Declarer::writes`](crate::topology::stream::Declarer::writes), or the state has a time-to-live.
+    /// [`Declarer::writes`](crate::topology::stream::Declarer::writes), or the state has a
+    /// time-to-live.
     fn write(&mut self, component: &str, key: &[Value], state: ValueState, value: Value) {
         assert!(state.ttl.is_none(), "state `{}` expires: only its owner writes it", state.name);
         let values: Vec<Value> =

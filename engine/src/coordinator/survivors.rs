@@ -1,4 +1,5 @@
-//! The leader's view of the [regions](stormglass_protocol::cluster::regions) that a restart can spare.
+//! The leader's view of the [regions](stormglass_protocol::cluster::regions) that a restart can
+//! spare.
 
 use alloc::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Drives the [`AsyncLookup`] of a bolt's service. See [`lookup`](stormglass_protocol::connector::lookup).
+//! Drives the [`AsyncLookup`] of a bolt's service. See
+//! [`lookup`](stormglass_protocol::connector::lookup).
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};

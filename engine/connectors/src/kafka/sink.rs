@@ -4,7 +4,8 @@
 //!   id of its own. A refused record fails the job. A refused commit only loses its records.
 //! * A plain sink appends its records, so a restore causes duplicates.
 //! * An idempotent sink writes to a compacted topic, as with Flink's `upsert-kafka`.
-//! * An aggregating sink writes the sums of a [micro-batch](stormglass_protocol::micro_batches) at its end.
+//! * An aggregating sink writes the sums of a [micro-batch](stormglass_protocol::micro_batches) at
+//!   its end.
 //!
 //! A sink writes to the broker that leads the request log. Losing that broker fails the job.
 

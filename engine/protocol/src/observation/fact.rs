@@ -114,7 +114,7 @@ macro_rules! facts {
 
 facts! {
     TaskId: "task", |task| Fact::Task(*task);
-    Sender: "task", |sender| sender.task().map_or_else(|| Fact::Text(sender.to_string()), Fact::Task);
+    Sender: "task", |from| from.task().map_or_else(|| Fact::Text(from.to_string()), Fact::Task);
     ComponentId: "component", |component| Fact::Component(*component);
     NodeId: "process", |node| Fact::Processes([*node].into());
     Generation: "generation", |id| Fact::Id(id.0.into(), id.to_string());

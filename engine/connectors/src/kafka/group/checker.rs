@@ -92,8 +92,8 @@ impl GroupChecker {
                 {
                     let (former, other) = (topology.task_name(last.task), topology.task_name(task));
                     return Err(format!(
-                        "assigned {partition} to {former} and to {other} in generation {generation} \
-                         of their group"
+                        "assigned {partition} to {former} and to {other} in generation \
+                         {generation} of their group"
                     ));
                 }
             }
