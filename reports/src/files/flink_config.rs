@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use stormglass_format::flink_config::{FlinkConfig, UnusedKey};
+use stormglass_flink::config::{FlinkConfig, UnusedKey};
+use stormglass_flink_rules::options::table::{CHECKPOINT_INTERVAL, FlinkOption};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
-use stormglass_sim::settings::TreeNode;
-use stormglass_sql::{FlinkVersion, is_script_option};
+use stormglass_sql::FlinkVersion;
 
 use crate::page::{Terminal, labelled, printable};
 
-/// Returns the settings that a file or folder stands for, each with its place. A script gets the
-/// options that it can set itself as defaults. Keys without effect are listed on standard error.
+/// Returns the settings that a file or folder stands for. Keys without effect are listed on
+/// standard error.
 pub(crate) fn settings(
     path: &Path,
     version: FlinkVersion,
@@ -25,48 +25,13 @@ pub(crate) fn settings(
     });
     let source = path.display().to_string();
     let config = FlinkConfig::parse(&super::read(&path)?, &source, version)?;
-    let checkpoints = config.checkpoints()?;
-    let mut settings = vec![Override::new("cluster.profile", "flink").with_origin(&source)];
-    let mut options: Vec<String> = Vec::new();
-    for setting in
-        checkpoints.translate().into_iter().chain(config.translate(config.state_backend()?)?)
-    {
-        if is_script && is_script_option(&setting.option) {
-            options.push(setting.option);
-        } else {
-            let key = config.written_key(&setting.option).unwrap_or(&setting.option);
-            settings.push(
-                Override::new(setting.key, setting.value)
-                    .with_origin(&format!("{source}, `{key}`")),
-            );
-        }
-    }
-    let unused = config.unused_keys();
-    let counts = |key: &&str| {
-        unused.iter().all(|(other, why)| other != key || *why == UnusedKey::NotSimulated)
-    };
-    options.extend(
-        config
-            .loaded()
-            .map(|(key, _)| key)
-            .filter(|key| is_script && is_script_option(key))
-            .filter(counts)
-            .map(String::from),
-    );
-    options.sort();
-    options.dedup();
-    for option in options {
-        if let Some(value) = config.read(&option, "", |text| Some(TreeNode::from(text)))? {
-            settings.push(
-                Override::at(&["topology", "flink-options", &option], value).with_origin(&source),
-            );
-        }
-    }
-    let mut notes = unused_keys(&config);
-    if checkpoints.interval.is_none() {
+    let is_used = if is_script { FlinkOption::acts_on_script } else { FlinkOption::sets_scenario };
+    let options = config.options(is_used)?;
+    let mut notes = unused_notes(&config, config.unused_keys(is_used, &options));
+    if options.checkpoint_interval().is_none() {
         notes.push((
             "not set",
-            "execution.checkpointing.interval: the job must enable checkpoints itself".into(),
+            format!("{CHECKPOINT_INTERVAL}: the job must enable checkpoints itself"),
         ));
     }
     if !notes.is_empty() {
@@ -74,15 +39,18 @@ pub(crate) fn settings(
             notes.iter().map(|(label, text)| labelled(label, text, 2, 18, Terminal::of_stdout()));
         crate::stderr::write(format_args!("{source}\n{}\n", printable(&lines.collect::<String>())));
     }
-    Ok(settings)
+    Ok(config.overrides(&options, is_script))
 }
 
 /// Returns the keys that Flink ignores and those that are not simulated, each list with a label.
-pub(crate) fn unused_keys(config: &FlinkConfig) -> Vec<(&'static str, String)> {
+pub(crate) fn unused_notes(
+    config: &FlinkConfig,
+    unused: Vec<(&str, UnusedKey)>,
+) -> Vec<(&'static str, String)> {
     let mut ignored: Vec<String> =
         config.skipped_lines.iter().map(|line| format!("line {line} (not `key: value`)")).collect();
     let mut others = Vec::new();
-    for (key, why) in config.unused_keys() {
+    for (key, why) in unused {
         match why {
             UnusedKey::NotSimulated => others.push(key.to_string()),
             UnusedKey::Unknown => ignored.push(format!("{key} (no such option)")),

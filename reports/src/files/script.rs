@@ -1,6 +1,7 @@
 //! Loads SQL scripts: in place of a scenario, or named by one.
 
 use stormglass_flink_rules::explanations;
+use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_format::scenario::is_script;
 use stormglass_format::scenario::{Override, Scenario, ScenarioScript, SourceText};
@@ -59,12 +60,8 @@ pub(super) fn implied_scenario(
 /// Returns the output of a script that has `EXPLAIN` or `DESCRIBE`, but nothing to run.
 pub(crate) fn explanations_only(file: &str, version: FlinkVersion) -> Option<String> {
     let text = redact_secrets(&std::fs::read_to_string(file).ok().filter(|_| is_script(file))?);
-    let parsed = ScenarioScript::parse(
-        file,
-        &text,
-        &stormglass_sql::ScriptOptions { flink_version: version, ..Default::default() },
-    )
-    .ok()?;
+    let parsed =
+        ScenarioScript::parse(file, &text, &FlinkOptions::new(version), Vec::new()).ok()?;
     let texts = explanations(parsed.script()).into_iter();
     let texts: Vec<String> = texts.map(|(_, text)| format!("{}\n", text.trim_end())).collect();
     (parsed.script().outputs().is_empty() && !texts.is_empty()).then(|| texts.join("\n"))

@@ -27,8 +27,8 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         lines.push(("writes", format!("{} {delivery}", output.sink)));
     }
     let applied = settings.applied.iter();
-    lines.extend(applied.map(|(key, value)| ("settings", format!("{key} = {value}"))));
-    let spans = [settings.checkpoint_interval, settings.checkpoint_min_pause];
+    lines.extend(applied.map(|option| ("settings", format!("{} = {}", option.key, option.value))));
+    let spans = [parsed.options.checkpoint_interval(), parsed.options.min_pause()];
     if spans.iter().flatten().any(|span| *span > MAX_SCRIPT_INTERVAL) {
         let text = format!(
             "the interval and pause of checkpoints are cut to {MAX_SCRIPT_INTERVAL}, \
@@ -59,6 +59,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
     let at =
         |location: &Range<usize>, text: &str| format!("line {}: {text}", parsed.line(location));
     for (kind, label) in [
+        (ScriptNoteKind::Cut, "stand-in"),
         (ScriptNoteKind::StandIn, "stand-in"),
         (ScriptNoteKind::PassedOver, "passed over"),
         (ScriptNoteKind::Version, "release"),

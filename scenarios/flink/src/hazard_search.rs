@@ -12,6 +12,7 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sql::Script;
 
 pub use self::finding::CheckFinding;
+pub use self::recording::recorded_case;
 pub use self::remedies::TriedRemedy;
 pub use self::state::{OperatorSize, STATE_SAMPLE, state_sizes};
 use self::subject::{Subject, Void};
@@ -19,6 +20,7 @@ pub use self::trial::CheckTrial;
 
 mod case;
 mod finding;
+mod recording;
 mod remedies;
 mod search;
 mod state;

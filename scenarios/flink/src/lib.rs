@@ -1,13 +1,15 @@
 //! Questions about Apache Flink as a product. Nothing here reads a file or prints.
 //!
+//! * [`config`] reads the configuration of a cluster.
 //! * [`step_run`] runs a script without a cluster.
 //! * [`hazard_search`] searches such runs for small inputs with which a hazard occurs.
 //! * [`upgrade`] starts a changed script from the state of an old one, as Flink would.
 //! * [`import`] makes the scenario of a running job from the replies of its REST API.
 //!
-//! Two crates in this folder lie below the scenario files, which use them: `rules` knows hazards,
-//! defects and the growth of state, and `generated-rows` makes up the input of a script.
+//! Two crates in this folder lie below the scenario files, which use them: `rules` knows options,
+//! hazards, defects and the growth of state, and `generated-rows` makes up the input of a script.
 
+pub mod config;
 pub mod hazard_search;
 pub mod import;
 pub mod step_run;

@@ -6,20 +6,22 @@
 //! `planner` derives Flink's `graph` from our plan, with the type and meaning of all fields.
 //! `run` feeds the `input` to our operators. `restore` applies Flink's checks, has `transfer`
 //! convert the state, and makes the `findings`. `sinks` checks the rows that the old job has left.
+//! `verdict` judges a start by the findings.
 
 use std::collections::BTreeSet;
 
-use stormglass_sql::Script;
+use stormglass_flink_rules::options::table;
+use stormglass_sql::{Script, TableOption};
 
 pub use self::findings::{
     RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, StateFinding, UpgradeCause,
     UpgradeFindings,
 };
-use self::graph::{CHAINING, MAX_PARALLELISM, setting};
 pub use self::input::UpgradeInput;
 pub use self::restore::UpgradeOptions;
 use self::restore::restore;
 use self::run::{JobVersion, RunningJob};
+pub use self::verdict::{ChangeSample, SinkDifference, StartVerdict};
 
 mod findings;
 mod graph;
@@ -29,11 +31,7 @@ mod restore;
 mod run;
 mod sinks;
 mod transfer;
-
-const IGNORE_UNCLAIMED: &[&str] = &[
-    "execution.state-recovery.ignore-unclaimed-state",
-    "execution.savepoint.ignore-unclaimed-state",
-];
+mod verdict;
 
 /// The reason why an upgrade cannot be tried.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -48,10 +46,15 @@ pub enum UpgradeObstacle {
     Plan(String),
 }
 
+/// Returns the statements `SET` whose options are not in the table.
+fn passed_over(script: &Script) -> impl Iterator<Item = &TableOption> {
+    script.settings().sets.iter().filter(|set| table::find(&set.key).is_none())
+}
+
 /// Returns the settings that can change Flink's graph and are not modelled.
 fn planner_settings(script: &Script) -> BTreeSet<(&String, &String)> {
-    let all = script.settings().passed_over.iter();
-    all.filter(|(key, _)| key.starts_with("table.optimizer.")).collect()
+    let sets = passed_over(script).filter(|set| set.key.starts_with("table.optimizer."));
+    sets.map(|set| (&set.key, &set.value)).collect()
 }
 
 fn chains(version: &JobVersion) -> Vec<Vec<&'static str>> {
@@ -122,20 +125,18 @@ pub fn upgrade(
     input: &UpgradeInput,
     mut options: UpgradeOptions,
 ) -> Result<UpgradeFindings, UpgradeObstacle> {
-    let is_set = |script: &Script, keys: &[&str], value: &str| {
-        setting(script.settings(), keys).is_some_and(|found| found.eq_ignore_ascii_case(value))
-    };
+    let given = scripts.map(|script| graph::options(script.settings()));
     if scripts.iter().any(|script| script.settings().is_batch) {
         return Err(UpgradeObstacle::Batch);
     }
-    if scripts.iter().any(|script| is_set(script, &["table.exec.uid.generation"], "ALWAYS")) {
+    if given.iter().any(|given| given.value(table::UID_GENERATION).is("always")) {
         return Err(UpgradeObstacle::Uids);
     }
     let settings = scripts.map(planner_settings);
     if let Some((key, _)) = settings[0].symmetric_difference(&settings[1]).next() {
         return Err(UpgradeObstacle::Setting(key.to_string()));
     }
-    options.ignores_unclaimed |= is_set(scripts[1], IGNORE_UNCLAIMED, "true");
+    options.ignores_unclaimed |= given[1].value(table::IGNORE_UNCLAIMED).is_true();
     let [old, new] =
         scripts.map(|script| JobVersion::new(script, scripts).map_err(UpgradeObstacle::Plan));
     let (old, new, mut findings) = (old?, new?, UpgradeFindings::default());
@@ -197,10 +198,7 @@ pub fn upgrade(
         names.insert("'scan.startup.mode'".into());
     }
     findings.unrecorded = names.into_iter().collect();
-    let read = [IGNORE_UNCLAIMED, CHAINING, MAX_PARALLELISM].concat();
-    let keys: BTreeSet<_> =
-        scripts.iter().flat_map(|script| script.settings().passed_over.keys()).collect();
-    findings.passed_over =
-        keys.into_iter().filter(|key| !read.contains(&key.as_str())).cloned().collect();
+    let keys = scripts.into_iter().flat_map(passed_over).map(|set| set.key.clone());
+    findings.passed_over = Vec::from_iter(BTreeSet::from_iter(keys));
     Ok(findings)
 }

@@ -10,7 +10,7 @@
 //! * [`problem`]: error messages.
 //! * [`json`]: settings as JSON.
 //! * [`scenario`]: the contents of a scenario.
-//! * [`yaml`]: YAML as a tree. [`flink_config`]: the configuration files of Flink.
+//! * [`yaml`]: YAML as a tree.
 //! * [`storm_topology`]: the topology of a job of programs, also from Storm's Flux files.
 //! * [`vertices`]: the topology of a job without code.
 //! * [`plan`]: the faults of one run.
@@ -22,7 +22,6 @@
 pub mod budget;
 #[cfg(test)]
 mod examples;
-pub mod flink_config;
 pub mod json;
 pub mod plan;
 pub mod problem;

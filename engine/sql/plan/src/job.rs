@@ -12,7 +12,6 @@ use stormglass_sql_syntax::{Ident, OnConflict, Query};
 
 use crate::relation::pruning::prune_columns;
 use crate::relation::{Relation, is_streamed};
-use crate::script::set::is_per_insert;
 use crate::settings::{FlinkVersion, ScriptSettings};
 
 #[derive(Debug)]
@@ -182,7 +181,7 @@ impl Job {
 fn merged_settings(inserts: &[Insert]) -> ScriptSettings {
     let mut settings = inserts.last().map(|last| last.settings.clone()).unwrap_or_default();
     let applied = inserts.iter().flat_map(|insert| &insert.settings.applied);
-    for setting in applied.filter(|(key, _)| is_per_insert(key)) {
+    for setting in applied.filter(|option| option.is_per_insert) {
         if !settings.applied.contains(setting) {
             settings.applied.push(setting.clone());
         }

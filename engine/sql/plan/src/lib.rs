@@ -38,12 +38,11 @@ pub use crate::catalog::datagen::generator_rows;
 pub use crate::physical::facts::PlannedJob;
 pub use crate::scenario_query::SqlPlan;
 pub use crate::script::{
-    Explanation, Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase, is_script_option,
-    redact_secrets, restart_strategy_name,
+    Explanation, Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase, redact_secrets,
 };
 pub use crate::settings::{
-    FlinkVersion, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings, UpsertMaterialize,
-    duration_text, flink_duration,
+    AppliedOption, FlinkVersion, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind,
+    ScriptSettings, SetEffect, UpsertMaterialize, duration_text, flink_duration, parse_duration,
 };
 
 mod binder;

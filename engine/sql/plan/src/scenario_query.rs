@@ -13,25 +13,26 @@ pub struct SqlPlan {
 }
 
 impl SqlPlan {
-    /// Parses and plans a script of tables, views and one query.
+    /// Parses and plans a script of tables, views and one query, without `SET`.
     ///
     /// # Errors
     /// The first error, with its location in the script.
     pub fn read(script: &str) -> Result<SqlPlan, SettingsError> {
-        SqlPlan::read_with(script, &|_| None)
+        SqlPlan::read_with(script, &|_| None, &ScriptOptions::default())
     }
 
-    /// Like [`SqlPlan::read`]. `formats` returns the name of the format of a topic's records, if it
-    /// is known. That format applies to tables without the option `'format'`.
+    /// Like [`SqlPlan::read`], but the query may `SET` the options of tables. `formats` returns the
+    /// name of the format of a topic's records, if it is known. That format applies to tables
+    /// without the option `'format'`.
     ///
     /// # Errors
     /// The first error, with its location in the script.
     pub fn read_with(
         script: &str,
         formats: &dyn Fn(&str) -> Option<&'static str>,
+        options: &ScriptOptions,
     ) -> Result<SqlPlan, SettingsError> {
-        let (Script { mut job, .. }, errors) =
-            Script::read(script, &ScriptOptions::default(), Some(formats));
+        let (Script { mut job, .. }, errors) = Script::read(script, options, Some(formats));
         let refuse = |message, help| Err(SettingsError::new(0..script.len(), message, help));
         match (errors.into_iter().next(), job.inserts.len()) {
             (Some(first), _) => return Err(first.error),

@@ -13,7 +13,6 @@ use stormglass_sql_syntax::{OnConflict, error_at};
 
 use self::reader::{Refusal, ScriptReader};
 pub use self::secrets::redact_secrets;
-pub use self::set::{is_script_option, restart_strategy_name};
 use crate::catalog::TopicFormats;
 use crate::catalog::datagen::generator_rows;
 use crate::job::{Insert, Job};
@@ -21,20 +20,21 @@ use crate::physical;
 use crate::physical::facts::{Caveat, PlannedJob};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::{Operator, Relation, is_streamed};
-use crate::settings::{FlinkVersion, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings};
+use crate::settings::{
+    FlinkVersion, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
+};
 
 mod functions;
 mod namespace;
 mod reader;
 mod secrets;
-pub(crate) mod set;
 
 /// Options of [`Script::parse`].
 #[derive(Clone, Debug, Default)]
 pub struct ScriptOptions {
     pub flink_version: FlinkVersion,
-    /// Options of Flink with their values, which apply unless the script sets them.
-    pub defaults: Vec<(String, String)>,
+    /// Without one, `SET` is refused.
+    pub reader: Option<std::sync::Arc<dyn OptionReader>>,
     /// The user-defined functions that need no stand-in.
     pub functions: Vec<UserFunction>,
 }
@@ -84,6 +84,8 @@ pub struct Script {
     /// The classes of user-defined functions, by name.
     pub functions: std::collections::BTreeMap<String, String>,
     pub job: Job,
+    /// The reader of its options, with which a changed script can be parsed.
+    pub reader: Option<std::sync::Arc<dyn OptionReader>>,
     notes: Vec<ScriptNote>,
     explanations: Vec<Explanation>,
 }
@@ -129,11 +131,7 @@ impl Script {
         scenario: Option<&TopicFormats<'_>>,
     ) -> (Script, Vec<ScriptError>) {
         let version = options.flink_version;
-        let (mut reader, mut errors) = (ScriptReader::new(version, scenario), Vec::new());
-        reader.session.settings.defaults.clone_from(&options.defaults);
-        errors.extend(
-            reader.session.settings.reset(None).err().map(|error| ScriptError::of_plan(0, error)),
-        );
+        let (mut reader, mut errors) = (ScriptReader::new(options, scenario), Vec::new());
         let is_lenient = reader.session.is_lenient;
         let is_user_function = is_lenient.then_some(functions::is_user_function as fn(&str) -> _);
         for parsed in stormglass_sql_syntax::parse(
@@ -162,7 +160,16 @@ impl Script {
         }
         explanations.sort_by_key(|explanation| explanation.statement);
         let job = Job::new(&tables, inserts, version);
-        (Script { job, functions: session.functions, notes, explanations }, errors)
+        (
+            Script {
+                job,
+                reader: options.reader.clone(),
+                functions: session.functions,
+                notes,
+                explanations,
+            },
+            errors,
+        )
     }
 
     /// The settings at the last `INSERT` or query.

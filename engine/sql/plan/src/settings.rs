@@ -1,4 +1,6 @@
-//! The settings of a script (`SET`), and notes on how a script is run.
+//! The settings of the planner, and notes on how a script is run.
+//!
+//! The planner knows no option of Flink. It hands each `SET` to an [`OptionReader`].
 
 use std::ops::Range;
 
@@ -6,7 +8,7 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text as _;
 use stormglass_sql_formats::table::Table;
-use stormglass_sql_formats::table::description::ChangelogMode;
+use stormglass_sql_formats::table::description::{ChangelogMode, TableOption};
 use stormglass_sql_operators::step::constraints::LengthEnforcer;
 
 /// Time since 1970 at which the clocks of a script's job start: 2026-01-01.
@@ -40,6 +42,8 @@ pub enum ScriptNoteKind {
     PassedOver,
     /// A connector, format or function is replaced.
     StandIn,
+    /// A value is cut to a limit of the simulated cluster.
+    Cut,
     /// A release of Flink refuses this.
     Version,
 }
@@ -53,7 +57,7 @@ pub struct ScriptNote {
     pub text: String,
 }
 
-/// Values of `table.exec.sink.upsert-materialize`.
+/// Whether a sink puts the changes of each key in order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum UpsertMaterialize {
     None,
@@ -62,63 +66,72 @@ pub enum UpsertMaterialize {
     Force,
 }
 
-/// The settings that take effect. `None` and `false` are Flink's defaults.
+/// The meaning of the options that a script can `SET`.
+pub trait OptionReader: std::fmt::Debug + Send + Sync {
+    /// # Errors
+    /// If the value is invalid.
+    fn check_set(&self, set: &TableOption) -> Result<SetEffect, SettingsError>;
+    /// Returns the settings after these statements, which have been checked.
+    fn settings(&self, sets: &[TableOption]) -> ScriptSettings;
+    /// # Errors
+    /// If the settings do not fit together for the query at `location`.
+    fn check_query(
+        &self,
+        settings: &ScriptSettings,
+        location: &Range<usize>,
+    ) -> Result<(), SettingsError>;
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SetEffect {
+    Applied,
+    /// Applied with this number in place of a larger one.
+    Cut(i64),
+    /// Without effect on a run. `meant` is a key with nearly the same spelling.
+    PassedOver {
+        meant: Option<&'static str>,
+    },
+}
+
+/// An option that takes effect, as it is written.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AppliedOption {
+    pub key: String,
+    pub value: String,
+    /// Whether each insert of a job can have its own value.
+    pub is_per_insert: bool,
+}
+
+/// The settings of the planner. `None` and `false` are Flink's defaults.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ScriptSettings {
-    /// `parallelism.default`.
     pub parallelism: Option<u16>,
-    /// `execution.runtime-mode` is `batch`.
     pub is_batch: bool,
-    /// `execution.checkpointing.interval`.
-    pub checkpoint_interval: Option<Span>,
-    /// `execution.checkpointing.min-pause`.
-    pub checkpoint_min_pause: Option<Span>,
-    /// `execution.checkpointing.timeout`.
-    pub checkpoint_timeout: Option<Span>,
-    /// `execution.checkpointing.max-concurrent-checkpoints`.
-    pub concurrent_checkpoints: Option<u16>,
-    /// `execution.checkpointing.mode` is `AT_LEAST_ONCE`.
-    pub is_at_least_once: bool,
-    /// `execution.checkpointing.unaligned.enabled`.
-    pub is_unaligned: bool,
-    /// `execution.checkpointing.unaligned.interruptible-timers.enabled`.
-    pub interrupts_timers: bool,
-    /// `table.local-time-zone`; `None` is UTC.
+    /// `None` is UTC.
     pub time_zone: Option<String>,
-    /// `table.exec.state.ttl`; never zero.
+    /// Never zero.
     pub state_ttl: Option<Span>,
-    /// `table.exec.source.idle-timeout`; never zero.
+    /// Time after which a quiet partition no longer holds back the watermark; never zero.
     pub idle_timeout: Option<Span>,
-    /// `table.exec.source.cdc-events-duplicate`.
+    /// Whether change events may repeat.
     pub cdc_events_duplicate: bool,
-    /// `table.exec.mini-batch.enabled`. Use [`ScriptSettings::mini_batch`].
+    /// Use [`ScriptSettings::mini_batch`].
     pub has_mini_batch: bool,
     pub mini_batch_latency: Option<Span>,
     pub mini_batch_size: Option<u64>,
-    /// `table.optimizer.agg-phase-strategy` is `ONE_PHASE`.
+    /// Whether aggregates are never split into a local and a global phase.
     pub is_one_phase: bool,
-    /// `table.optimizer.non-deterministic-update.strategy` is `TRY_RESOLVE`.
+    /// Whether non-deterministic updates are made safe, or else refused.
     pub try_resolve: bool,
     pub upsert_materialize: UpsertMaterialize,
-    /// `table.exec.sink.require-on-conflict` is `false`.
     pub allows_missing_on_conflict: bool,
-    /// `table.exec.sink.not-null-enforcer` is `DROP`.
+    /// Whether a sink drops a row with a null in a column `NOT NULL`, in place of failing.
     pub drops_nulls: bool,
     pub length_enforcer: LengthEnforcer,
-    /// `restart-strategy.type`, as a scenario names it.
-    pub restart_strategy: Option<&'static str>,
-    /// The parameters of all restart strategies, with their values in TOML.
-    pub restart_parameters: std::collections::BTreeMap<String, String>,
-    /// `state.backend.type`, as a scenario names it.
-    pub state_backend: Option<&'static str>,
-    /// `execution.checkpointing.incremental`.
-    pub is_incremental: bool,
-    /// Keys and values of these settings, as the script gives them.
-    pub applied: Vec<(String, String)>,
-    /// Keys and values of the cluster's configuration, to which `RESET` returns.
-    pub defaults: Vec<(String, String)>,
-    /// The settings without effect on a run. Some decide whether a savepoint restores.
-    pub passed_over: std::collections::BTreeMap<String, String>,
+    /// The options that take effect, including those of the cluster and of checkpoints.
+    pub applied: Vec<AppliedOption>,
+    /// The statements `SET` that are in force, with or without an effect.
+    pub sets: Vec<TableOption>,
 }
 
 impl ScriptSettings {
@@ -135,7 +148,7 @@ impl ScriptSettings {
 }
 
 /// Parses a duration of a script, which may also be written as in a scenario.
-pub(crate) fn parse_duration(text: &str) -> Option<Span> {
+pub fn parse_duration(text: &str) -> Option<Span> {
     let lenient = text.trim().to_ascii_lowercase().replace("mins", "min").replace("us", "µs");
     flink_duration(&lenient, FlinkVersion::Any)
         .or_else(|| Span::parse(text.trim()).ok().filter(|span| span.0 <= u64::MAX / 4))

@@ -1,5 +1,6 @@
 //! What is known about the plans of Apache Flink, without running them.
 //!
+//! * [`options`] is the one table of its options, for `SET` and `config.yaml`.
 //! * `hazards` are causes in Flink's design by which a sink can differ from what its query means.
 //! * `defects` are known bugs of Flink that a job can meet.
 //! * `growth` tells the limits of each operator's state.
@@ -11,3 +12,4 @@ pub use crate::hazards::{HazardKind, PlanHazard, explanations, script_hazards, s
 mod defects;
 mod growth;
 mod hazards;
+pub mod options;

@@ -151,7 +151,7 @@ impl Subject<'_> {
     pub(super) fn remedy(&self, text: &str, kind: HazardKind, case: &Case) -> Option<TriedRemedy> {
         let options = ScriptOptions {
             flink_version: self.script.job.version,
-            defaults: self.script.settings().defaults.clone(),
+            reader: self.script.reader.clone(),
             functions: Vec::new(),
         };
         let is_right = |remedy: &TriedRemedy| {

@@ -7,9 +7,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use stormglass_format::flink_config::{FlinkBackend, FlinkConfig};
+use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sql::FlinkVersion;
+
+use crate::config::FlinkConfig;
 
 /// Fields whose texts are kept. Of all others, only numbers and booleans are.
 const TEXT_FIELDS: &str = "id jid key state status job-type ship_strategy flink-version mode \
@@ -37,6 +39,11 @@ pub struct Recording {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Answers {
     pub(super) rest: BTreeMap<String, Value>,
+}
+
+/// Whether an import reads this option of the cluster.
+pub(super) fn is_imported(option: &FlinkOption) -> bool {
+    option.sets_scenario() || matches!(option.effect, Effect::Import)
 }
 
 /// Returns the elements of a list; none for another value.
@@ -96,17 +103,8 @@ impl Answers {
 
     fn without_secrets(self) -> Answers {
         let config = self.config();
-        // Mistakes in these values are reported when the scenario is written.
-        _ = (
-            config.translate(FlinkBackend::RocksDb),
-            config.checkpoints(),
-            config.state_backend(),
-            config.segment_bytes(),
-        );
-        let unused = config.unused_keys();
         let entry = |(key, value)| {
-            let value =
-                if unused.iter().any(|(other, _)| *other == key) { "******" } else { value };
+            let value = if table::find(key).is_some_and(is_imported) { value } else { "******" };
             serde_json::json!({ "key": short_name(key), "value": value })
         };
         let kept =

@@ -3,10 +3,10 @@
 //! Rates are per second, and times in milliseconds, as in the API.
 
 use serde_json::Value;
-use stormglass_format::flink_config::FlinkConfig;
 use stormglass_format::problem::Diagnostic;
 
 use super::answers::{Answers, Recording, items, number, running_since, text};
+use crate::config::FlinkConfig;
 
 /// A rate is the count of this time, divided by it even if the task is younger.
 pub(super) const RATE_WINDOW_MILLIS: f64 = 60_000.0;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_format::flink_config::{FlinkBackend, FlinkCheckpoints};
+use stormglass_flink_rules::options::{FlinkOptions, OptionValue, ScenarioKey, table};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, Exchange, Profile};
 use stormglass_protocol::cluster::control::RestartStrategy;
@@ -12,18 +12,31 @@ use stormglass_sim::units::{Bandwidth, Size, Text};
 use stormglass_sql::{FlinkVersion, flink_duration};
 use stormglass_studies::failover::{Outage, span};
 
-use super::answers::{deployment_millis, items, number, text};
+use super::answers::{deployment_millis, is_imported, items, number, text};
 use super::job::{FlinkJob, FlinkVertex, slug};
+use crate::config::{self, UnusedKey, complete_keys};
 
 /// Bytes of a worker's part of a checkpoint from which its duration shows a bandwidth.
 const LARGE_UPLOAD: f64 = 20e6;
 /// Interval for a job without checkpoints.
 const DEFAULT_INTERVAL: Span = Span::mins(1);
+/// The options of which the API has the job's own values.
+const OF_THE_JOB: [&str; 8] = [
+    table::CHECKPOINT_INTERVAL,
+    table::CHECKPOINT_TIMEOUT,
+    table::MIN_PAUSE,
+    table::MAX_CONCURRENT,
+    table::TOLERABLE_FAILURES,
+    table::CHECKPOINT_MODE,
+    table::UNALIGNED,
+    table::ALIGNED_TIMEOUT,
+];
 
 pub struct Twin {
     /// The job's name and the release of Flink.
     pub title: String,
     pub settings: Vec<TwinSetting>,
+    options: FlinkOptions,
 }
 
 pub struct TwinSetting {
@@ -97,24 +110,26 @@ impl Twin {
     pub fn new(job: &FlinkJob<'_>, outage: Option<Outage>) -> Result<Twin, Diagnostic> {
         let (name, release) =
             (text(&job.get("")["name"]), text(&job.answers.get("/config")["flink-version"]));
-        let mut twin = Twin { title: format!("`{name}` on Flink {release}"), settings: Vec::new() };
+        let mut twin = Twin {
+            title: format!("`{name}` on Flink {release}"),
+            settings: Vec::new(),
+            options: options(job)?,
+        };
         twin.set("name", slug(name), "the job's name");
         twin.set("topology.name", slug(name), "the job's name");
         let groups =
             job.vertices.iter().filter_map(|vertex| vertex.entry["maxParallelism"].as_u64()).max();
         twin.set("topology.max-parallelism", groups.unwrap_or(128), "maxParallelism");
-        let checkpoints = checkpoints(job)?;
-        let interval = checkpoints.interval.unwrap_or(DEFAULT_INTERVAL);
-        job.vertices
-            .iter()
-            .for_each(|vertex| twin.add_vertex(job, vertex, interval.max(checkpoints.min_pause)));
+        let interval = twin.options.checkpoint_interval().unwrap_or(DEFAULT_INTERVAL);
+        let period = interval.max(twin.options.min_pause().unwrap_or_default());
+        job.vertices.iter().for_each(|vertex| twin.add_vertex(job, vertex, period));
         let duration =
             outage.map_or((interval * 8).max(Span::mins(5)), |outage| span(outage.input));
         twin.add_topics(job, duration);
         let workers = twin.add_workers(job);
-        twin.add_options(job, checkpoints)?;
+        twin.add_options(job);
         twin.add_store(job, workers);
-        twin.add_buffers(job)?;
+        twin.add_buffers(job);
         twin.set("phases.storm", "0%..100%".to_string(), "faults may strike at any time");
         twin.set(
             "[fault].at",
@@ -127,6 +142,11 @@ impl Twin {
             "chosen: the busiest task manager is killed",
         );
         Ok(twin)
+    }
+
+    /// Returns the keys of the cluster's configuration that the scenario does not reflect.
+    pub fn unused_keys<'a>(&self, job: &'a FlinkJob<'_>) -> Vec<(&'a str, UnusedKey)> {
+        job.config.unused_keys(is_imported, &self.options)
     }
 
     /// Sets a key, or replaces its value.
@@ -399,47 +419,35 @@ impl Twin {
         workers
     }
 
-    fn add_options(
-        &mut self,
-        job: &FlinkJob<'_>,
-        checkpoints: FlinkCheckpoints,
-    ) -> Result<(), Diagnostic> {
+    fn add_options(&mut self, job: &FlinkJob<'_>) {
         self.assume(
             "checkpoint.interval",
             DEFAULT_INTERVAL,
             "THE JOB TAKES NO CHECKPOINTS, so it really loses its state in a failure",
         );
-        checkpoints
-            .translate()
-            .into_iter()
-            .for_each(|setting| self.set(setting.key, setting.value, "/checkpoints/config"));
-        let (class, configured) =
-            (text(&job.get("/checkpoints/config")["state_backend"]), job.config.state_backend());
-        let backend =
-            FlinkBackend::of_class(class).or(configured.ok()).unwrap_or(FlinkBackend::HashMap);
-        for setting in job.config.translate(backend)? {
-            match (job.config.written_key(&setting.option), setting.key) {
-                (_, "state.backend") if FlinkBackend::of_class(class).is_some() => {
-                    self.set(setting.key, setting.value, &format!("{class} in /checkpoints/config"))
+        let class = text(&job.get("/checkpoints/config")["state_backend"]);
+        for ScenarioKey { option, key, value } in complete_keys(&self.options) {
+            let origin = match job.config.written_key(option.key) {
+                _ if OF_THE_JOB.contains(&option.key) => "/checkpoints/config".into(),
+                _ if option.key == table::STATE_BACKEND
+                    && OptionValue::backend_in(class).is_some() =>
+                {
+                    format!("{class} in /checkpoints/config")
                 }
-                (Some(key), _) => {
-                    self.set(setting.key, setting.value, &format!("{key} of the cluster"))
-                }
-                (None, _) => {
-                    self.set(setting.key, setting.value, &format!("default of {}", setting.option))
-                }
-            }
+                Some(written) => format!("{written} of the cluster"),
+                None => format!("default of {}", option.key),
+            };
+            self.add(key, value, &origin, false);
         }
-        // Only to mark the cluster's keys as read: the job's own values are above.
-        _ = job.config.checkpoints();
-        if backend == FlinkBackend::RocksDb {
+        if self.options.value(table::STATE_BACKEND).is("embedded") {
             if changed_share(job).is_some() {
                 self.set("state.incremental", true, "checkpointed_size is below state_size");
             }
             self.set("state.max-files", 1_000_u16, "RocksDB compacts its files one by one");
         }
         let sentence = text(&job.get("/config")["execution-config"]["restart-strategy"]);
-        let of_cluster = job.config.restart_strategy(checkpoints.interval.is_some())?;
+        let has_checkpoints = self.options.checkpoint_interval().is_some();
+        let of_cluster = config::restart_strategy(&self.options, has_checkpoints);
         match restart_strategy(sentence) {
             // The sentence lacks the limit of `exponential-delay`.
             Some(own)
@@ -452,14 +460,13 @@ impl Twin {
                 of_cluster,
                 &format!("the cluster's; the job says `{sentence}`"),
             ),
-            None if checkpoints.interval.is_none() => self.set(
+            None if !has_checkpoints => self.set(
                 "restart-strategy",
                 of_cluster,
                 "the cluster's, for a job without checkpoints",
             ),
             None => {}
         }
-        Ok(())
     }
 
     /// Fits the store to the duration of checkpoints: small ones show its latency, and large ones
@@ -518,12 +525,13 @@ impl Twin {
 
     /// Sets the records in flight, by the buffers in front of the busiest vertex. Each side of a
     /// channel has 2, and a share of 8 floating ones.
-    fn add_buffers(&mut self, job: &FlinkJob<'_>) -> Result<(), Diagnostic> {
-        let segment = job.config.segment_bytes()? as f64;
+    fn add_buffers(&mut self, job: &FlinkJob<'_>) {
+        let segment =
+            self.options.value(table::SEGMENT_SIZE).positive_number().unwrap_or(32 << 10) as f64;
         let Some((vertex, bytes)) =
             job.bottleneck().and_then(|vertex| Some((vertex, vertex.record_bytes()?)))
         else {
-            return Ok(());
+            return;
         };
         let per_buffer = segment / bytes;
         let credits = (per_buffer * (4.0 + 16.0 / f64::from(vertex.tasks))).max(1.0);
@@ -535,7 +543,6 @@ impl Twin {
         for key in ["flow.batch", "flow.fetch"] {
             self.set(key, (per_buffer as u32).max(1), "records in one network buffer");
         }
-        Ok(())
     }
 }
 
@@ -547,13 +554,9 @@ fn changed_share(job: &FlinkJob<'_>) -> Option<f64> {
     Some(job.median("checkpointed_size")? / job.median("state_size")?).filter(|_| is_incremental)
 }
 
-/// Reads `/checkpoints/config`, which has the values that the job itself sets.
-fn checkpoints(job: &FlinkJob<'_>) -> Result<FlinkCheckpoints, Diagnostic> {
+/// Returns the options of the cluster, with those that the job itself sets: `/checkpoints/config`.
+fn options(job: &FlinkJob<'_>) -> Result<FlinkOptions, Diagnostic> {
     let config = job.get("/checkpoints/config");
-    let time =
-        |field: &str| number(&config[field]).map(|millis| span(millis / 1e3).min(Span::hours(24)));
-    // Without checkpoints, the interval is the largest number, and the mode means nothing.
-    let interval = time("interval");
     if config["interval"].is_null() && job.checkpoints().next().is_some() {
         return Err(Diagnostic::new(
             "/checkpoints/config",
@@ -561,17 +564,44 @@ fn checkpoints(job: &FlinkJob<'_>) -> Result<FlinkCheckpoints, Diagnostic> {
         )
         .help("try again"));
     }
-    Ok(FlinkCheckpoints {
-        interval,
-        timeout: time("timeout").unwrap_or(Span::mins(10)),
-        min_pause: time("min_pause").unwrap_or_default(),
-        max_concurrent: number(&config["max_concurrent"]).map_or(1, |count| count as u32),
-        is_exactly_once: config["mode"] != "at_least_once" || interval.is_none(),
-        is_unaligned: config["unaligned_checkpoints"] == true,
-        aligned_timeout: time("aligned_checkpoint_timeout").unwrap_or_default(),
-        tolerable_failures: number(&config["tolerable_failed_checkpoints"])
-            .map_or(0, |count| count as u32),
-    })
+    let mut options = job.config.options(|option| {
+        is_imported(option)
+            && !OF_THE_JOB.contains(&option.key)
+            && option.key != table::STATE_BACKEND
+    })?;
+    let time = |field: &str| {
+        let millis = number(&config[field])?;
+        Some(OptionValue::Duration(span(millis / 1e3).min(Span::hours(24))))
+    };
+    let count = |field: &str| Some(OptionValue::Whole(number(&config[field])? as i64));
+    // Without checkpoints, the interval is the largest number, and the mode means nothing.
+    let is_at_least_once = config["mode"] == "at_least_once" && time("interval").is_some();
+    // The backend of a vendor counts as the default.
+    let configured = job.config.options(|option| option.key == table::STATE_BACKEND).ok();
+    let configured = configured.and_then(|all| Some(all.get(table::STATE_BACKEND)?.value.clone()));
+    let own = [
+        (table::CHECKPOINT_INTERVAL, time("interval")),
+        (table::CHECKPOINT_TIMEOUT, time("timeout")),
+        (table::MIN_PAUSE, time("min_pause")),
+        (table::MAX_CONCURRENT, count("max_concurrent")),
+        (table::TOLERABLE_FAILURES, count("tolerable_failed_checkpoints")),
+        (
+            table::CHECKPOINT_MODE,
+            is_at_least_once.then(|| OptionValue::Name("at-least-once".into())),
+        ),
+        (table::UNALIGNED, config["unaligned_checkpoints"].as_bool().map(OptionValue::Flag)),
+        (table::ALIGNED_TIMEOUT, time("aligned_checkpoint_timeout")),
+        (
+            table::STATE_BACKEND,
+            OptionValue::backend_in(text(&config["state_backend"])).or(configured),
+        ),
+    ];
+    for (key, value) in own {
+        if let Some(value) = value {
+            options.set_value(key, value);
+        }
+    }
+    Ok(options.with_defaults())
 }
 
 #[cfg(test)]

@@ -4,16 +4,13 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
 use stormglass_api::value::{Value, fingerprint};
+use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Span;
 use stormglass_sql::ScriptSettings;
 use stormglass_sql::physical::state_fields::{AccumulatorRow, StateField};
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_operators::window::WindowAssigner;
 use stormglass_sql_operators::window::slicing::Slicing;
-
-pub(super) const CHAINING: &[&str] =
-    &["pipeline.operator-chaining.enabled", "pipeline.operator-chaining"];
-pub(super) const MAX_PARALLELISM: &[&str] = &["pipeline.max-parallelism"];
 
 /// Declares the kinds of operators, each with Flink's name for it.
 macro_rules! operator_kinds {
@@ -58,6 +55,7 @@ impl OperatorKind {
     }
 }
 
+/// An operator of Flink.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FlinkOperator {
     pub(super) kind: OperatorKind,
@@ -137,13 +135,9 @@ pub(super) struct BoltLayout {
     pub(super) delay: i64,
 }
 
-/// Returns the value of the first of these keys that a script sets.
-pub(super) fn setting<'a>(settings: &'a ScriptSettings, keys: &[&str]) -> Option<&'a str> {
-    keys.iter().find_map(|key| {
-        let applied =
-            settings.applied.iter().find(|setting| setting.0 == *key).map(|setting| &setting.1);
-        Some(applied.or(settings.passed_over.get(*key))?.trim())
-    })
+/// Returns the options that a script sets.
+pub(super) fn options(settings: &ScriptSettings) -> FlinkOptions {
+    FlinkOptions::default().after(&settings.sets)
 }
 
 /// Assigns ids as `StreamGraphHasherV2` does: from the place in breadth-first order, the number of

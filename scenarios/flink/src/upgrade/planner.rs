@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
+use stormglass_flink_rules::options::{OptionValue, table};
 use stormglass_sql::UpsertMaterialize;
 use stormglass_sql::job::{Insert, Job};
 use stormglass_sql::physical::facts::TracedOperator;
@@ -24,8 +25,8 @@ use stormglass_sql_operators::step::constraints::SinkConstraints;
 use stormglass_sql_syntax::OnConflict;
 
 use super::graph::{
-    BoltLayout, CHAINING, FlinkOperator, MAX_PARALLELISM, NamedState, OperatorKind, SinkLayout,
-    StateShape, assign_ids, setting,
+    BoltLayout, FlinkOperator, NamedState, OperatorKind, SinkLayout, StateShape, assign_ids,
+    options,
 };
 
 mod stateful;
@@ -132,10 +133,10 @@ pub(super) fn plan(job: &Job, topology: &Topology, old: &Job) -> Vec<FlinkOperat
 impl GraphPlanner<'_> {
     /// Adds an operator behind a flow, or finds an equal one.
     fn add(&mut self, flow: &mut Flow, mut new: FlinkOperator) {
-        let setting = |keys: &[&str]| setting(&self.job.settings, keys);
-        let keys = ["table.exec.resource.default-parallelism", "parallelism.default"];
-        let default = keys.iter().find_map(|key| number(setting(&[key]))).unwrap_or(1);
-        let chains = setting(CHAINING);
+        let options = options(&self.job.settings);
+        let number = |key| options.value(key).positive_number().map(|number| number as u32);
+        let default = number(table::TABLE_PARALLELISM).or(number(table::PARALLELISM)).unwrap_or(1);
+        let chains = *options.value(table::CHAINING) != OptionValue::Flag(false);
         let forward = match flow.from[..] {
             [input]
                 if new.key.is_none()
@@ -145,7 +146,7 @@ impl GraphPlanner<'_> {
             }
             _ => None,
         };
-        new.max_parallelism = number(setting(MAX_PARALLELISM));
+        new.max_parallelism = number(table::MAX_PARALLELISM);
         if new.key.as_ref().is_some_and(Vec::is_empty) {
             (new.parallelism, new.max_parallelism) = (1, Some(1));
         } else if new.parallelism == 0 {
@@ -153,8 +154,8 @@ impl GraphPlanner<'_> {
             let inherited = forward.filter(|input| !input.inputs.is_empty());
             new.parallelism = inherited.map_or(default, |input| input.parallelism);
         }
-        new.is_chained = forward.is_some_and(|input| input.parallelism == new.parallelism)
-            && !chains.is_some_and(|value| value.eq_ignore_ascii_case("false"));
+        new.is_chained =
+            forward.is_some_and(|input| input.parallelism == new.parallelism) && chains;
         new.reads_updates = flow.has_updates;
         new.inputs = std::mem::take(&mut flow.from);
         let table = new.table.map(|at| &self.job.tables[at].description.location);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_flink_rules::options::table::STATE_BACKEND;
 use stormglass_sim::time::Span;
 use stormglass_sql::physical::state_fields::{StateField, meanings, row_type};
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
@@ -10,7 +11,8 @@ use super::findings::RefusalPhase::{Running, Submission, TaskStart};
 use super::findings::StateEffect::{self, *};
 use super::findings::{RestoreAttempt, StateFinding, UpgradeCause};
 use super::graph::{
-    FlinkOperator, NamedState, StateShape, differing, exclusive, rules_on_updates, upstream,
+    FlinkOperator, NamedState, StateShape, differing, exclusive, options, rules_on_updates,
+    upstream,
 };
 use super::input::{UpgradeInput, places};
 use super::run::{JobVersion, RunningJob};
@@ -197,7 +199,9 @@ impl Restore<'_> {
             return None;
         }
         let keys = [was.key.as_deref()?, is.key.as_deref()?];
-        let backend = |version: &JobVersion| version.job.settings.state_backend.unwrap_or("file");
+        let backend = |version: &JobVersion| {
+            options(&version.job.settings).value(STATE_BACKEND).name().unwrap_or("file").to_string()
+        };
         if self.options.is_native && backend(self.old.version) != backend(self.new.version) {
             return Some((Refused(TaskStart), UpgradeCause::Backend));
         }

@@ -9,6 +9,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_multilang::{Programs, PythonFile};
 use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::settings::{
@@ -147,7 +148,8 @@ fn with_implied_keys(
     script: &ScenarioScript,
 ) -> Result<TreeNode, SettingsError> {
     let recovery = written.get("recovery").and_then(|entry| entry.value.as_text());
-    let mut tree = script.implied_keys(recovery.is_none_or(|name| name == "checkpoints"));
+    let has_barriers = recovery.is_none_or(|name| name == "checkpoints");
+    let mut tree = script.implied_keys(has_barriers, written.find("topology.flink-options"));
     let mut topics = take_entry(&mut tree, "topics").map_or(TreeNode::blank(), |entry| entry.value);
     let given = take_entry(&mut written, "topics");
     let mut named = BTreeMap::new();
@@ -544,15 +546,18 @@ impl ParsedFile {
             Ok(UserFunction { name: key.clone(), result, code })
         };
         let functions = tree.find("topology.functions").into_iter().flat_map(TreeNode::entries);
-        let options = stormglass_sql::ScriptOptions {
-            functions: functions
-                .map(function)
-                .collect::<Result<_, _>>()
-                .map_err(|error| self.diagnostic(error))?,
-            flink_version: version.transpose()?.unwrap_or_default(),
-            defaults: script_keys(tree).1,
-        };
-        let script = ScenarioScript::parse(name, text, &options)?;
+        let functions = functions.map(function).collect::<Result<_, _>>();
+        let functions = functions.map_err(|mistake| self.diagnostic(mistake))?;
+        let mut cluster = FlinkOptions::new(version.transpose()?.unwrap_or_default());
+        for TreeEntry { key, value, .. } in
+            tree.find("topology.flink-options").iter().flat_map(|all| all.entries())
+        {
+            let Some(text) = value.as_text() else { continue };
+            let refuse =
+                |help| self.diagnostic(value.error(format!("`{key}` cannot be '{text}'"), help));
+            cluster.set(key, text).map_err(refuse)?;
+        }
+        let script = ScenarioScript::parse(name, text, &cluster, functions)?;
         if script.script().outputs().is_empty() {
             let problem = Diagnostic::new(name, "the script has nothing to run");
             return Err(problem.help("add INSERT INTO ... SELECT ..., or a query"));

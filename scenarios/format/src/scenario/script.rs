@@ -5,10 +5,13 @@ use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
 use stormglass_api::topology::Delivery;
+use stormglass_flink_rules::options::table::Effect;
+use stormglass_flink_rules::options::{FlinkOptions, ScenarioKey};
 use stormglass_sim::settings::{SettingsError, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sql::{
     ChangelogMode, FlinkVersion, Script, ScriptOptions, TableConnector, TableDescription,
+    UserFunction,
 };
 
 use super::document::{add_script, parse_shipped};
@@ -33,28 +36,37 @@ const MAX_RATE: u64 = 1_000;
 pub struct ScenarioScript {
     /// Name of the file, for messages.
     pub file: String,
+    /// The options at its last insert: those of the cluster, and its own.
+    pub options: FlinkOptions,
     text: String,
     /// A script is never changed, so a panic cannot leave it inconsistent.
     script: AssertUnwindSafe<Script>,
 }
 
 impl ScenarioScript {
-    /// Parses and plans a script.
+    /// Parses and plans a script, which starts with the options of its `cluster`.
     ///
     /// # Errors
     /// All mistakes, each with its place.
     pub fn parse(
         file: &str,
         text: &str,
-        options: &ScriptOptions,
+        cluster: &FlinkOptions,
+        functions: Vec<UserFunction>,
     ) -> Result<ScenarioScript, Diagnostic> {
-        let script = Script::parse(text, options).map_err(|errors| {
+        let options = ScriptOptions { functions, ..cluster.for_script() };
+        let script = Script::parse(text, &options).map_err(|errors| {
             let mut all = errors.into_iter().map(|error| locate(file, text, error.error));
             let first = all.next().unwrap_or_else(|| Diagnostic::new(file, "this is no script"));
             Diagnostic { others: all.collect(), ..first }
         })?;
         let (file, text) = (file.to_string(), text.to_string());
-        Ok(ScenarioScript { file, text, script: AssertUnwindSafe(script) })
+        Ok(ScenarioScript {
+            file,
+            options: cluster.after(&script.settings().sets),
+            text,
+            script: AssertUnwindSafe(script),
+        })
     }
 
     pub fn script(&self) -> &Script {
@@ -106,12 +118,11 @@ impl ScenarioScript {
     }
 
     fn checkpoint_interval(&self) -> Span {
-        let interval = self.script.settings().checkpoint_interval;
-        interval.unwrap_or(DEFAULT_INTERVAL).min(MAX_SCRIPT_INTERVAL)
+        self.options.checkpoint_interval().unwrap_or(DEFAULT_INTERVAL).min(MAX_SCRIPT_INTERVAL)
     }
 
     fn min_pause(&self) -> Option<Span> {
-        Some(self.script.settings().checkpoint_min_pause?.min(MAX_SCRIPT_INTERVAL))
+        Some(self.options.min_pause()?.min(MAX_SCRIPT_INTERVAL))
     }
 
     /// Returns the default rate of a topic with this number of records, as it is written in a
@@ -139,9 +150,23 @@ impl ScenarioScript {
     }
 
     /// Returns the implied keys, with all topics under `topics`. Settings of barriers and services
-    /// are left out unless the scenario `has_barriers`.
-    pub(super) fn implied_keys(&self, has_barriers: bool) -> TreeNode {
-        let (settings, mut keys) = (self.script.settings(), TreeNode::default());
+    /// are left out unless the scenario `has_barriers`. A key has the location of its option
+    /// among those of the `cluster`.
+    pub(super) fn implied_keys(&self, has_barriers: bool, cluster: Option<&TreeNode>) -> TreeNode {
+        let mut keys = TreeNode::default();
+        for ScenarioKey { option, key, mut value } in self.options.scenario_keys() {
+            let sets = &self.script.settings().sets;
+            let is_set = self
+                .options
+                .get(option.key)
+                .is_some_and(|given| sets.iter().any(|set| set.key == given.key));
+            if let Some(entry) = cluster.and_then(|all| all.get(option.key)).filter(|_| !is_set) {
+                value.locate(&entry.value.span);
+            }
+            if has_barriers || !matches!(option.effect, Effect::Barriers(_)) {
+                keys.set(key, value);
+            }
+        }
         let stem = self.file.rsplit(['/', '\\']).next().unwrap_or_default();
         let name = stem.strip_suffix(".sql").unwrap_or(stem);
         keys.set("name", name);
@@ -163,7 +188,7 @@ impl ScenarioScript {
         outputs.dedup_by_key(|output| output.sink);
         let timeout =
             outputs.iter().filter_map(|output| output.target?.transaction_timeout()).min();
-        let mut is_exact = !settings.is_at_least_once;
+        let mut is_exact = !self.options.is_at_least_once();
         for output in outputs {
             let Some(table) = output.target else { continue };
             let delivery = delivery(table);
@@ -175,35 +200,11 @@ impl ScenarioScript {
         }
         keys.set("guarantee", if is_exact { "exactly-once" } else { "at-least-once" });
         keys.set("checkpoint.interval", self.checkpoint_interval());
-        let spans = [
-            ("checkpoint.min-pause", self.min_pause()),
-            ("checkpoint.timeout", settings.checkpoint_timeout),
-            ("sink.transaction-timeout", timeout),
-        ];
-        for (key, span) in spans.iter().filter_map(|(key, span)| Some((key, (*span)?))) {
-            keys.set(key, span);
+        if let Some(pause) = self.min_pause() {
+            keys.set("checkpoint.min-pause", pause);
         }
-        if has_barriers && settings.is_at_least_once {
-            keys.set("checkpoint.mode", "at-least-once");
-        }
-        // As in Flink, only exactly-once checkpoints are unaligned, and then one at a time.
-        if has_barriers && settings.is_unaligned && !settings.is_at_least_once {
-            keys.set("checkpoint.alignment", "unaligned");
-        } else if let Some(concurrent) = settings.concurrent_checkpoints {
-            keys.set("checkpoint.max-concurrent", u64::from(concurrent));
-        }
-        if let Some(backend) = settings.state_backend.filter(|_| has_barriers) {
-            keys.set("state.backend", backend);
-            keys.set("state.incremental", settings.is_incremental);
-        }
-        if has_barriers && settings.interrupts_timers {
-            keys.set("checkpoint.interruptible-timers", true);
-        }
-        if let Some(name) = settings.restart_strategy.filter(|_| has_barriers) {
-            keys.at("restart-strategy").child(name);
-        }
-        for (key, value) in settings.restart_parameters.iter().filter(|_| has_barriers) {
-            keys.set(key, parse_shipped(&format!("value = {value}")).child("value").clone());
+        if let Some(timeout) = timeout {
+            keys.set("sink.transaction-timeout", timeout);
         }
         keys.sort_keys();
         keys

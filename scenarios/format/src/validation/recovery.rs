@@ -1,5 +1,6 @@
 //! Checks that the recovery mechanism, the barrier settings and the guarantee are compatible.
 
+use stormglass_flink_rules::options::table::INTERRUPTIBLE_TIMERS;
 use stormglass_protocol::cluster::{
     AckingSettings, ChangelogSettings, MicroBatchSettings, ReplaySettings, ReplicationSettings,
 };
@@ -190,8 +191,10 @@ fn check_replay(scenario: &Scenario) -> Result<(), InvalidValue> {
 fn check_barriers(scenario: &Scenario) -> Result<(), InvalidValue> {
     let BarrierSettings { mode, alignment, aligned_timeout } = scenario.barriers;
     // Flink accepts a script that sets it without unaligned checkpoints.
-    let is_implied =
-        scenario.origin.script().is_some_and(|origin| origin.script().settings().interrupts_timers);
+    let is_implied = scenario
+        .origin
+        .script()
+        .is_some_and(|script| script.options.value(INTERRUPTIBLE_TIMERS).is_true());
     if scenario.checkpoint.interruptible_timers && alignment == Alignment::Aligned && !is_implied {
         let help = "set checkpoint.alignment = \"unaligned\", or remove it";
         return invalid(

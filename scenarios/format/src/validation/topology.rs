@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::{ComponentKind, Delivery, Grouping, Input, Topology};
+use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::settings::{SettingsError, SettingsValue, suggest};
 use stormglass_sim::units::Size;
 use stormglass_sql::{Script, SqlPlan};
@@ -254,13 +255,14 @@ impl Scenario {
         let format = |topic: &str| self.format_of(topic);
         let others = self.topics.keys().map(String::as_str);
         let topics: Vec<&str> = ["input"].into_iter().chain(others).collect();
-        let plan = SqlPlan::read_with(&sql, &format).and_then(|plan| {
-            plan.check_topics(&topics)?;
-            match choice.sinks.get("publish") {
-                Some(Delivery::Idempotent) => plan.plan_upserts(&choice.name),
-                _ => plan.plan(&choice.name),
-            }
-        });
+        let plan = SqlPlan::read_with(&sql, &format, &FlinkOptions::default().for_script())
+            .and_then(|plan| {
+                plan.check_topics(&topics)?;
+                match choice.sinks.get("publish") {
+                    Some(Delivery::Idempotent) => plan.plan_upserts(&choice.name),
+                    _ => plan.plan(&choice.name),
+                }
+            });
         plan.map(with_reference).map_err(|mistake| {
             let query_offset = script.len() + 1;
             match mistake.span.start.checked_sub(query_offset).filter(|_| !query.is_empty()) {

@@ -2,9 +2,14 @@
 //! compared.
 
 use serde_json::{Value, json};
-use stormglass_format::flink_config::{FlinkBackend, FlinkCheckpoints, FlinkConfig};
+use stormglass_flink::config::{FlinkConfig, restart_strategy};
+use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_flink_rules::options::table::{self, FlinkOption};
 use stormglass_format::problem::Diagnostic;
 use stormglass_protocol::cluster::control::RestartStrategy;
+use stormglass_sim::settings::TreeNode;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::Text;
 use stormglass_sql::FlinkVersion;
 
 use crate::Outcome;
@@ -45,16 +50,23 @@ fn read(files: &Value, version: FlinkVersion) -> Value {
         Some(Ok(config)) => config,
     };
     let loaded: Value = config.loaded().collect();
-    let (checkpoints, retention) =
-        match config.checkpoints().and_then(|checkpoints| Ok((checkpoints, retention(&config)?))) {
-            Ok(both) => both,
-            Err(problem) => return json!({ "loaded": loaded, "job": error(problem) }),
-        };
-    let restart = config.restart_strategy(checkpoints.interval.is_some());
-    let backend = config.state_backend().map(|backend| match backend {
-        FlinkBackend::HashMap => "HashMapStateBackend",
-        FlinkBackend::RocksDb => "EmbeddedRocksDBStateBackend",
-        FlinkBackend::ForSt => "ForStStateBackend",
+    let is_of_checkpoints =
+        |option: &FlinkOption| option.key.starts_with("execution.checkpointing.");
+    let options = config.options(is_of_checkpoints).map_err(error);
+    let (checkpoints, retention) = match options.and_then(|all| Ok((all, retention(&config)?))) {
+        Ok(both) => both,
+        Err(error) => return json!({ "loaded": loaded, "job": error }),
+    };
+    let restart = config.options(|option| option.key.starts_with("restart-strategy."));
+    let restart =
+        restart.map(|all| restart_strategy(&all, checkpoints.checkpoint_interval().is_some()));
+    let backend = config.options(|option| option.key == table::STATE_BACKEND).map(|all| match all
+        .value(table::STATE_BACKEND)
+        .name()
+    {
+        Some("embedded") => "EmbeddedRocksDBStateBackend",
+        Some("remote") => "ForStStateBackend",
+        _ => "HashMapStateBackend",
     });
     json!({
         "loaded": loaded,
@@ -65,27 +77,35 @@ fn read(files: &Value, version: FlinkVersion) -> Value {
 }
 
 /// Returns the retention, which no scenario has, by its name in the job graph.
-fn retention(config: &FlinkConfig) -> Result<&'static str, Diagnostic> {
-    let names = ["RETAIN_ON_CANCELLATION", "DELETE_ON_CANCELLATION", "NO_EXTERNALIZED_CHECKPOINTS"];
-    Ok(
-        match config.choice("execution.checkpointing.externalized-checkpoint-retention", &names)? {
-            Some(name @ "RETAIN_ON_CANCELLATION") => name,
-            Some("DELETE_ON_CANCELLATION") => "RETAIN_ON_FAILURE",
-            _ => "NEVER_RETAIN_AFTER_TERMINATION",
-        },
-    )
+fn retention(config: &FlinkConfig) -> Result<&'static str, Value> {
+    let key = config.written_key("execution.checkpointing.externalized-checkpoint-retention");
+    let value = config.loaded().find(|(written, _)| Some(*written) == key);
+    match value.map(|(_, value)| value.to_uppercase()).as_deref() {
+        Some("RETAIN_ON_CANCELLATION") => Ok("RETAIN_ON_CANCELLATION"),
+        Some("DELETE_ON_CANCELLATION") => Ok("RETAIN_ON_FAILURE"),
+        Some("NO_EXTERNALIZED_CHECKPOINTS") | None => Ok("NEVER_RETAIN_AFTER_TERMINATION"),
+        Some(other) => Err(json!({ "error": other })),
+    }
 }
 
-fn checkpoints_json(checkpoints: FlinkCheckpoints, retention: &str) -> Option<Value> {
+/// Returns the settings of checkpoints that a scenario gets.
+fn checkpoints_json(options: FlinkOptions, retention: &str) -> Option<Value> {
+    let (options, mut keys) = (options.with_defaults(), TreeNode::default());
+    options.scenario_keys().into_iter().for_each(|set| keys.set(set.key, set.value));
+    let get = |key: &str| keys.find(&format!("checkpoint.{key}"));
+    let millis = |key| Some(Span::parse(get(key)?.as_text()?).ok()?.as_millis());
+    let count = |key| get(key)?.to_string().parse::<u64>().ok();
+    // A scenario has this one only for unaligned checkpoints.
+    let aligned_timeout = options.value(table::ALIGNED_TIMEOUT).positive_span();
     Some(json!({
-        "interval_ms": checkpoints.interval?.as_millis(),
-        "timeout_ms": checkpoints.timeout.as_millis(),
-        "min_pause_ms": checkpoints.min_pause.as_millis(),
-        "max_concurrent": checkpoints.max_concurrent,
-        "exactly_once": checkpoints.is_exactly_once,
-        "unaligned": checkpoints.is_unaligned,
-        "aligned_timeout_ms": checkpoints.aligned_timeout.as_millis(),
-        "tolerable_failures": checkpoints.tolerable_failures,
+        "interval_ms": millis("interval")?,
+        "timeout_ms": millis("timeout"),
+        "min_pause_ms": millis("min-pause"),
+        "max_concurrent": count("max-concurrent"),
+        "exactly_once": get("mode")?.as_text() == Some("exactly-once"),
+        "unaligned": get("alignment")?.as_text() == Some("unaligned"),
+        "aligned_timeout_ms": aligned_timeout.unwrap_or_default().as_millis(),
+        "tolerable_failures": count("tolerated-failures"),
         "retention": retention,
     }))
 }

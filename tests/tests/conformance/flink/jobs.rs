@@ -10,10 +10,11 @@ use serde_json::{Value as Json, json};
 use stormglass_api::component::{ComponentError, Record};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_flink::step_run::{InputStep, StepOutputs, StepRecord, StepRun};
+use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_generated_rows::generate;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{
-    FlinkVersion, Script, ScriptError, ScriptOptions, ScriptPhase, TableConnector, TableDescription,
+    FlinkVersion, Script, ScriptError, ScriptPhase, TableConnector, TableDescription,
 };
 
 use super::defects;
@@ -228,7 +229,7 @@ pub(super) fn lines(case: &Json, place: &str, records: &[Json], end: u64) -> Vec
 }
 
 pub(super) fn parse(case: &Json) -> Result<Script, Vec<ScriptError>> {
-    let options = ScriptOptions { flink_version: FlinkVersion::V2_3, ..ScriptOptions::default() };
+    let options = FlinkOptions::new(FlinkVersion::V2_3).for_script();
     Script::parse(case["script"].as_str().unwrap_or_default(), &options)
 }
 

@@ -10,8 +10,9 @@ use stormglass_api::value::Value;
 use stormglass_flink::upgrade::{
     RefusalPhase, SinkChanges, UpgradeInput, UpgradeObstacle, UpgradeOptions, upgrade,
 };
+use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sql::{Script, ScriptOptions, timestamp_millis, timestamp_text};
+use stormglass_sql::{Script, timestamp_millis, timestamp_text};
 
 use super::jobs::list;
 use crate::Outcome;
@@ -31,7 +32,8 @@ fn parse(job: &Json) -> Script {
             .replace(LOG, &format!("{connector}, 'format' = 'csv', 'csv.null-literal' = 'null'"))
     });
     let script = settings.chain(statements).collect::<Vec<_>>().join(";\n");
-    Script::parse(&script, &ScriptOptions::default()).unwrap_or_else(|all| panic!("{all:?}"))
+    Script::parse(&script, &FlinkOptions::default().for_script())
+        .unwrap_or_else(|all| panic!("{all:?}"))
 }
 
 const LOG: &str = "'connector' = 'log'";

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_sim::settings::{SettingsError, nearest};
+use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{TableConnector, TableOption};
 use stormglass_sql_syntax::{
@@ -11,8 +11,8 @@ use stormglass_sql_syntax::{
     ParsedStatement, Query, Statement, TextRange, error_at,
 };
 
+use super::ScriptOptions;
 use super::namespace::{Namespace, ObjectPath, SchemaObject};
-use super::set;
 use crate::catalog::{
     Declaration, RECORD_KEY, TopicFormats, column_index, connect_table, declare_table,
 };
@@ -21,7 +21,10 @@ use crate::query::resolve::resolve_table;
 use crate::query::{Planner, rename_columns};
 use crate::relation::Relation;
 use crate::session::Session;
-use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, parse_duration};
+use crate::settings::{
+    AppliedOption, FlinkVersion, OptionReader, ScriptNote, ScriptNoteKind, SetEffect,
+    parse_duration,
+};
 
 mod inserts;
 mod values;
@@ -52,6 +55,7 @@ impl From<SettingsError> for Refusal {
 pub(super) struct ScriptReader<'a> {
     /// Formats of the topics, if the script is the query of a scenario.
     scenario: Option<&'a TopicFormats<'a>>,
+    options: Option<Arc<dyn OptionReader>>,
     namespace: Namespace,
     pub(super) session: Session,
     /// Per table of the job.
@@ -68,10 +72,12 @@ pub(super) struct ScriptReader<'a> {
 }
 
 impl<'a> ScriptReader<'a> {
-    pub(super) fn new(version: FlinkVersion, scenario: Option<&'a TopicFormats<'a>>) -> Self {
+    pub(super) fn new(options: &ScriptOptions, scenario: Option<&'a TopicFormats<'a>>) -> Self {
+        let (version, options) = (options.flink_version, options.reader.clone());
         let is_lenient = scenario.is_none() && version == FlinkVersion::Any;
-        let session = Session { version, is_lenient, ..Session::default() };
-        ScriptReader { scenario, session, ..ScriptReader::default() }
+        let settings = options.as_ref().map(|reader| reader.settings(&[])).unwrap_or_default();
+        let session = Session { version, is_lenient, settings, ..Session::default() };
+        ScriptReader { scenario, options, session, ..ScriptReader::default() }
     }
 
     /// Executes a statement. After a mistake, the table or view that it declares is broken.
@@ -133,7 +139,9 @@ impl<'a> ScriptReader<'a> {
             Statement::UseCatalog(name) => self.namespace.use_catalog(name)?,
             Statement::UseDatabase(name) => self.namespace.use_database(name)?,
             Statement::Set(option) => self.set(option)?,
-            Statement::Reset(key) => self.session.settings.reset(key.as_deref())?,
+            Statement::Reset(key) => self.change_sets(|sets| {
+                sets.retain(|set| key.as_ref().is_some_and(|key| set.key != *key));
+            }),
             Statement::Insert(insert) => self.insert(insert, parsed)?,
             Statement::Query(query) => {
                 let (relation, written) = self.plan(query, parsed)?;
@@ -160,41 +168,53 @@ impl<'a> ScriptReader<'a> {
         Ok(())
     }
 
-    fn set(&mut self, option: &TableOption) -> Result<(), SettingsError> {
-        let TableOption { key, location, .. } = option;
-        if self.scenario.is_some() && !key.starts_with("table.") {
+    fn set(&mut self, set: &TableOption) -> Result<(), SettingsError> {
+        let TableOption { key, location, .. } = set;
+        let is_supported = self.scenario.is_none() || key.starts_with("table.");
+        let Some(options) = self.options.as_ref().filter(|_| is_supported) else {
             let message = format!("SET is not supported for `{key}`");
             return Err(error_at(location, message, "settings are those of the scenario"));
-        }
-        if self.session.settings.set(option)? {
-            self.sets.push(option.clone());
-            if let Some(text) = set::cut(option) {
-                self.note(ScriptNoteKind::StandIn, location, text);
-            }
-            return Ok(());
-        }
-        // Many keys of Flink are alike, so only a slip of one or two letters is pointed out.
-        let is_slip = |near: &&str| {
-            let differing = near.bytes().zip(key.bytes()).filter(|(a, b)| a != b).count();
-            near.len().abs_diff(key.len()) + differing <= 2
         };
-        let near = nearest(key, set::keys()).filter(is_slip);
-        let hint = near.map(|near| format!(" (did you mean '{near}'?)")).unwrap_or_default();
-        self.pass_over(location, format!("SET '{key}'{hint}"))
+        let effect = options.check_set(set)?;
+        self.change_sets(|sets| {
+            sets.retain(|earlier| earlier.key != *key);
+            sets.push(set.clone());
+        });
+        match effect {
+            SetEffect::Applied => {}
+            SetEffect::Cut(limit) => {
+                self.note(ScriptNoteKind::Cut, location, format!("`{key}` is cut to {limit}"));
+            }
+            SetEffect::PassedOver { meant } => {
+                let hint = meant.map(|key| format!(" (did you mean '{key}'?)")).unwrap_or_default();
+                return self.pass_over(location, format!("SET '{key}'{hint}"));
+            }
+        }
+        self.sets.push(set.clone());
+        Ok(())
+    }
+
+    /// Changes the statements `SET` that are in force, and the settings with them.
+    fn change_sets(&mut self, change: impl FnOnce(&mut Vec<TableOption>)) {
+        let settings = &mut self.session.settings;
+        change(&mut settings.sets);
+        if let Some(options) = &self.options {
+            *settings = options.settings(&settings.sets);
+        }
     }
 
     /// Notes the `SET`s that have no effect on the job.
     pub(super) fn note_unused_settings(&mut self) {
         let Some(last) = self.inserts.last() else { return };
         for TableOption { key, value, location } in &self.sets {
-            let has_it =
-                |insert: &Insert| insert.settings.applied.contains(&(key.clone(), value.clone()));
-            let why = if !self.inserts.iter().chain(&self.explained).any(has_it) {
-                "no INSERT or query runs with this value"
-            } else if !set::is_per_insert(key) && !has_it(last) {
-                "all inserts run as one job, with the settings of the last"
-            } else {
-                continue;
+            let is_same = |option: &&AppliedOption| option.key == *key && option.value == *value;
+            let find = |insert: &Insert| insert.settings.applied.iter().find(is_same).cloned();
+            let why = match self.inserts.iter().chain(&self.explained).find_map(find) {
+                None => "no INSERT or query runs with this value",
+                Some(option) if !option.is_per_insert && find(last).is_none() => {
+                    "all inserts run as one job, with the settings of the last"
+                }
+                Some(_) => continue,
             };
             let (kind, text) = (ScriptNoteKind::PassedOver, format!("SET '{key}': {why}"));
             self.notes.push(ScriptNote { kind, location: location.clone(), text });

@@ -2,7 +2,8 @@
 
 use stormglass_api::harness::TopologyHarness;
 use stormglass_api::value::Value;
-use stormglass_sql::{Script, ScriptOptions};
+use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_sql::Script;
 
 const TABLES: &str = "
     CREATE TABLE a (k INT, v INT, pt AS PROCTIME());
@@ -32,7 +33,7 @@ fn show(change: &[Value]) -> String {
 fn run(case: &str) -> String {
     let (query, steps) = case.split_once(";\n").expect("a query ends with a semicolon");
     let mut lines = vec![format!("{query};")];
-    match Script::parse(&format!("{TABLES}{query}"), &ScriptOptions::default()) {
+    match Script::parse(&format!("{TABLES}{query}"), &FlinkOptions::default().for_script()) {
         Err(errors) => lines.push(format!("! {}", errors[0].error.message)),
         Ok(script) => {
             let topology = script.plan("query").unwrap().build().unwrap();

@@ -1,6 +1,7 @@
 //! Statements of scripts: their outcomes are in `scripts.txt`.
 
-use stormglass_sql::{FlinkVersion, Script, ScriptOptions, redact_secrets};
+use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_sql::{FlinkVersion, Script, redact_secrets};
 
 const PRELUDE: &str = "
     CREATE TABLE t (id INT, name STRING)
@@ -14,7 +15,7 @@ fn outcome(statements: &str) -> String {
         None => (statements, FlinkVersion::Any),
     };
     let (text, mut lines) = (format!("{PRELUDE}{statements}"), Vec::new());
-    match Script::parse(&text, &ScriptOptions { flink_version, ..ScriptOptions::default() }) {
+    match Script::parse(&text, &FlinkOptions::new(flink_version).for_script()) {
         Err(errors) => {
             for error in errors {
                 assert!(text.get(error.error.span.clone()).is_some(), "{error:?}");
@@ -38,7 +39,9 @@ fn outcome(statements: &str) -> String {
             lines.extend(
                 script.notes().iter().map(|note| format!("{:?}: {}", note.kind, note.text)),
             );
-            lines.extend(script.settings().applied.iter().map(|(key, to)| format!("{key}={to}")));
+            lines.extend(
+                script.settings().applied.iter().map(|set| format!("{}={}", set.key, set.value)),
+            );
             lines.extend(
                 script
                     .explanations()
@@ -79,7 +82,7 @@ fn secrets_are_removed_and_nothing_else() {
     assert_eq!(redacted.len(), text.len());
     assert!(!redacted.contains("hunter2"), "{redacted}");
     assert!(["'kept'", "'5'", "'1 d'", "&a=b"].iter().all(|part| redacted.contains(part)));
-    let script = Script::parse(text, &ScriptOptions::default()).unwrap();
+    let script = Script::parse(text, &FlinkOptions::default().for_script()).unwrap();
     assert!(!format!("{script:?}").contains("hunter2"));
     for text in [
         "-- it's the Password: hunter2",

@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 use stormglass_api::value::Value;
-use stormglass_flink::hazard_search::{CheckFinding, CheckTrial, OperatorSize, SinkCheck};
+use stormglass_flink::hazard_search::{
+    CheckFinding, CheckTrial, OperatorSize, SinkCheck, recorded_case,
+};
 use stormglass_flink::step_run::StepRecord;
 use stormglass_flink_rules::{FlinkDefect, HazardKind, flink_defects};
 use stormglass_format::scenario::ScenarioScript;
 use stormglass_sim::units::{Rate, Text as _};
-use stormglass_sql::{ColumnOrigin, ScriptNoteKind, TableConnector, duration_text};
+use stormglass_sql::{ScriptNoteKind, duration_text};
 
 use crate::command::result::ExitStatus;
 use crate::text::words::{count, plural};
 
 pub(super) const DAY: f64 = 86_400.0;
-/// Timestamp of records whose job does not read it: 2026-01-01.
-const RECORD_TIME: i64 = 1_767_225_600_000;
 /// Name of a finding without a cause.
 const UNEXPLAINED: &str = "unexplained";
 
@@ -175,60 +175,6 @@ fn story(finding: &CheckFinding) -> Vec<(String, String)> {
     lines
 }
 
-/// Returns a case in the form of the recordings of Flink in `tests/golden/flink-jobs`.
-fn case_file(parsed: &ScenarioScript, finding: &CheckFinding) -> Json {
-    let mut case = json!({ "script": parsed.text(), "order": "per-key", "inputs": {} });
-    let (steps, sources) = (&finding.steps, parsed.script().sources());
-    let records = steps
-        .iter()
-        .enumerate()
-        .flat_map(|(at, step)| step.records.iter().map(move |record| (at, record)));
-    for (step, StepRecord { table, record, .. }) in
-        records.chain((steps.len()..).zip(&finding.closing))
-    {
-        let Some(table) = sources.iter().find(|source| source.name == *table) else { continue };
-        let (mut key, mut value) = (text_of(record.key()), text_of(record.value()));
-        if table.connector == TableConnector::Jdbc
-            && let Ok(Json::Object(mut row)) = serde_json::from_str(&record.text)
-        {
-            let deletes = row.remove("row_kind").is_some_and(|kind| kind == "-D");
-            value = (!deletes).then(|| json!(row).to_string());
-            row.retain(|name, _| table.key.iter().any(|at| table.columns[*at].name == *name));
-            key = (!row.is_empty()).then(|| json!(row).to_string());
-        }
-        // Kafka 4 refuses a timestamp that is more than an hour ahead of its clock.
-        let is_read = table
-            .columns
-            .iter()
-            .any(|column| matches!(column.origin, ColumnOrigin::Metadata { .. }))
-            || table.options.iter().any(|option| option.key.ends_with("timestamp-millis"));
-        let timestamp = if is_read { record.timestamp() } else { step as i64 + RECORD_TIME };
-        let mut entry = json!({ "step": step, "timestamp": timestamp, "key": key, "value": value });
-        if !record.headers().is_empty() {
-            entry["headers"] = record
-                .headers()
-                .iter()
-                .map(|(name, value)| json!([name, text_of(Some(value))]))
-                .collect();
-        }
-        match &mut case["inputs"][&table.place] {
-            // Two tables can read one place.
-            Json::Array(all) if all.last() == Some(&entry) => {}
-            Json::Array(all) => all.push(entry),
-            none => *none = json!([entry]),
-        }
-    }
-    for (number, step) in steps.iter().enumerate().skip(1) {
-        if finding.is_paced {
-            case["step_at_ms"][number.to_string()] = (step.clock - steps[1].clock).into();
-        }
-        if step.crashes {
-            case["crash_after_step"] = number.into();
-        }
-    }
-    case
-}
-
 impl ReportedHazard {
     fn new(parsed: &ScenarioScript, finding: &CheckFinding, allowed: &[String]) -> ReportedHazard {
         let cause = finding.cause.as_ref();
@@ -280,7 +226,7 @@ impl ReportedHazard {
             },
             remedy_tried: finding.remedy.is_some(),
             cured_script: finding.remedy.as_ref().map(|remedy| remedy.script.clone()),
-            case: case_file(parsed, finding),
+            case: recorded_case(parsed.script(), parsed.text(), finding),
         }
     }
 }
@@ -341,14 +287,13 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
     for sink in sinks.iter().filter(|sink| sink.overwrites) {
         assumed.push(format!("rows with one key may replace each other in {}", sink.sink));
     }
-    let settings = parsed.script().settings();
-    if settings.checkpoint_interval.is_none() && !settings.is_batch {
+    if parsed.options.checkpoint_interval().is_none() && !parsed.script().settings().is_batch {
         assumed.push("the cluster enables checkpoints".into());
     }
     notes.extend((!assumed.is_empty()).then(|| ("assumed", assumed.join("; "))));
     for note in parsed.script().notes() {
         let label = match note.kind {
-            ScriptNoteKind::StandIn => "stand-in",
+            ScriptNoteKind::StandIn | ScriptNoteKind::Cut => "stand-in",
             ScriptNoteKind::Version => "release",
             ScriptNoteKind::PassedOver => "passed over",
         };
@@ -377,7 +322,7 @@ fn warnings(parsed: &ScenarioScript, sinks: &[SinkCheck], allowed: &[String]) ->
             hazard.message
         ));
     }
-    if parsed.script().settings().is_at_least_once && is_open(HazardKind::Recovery) {
+    if parsed.options.is_at_least_once() && is_open(HazardKind::Recovery) {
         warnings.push(
             "With AT_LEAST_ONCE checkpoints, state can count rows twice after a failure \
             (recovery). The cases here have exact checkpoints."

@@ -10,7 +10,7 @@ use stormglass_studies::failover::TriedSettings;
 use stormglass_studies::sweep::grid::Unit;
 
 use crate::command::studies::advise::page::{format_duration, no_recovery};
-use crate::files::flink_config::unused_keys;
+use crate::files::flink_config::unused_notes;
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::plot::quantity;
 use crate::text::words::plural;
@@ -140,7 +140,7 @@ impl ImportPage<'_> {
                 .enumerate()
                 .map(|(number, text)| (if number == 0 { "assumed" } else { "" }, text)),
         );
-        entries.extend(unused_keys(&self.job.config));
+        entries.extend(unused_notes(&self.job.config, self.twin.unused_keys(self.job)));
         let title = terminal
             .styled(Style::Bold, &format!("Wrote {scenario} for the job {}", self.twin.title));
         let entries: String =

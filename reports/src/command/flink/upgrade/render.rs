@@ -1,8 +1,9 @@
 //! The report on an upgrade as a page, and as JUnit XML.
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use stormglass_flink::upgrade::SinkDifference;
 
-use super::report::{SinkDifference, StartReport, StateReport, UpgradeReport};
+use super::report::{StartReport, StateReport, UpgradeReport};
 use crate::command::result::ExitStatus;
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::text::words::plural;

@@ -1,21 +1,17 @@
-//! The verdict on an upgrade, and the sentences for its findings.
+//! The sentences for the verdict on an upgrade, and for its findings.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
-use stormglass_api::value::Value;
 use stormglass_flink::upgrade::{
-    RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, StateFinding, UpgradeCause,
-    UpgradeFindings, UpgradeInput, UpgradeObstacle,
+    RefusalPhase, RestoreAttempt, SinkDifference, StartVerdict, StateEffect, StateFinding,
+    UpgradeCause, UpgradeFindings, UpgradeInput, UpgradeObstacle,
 };
 use stormglass_format::scenario::ScenarioScript;
 use stormglass_sql::ScriptNoteKind;
 
 use crate::command::result::ExitStatus;
 use crate::text::words::plural;
-
-/// Maximum number of rows that are shown per sink and job.
-const SHOWN_ROWS: usize = 3;
 
 #[derive(Debug, Serialize)]
 pub(super) struct UpgradeReport {
@@ -56,52 +52,6 @@ pub(super) struct EffectReport {
     pub(super) effect: &'static str,
     pub(super) harmful: bool,
     pub(super) why: String,
-}
-
-/// The changes that only the upgraded job writes to a sink, and those that it does not write.
-#[derive(Debug, Serialize)]
-pub(super) struct SinkDifference {
-    pub(super) sink: String,
-    /// Whether these are rows of the final table, which includes what the old job wrote.
-    pub(super) is_final_table: bool,
-    pub(super) columns: Vec<String>,
-    pub(super) unexpected: ChangeSample,
-    pub(super) missing: ChangeSample,
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct ChangeSample {
-    pub(super) count: usize,
-    pub(super) first: Vec<Vec<String>>,
-}
-
-/// Returns the changes of a sink that `others` lacks. The sample prefers new rows to retractions.
-fn surplus(sink: &str, own: &SinkChanges, others: &SinkChanges) -> ChangeSample {
-    let mut counts = BTreeMap::<_, i64>::new();
-    others.get(sink).into_iter().flatten().for_each(|row| *counts.entry(row).or_default() += 1);
-    let mut rows = Vec::from_iter(own.get(sink).into_iter().flatten());
-    rows.retain(|row| *counts.entry(*row).and_modify(|left| *left -= 1).or_insert(-1) < 0);
-    rows.sort_by_key(|row| row[0].as_str() == Some("-U"));
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), String::from);
-    let first = rows.iter().take(SHOWN_ROWS).map(|row| row.iter().map(text).collect());
-    ChangeSample { count: rows.len(), first: first.collect() }
-}
-
-fn differences(
-    script: &ScenarioScript,
-    got: &SinkChanges,
-    expected: &SinkChanges,
-) -> Vec<SinkDifference> {
-    let outputs = script.script().outputs().into_iter();
-    let sinks: BTreeMap<_, _> = outputs.map(|output| (output.sink, output.columns)).collect();
-    let all = sinks.into_iter().map(|(sink, columns)| SinkDifference {
-        sink: sink.into(),
-        is_final_table: false,
-        columns: columns.into_iter().map(|(name, _)| name).collect(),
-        unexpected: surplus(sink, got, expected),
-        missing: surplus(sink, expected, got),
-    });
-    all.filter(|difference| difference.unexpected.count + difference.missing.count > 0).collect()
 }
 
 fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
@@ -196,71 +146,48 @@ impl StartReport {
         files: [&str; 2],
         scripts: [&ScenarioScript; 2],
     ) -> StartReport {
-        let against = |expected| Some(differences(scripts[1], attempt.outputs.as_ref()?, expected));
-        let mut sinks = against(&findings.uninterrupted).unwrap_or_default();
-        let tables = differences(scripts[1], &attempt.tables[0], &attempt.tables[1]);
-        sinks.extend(
-            tables
-                .into_iter()
-                .map(|difference| SinkDifference { is_final_table: true, ..difference }),
-        );
-        let restarted = findings.restarted.as_ref().and_then(against);
-        let unexplained = sinks.iter().find(|difference| {
-            let is_as_restart = restarted
-                .as_ref()
-                .is_some_and(|all| all.iter().all(|other| other.sink != difference.sink));
-            !attempt.affected_sinks.contains(&difference.sink)
-                && (difference.is_final_table || !is_as_restart)
-        });
+        let (verdict, sinks) = findings.judge(attempt, scripts[1].script(), allowed);
         let states = attempt.states.iter().chain(&attempt.sinks);
-        let effects: BTreeSet<_> =
-            states.clone().flat_map(|state| &state.effects).map(|effect| effect.0).collect();
-        let harms = effects.iter().rev().filter(|effect| effect.is_harmful());
-        let is_wrong = harms.clone().any(|effect| !allowed.contains(effect));
-        let harms = Vec::from_iter(harms.map(|effect| effect.name())).join(", ");
-        let has_no_rows = findings.uninterrupted.values().all(Vec::is_empty) && sinks.is_empty();
+        let names = |harms: Vec<StateEffect>| {
+            Vec::from_iter(harms.into_iter().map(StateEffect::name)).join(", ")
+        };
         let refused = |sentence: &str| ("refused", ExitStatus::Broken, sentence.to_string());
         let restores = |sentence: &str| ("restores", ExitStatus::Holds, sentence.to_string());
         let unknown =
             |sentence: &str| ("not judged", ExitStatus::CouldNotJudge, sentence.to_string());
-        let (verdict, exit, sentence) = match attempt.refusal() {
-            Some(RefusalPhase::Submission) => refused("Flink rejects the savepoint at submission"),
-            Some(RefusalPhase::TaskStart) => {
+        use StartVerdict::*;
+        let (verdict, exit, sentence) = match verdict {
+            Refused(RefusalPhase::Submission) => {
+                refused("Flink rejects the savepoint at submission")
+            }
+            Refused(RefusalPhase::TaskStart) => {
                 refused("the job is accepted, and fails at task start")
             }
-            Some(RefusalPhase::Running) => {
-                let error = attempt.failure.as_ref().map(|error| format!(": {error}"));
-                refused(&format!(
-                    "the job starts, and fails while running{}",
-                    error.unwrap_or_default()
-                ))
+            Refused(RefusalPhase::Running) => {
+                let error =
+                    attempt.failure.as_ref().map_or(String::new(), |why| format!(": {why}"));
+                refused(&format!("the job starts, and fails while running{error}"))
             }
-            None if is_wrong => {
-                let sentence = format!("Flink reports no error, but state is {harms}");
+            Wrong(harms) => {
+                let sentence = format!("Flink reports no error, but state is {}", names(harms));
                 ("wrong", ExitStatus::Broken, sentence)
             }
-            None if attempt.outputs.is_none() => {
-                unknown("the state fits, but the jobs did not run")
-            }
-            None if let Some(name) = &findings.replaced_function => {
+            NotRun => unknown("the state fits, but the jobs did not run"),
+            ReplacedFunction(name) => {
                 unknown(&format!("the class of `{name}` is replaced, and its state is unknown"))
             }
-            None if let Some(name) = &findings.moved_table => unknown(&format!(
+            MovedTable(name) => unknown(&format!(
                 "`{name}` has another address: the state fits only the same contents"
             )),
-            None if let Some(difference) = unexplained => {
-                unknown(&format!("rows of `{}` differ for an unknown reason", difference.sink))
-            }
-            None if !harms.is_empty() => restores(&format!("state is {harms}, which is allowed")),
-            None if has_no_rows && findings.is_changed => {
+            Unexplained(sink) => unknown(&format!("rows of `{sink}` differ for an unknown reason")),
+            Allowed(harms) => restores(&format!("state is {}, which is allowed", names(harms))),
+            ChangedWithoutRows => {
                 unknown("the changed job wrote no rows to compare; give records with --input")
             }
-            None if effects.contains(&StateEffect::Stale) => {
-                restores("nothing is lost, but the change applies only to new records")
-            }
-            None if has_no_rows => restores("all state fits; the job wrote no rows to compare"),
-            None if sinks.is_empty() => restores("the rows equal those of an uninterrupted job"),
-            None => restores(
+            Stale => restores("nothing is lost, but the change applies only to new records"),
+            NoRows => restores("all state fits; the job wrote no rows to compare"),
+            EqualRows => restores("the rows equal those of an uninterrupted job"),
+            AsAfterRestart => restores(
                 "rows differ only as after any restart (watermarks, clocks, random values)",
             ),
         };
@@ -308,7 +235,7 @@ fn notes(
     let all = scripts.iter().flat_map(|script| script.notes());
     let shown = all.filter(|note| note.kind != ScriptNoteKind::PassedOver);
     // The limits of simulated clusters do not apply to Flink's graph.
-    let shown = shown.filter(|note| !note.text.contains("` is cut to "));
+    let shown = shown.filter(|note| note.kind != ScriptNoteKind::Cut);
     notes.extend(shown.map(|note| note.text.clone()).collect::<BTreeSet<_>>());
     if !findings.passed_over.is_empty() {
         notes.push(format!("Settings without effect here: {}.", findings.passed_over.join(", ")));

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use stormglass_format::flink_config::flink_options;
+use stormglass_flink::config::advised_options;
 use stormglass_format::scenario::{Alignment, StateBackend};
 use stormglass_format::vertices::CHANGED_BYTES;
 use stormglass_sim::time::Span;
@@ -375,9 +375,9 @@ impl AdvicePage<'_> {
     /// Returns the interval and the options that change, as lines for `config.yaml`.
     pub(super) fn config_lines(&self) -> String {
         let Advice { today, advised, .. } = self.advice;
-        let old = flink_options(&today.scenario);
+        let old = advised_options(&today.scenario);
         // The first option is the interval, which is always shown.
-        let changed = flink_options(&advised.scenario)
+        let changed = advised_options(&advised.scenario)
             .into_iter()
             .filter(|option| !old[1..].contains(option));
         let mut text =

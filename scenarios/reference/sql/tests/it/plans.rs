@@ -8,8 +8,9 @@ use stormglass_api::ids::Root;
 use stormglass_api::topology::{ReadPartition, WholeRun};
 use stormglass_api::value::Value;
 use stormglass_flink_rules::explanations;
+use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{FlinkVersion, Script, ScriptOptions};
+use stormglass_sql::{FlinkVersion, Script};
 use stormglass_sql_reference::with_reference;
 
 const TABLES: &str = "
@@ -26,7 +27,7 @@ CREATE TABLE keyed (id BIGINT, x BIGINT, y BIGINT, PRIMARY KEY (id) NOT ENFORCED
 fn parse(statements: &str, flink_version: FlinkVersion) -> Result<Script, String> {
     let script = Script::parse(
         &format!("{TABLES}{statements}"),
-        &ScriptOptions { flink_version, ..ScriptOptions::default() },
+        &FlinkOptions::new(flink_version).for_script(),
     );
     script.map_err(|errors| format!("error: {}\n", errors[0].error.message))
 }

@@ -5,8 +5,9 @@ use stormglass_api::harness::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::{ReadPartition, WholeRun};
 use stormglass_api::value::Value;
+use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Instant;
-use stormglass_sql::{Script, ScriptOptions};
+use stormglass_sql::Script;
 use stormglass_sql_reference::with_reference;
 
 const MINUTE: i64 = 60_000;
@@ -20,7 +21,7 @@ fn run(query: &str, format: &str, start: i64) -> (Vec<Vec<Value>>, usize) {
            WATERMARK FOR ts AS ts)
          WITH ('connector' = 'kafka', 'topic' = 't', 'format' = '{format}'); {query}"
     );
-    let script = Script::parse(&text, &ScriptOptions::default()).unwrap();
+    let script = Script::parse(&text, &FlinkOptions::default().for_script()).unwrap();
     let topology = script.plan("slices").map(with_reference).unwrap().build().unwrap();
     let (mut harness, mut records) = (TopologyHarness::new(&topology), Vec::new());
     let now = |n: i64| start + (n + n / 250 * 200) * MINUTE;

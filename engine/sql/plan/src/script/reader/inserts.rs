@@ -233,7 +233,9 @@ impl ScriptReader<'_> {
         on_conflict: Option<OnConflict>,
         parsed: &ParsedStatement,
     ) -> Result<(), Refusal> {
-        self.session.settings.check(&parsed.location)?;
+        if let Some(options) = &self.options {
+            options.check_query(&self.session.settings, &parsed.location)?;
+        }
         for at in relation.scanned_tables() {
             self.use_table(at, &parsed.location, false)?;
         }
@@ -258,7 +260,7 @@ impl ScriptReader<'_> {
                 .map_or_else(|| self.unique_name(PUBLISH), |at| self.tables[at].name.clone()),
             on_conflict,
             is_keyed: false,
-            settings: self.session.settings.effective(),
+            settings: self.session.settings.clone(),
             statement: parsed.number,
             location: parsed.location.clone(),
         };

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::problem::Diagnostic;
-use crate::yaml::{YamlNode, YamlValue, error_at};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::yaml::{YamlNode, YamlValue, error_at};
 
 /// Value and line by key.
 pub(super) type Entries = BTreeMap<String, (String, usize)>;

@@ -1,0 +1,126 @@
+//! Flink's options, with one meaning for `SET`, `config.yaml` and the import of a running job.
+//!
+//! `table` lists the options, and `values` reads their values. [`FlinkOptions`] are those that one
+//! job is given. `scenario_keys` turns them into keys of a scenario, and `script` into settings of
+//! the planner. The rules are those of Flink 2.3.0 and 1.20.3, recorded in
+//! `tests/golden/flink-config`.
+
+use stormglass_sql::FlinkVersion;
+
+mod scenario_keys;
+mod script;
+pub mod table;
+mod values;
+
+pub use scenario_keys::ScenarioKey;
+use table::{Effect, FlinkOption};
+pub use values::{OptionValue, ValueType};
+
+/// The options that a job is given.
+#[derive(Clone, Debug, Default)]
+pub struct FlinkOptions {
+    version: FlinkVersion,
+    /// At most one for each option, in the order in which they were set.
+    given: Vec<GivenOption>,
+}
+
+#[derive(Clone, Debug)]
+pub struct GivenOption {
+    pub option: &'static FlinkOption,
+    /// Key and value as they are written. The key may be deprecated.
+    pub key: String,
+    pub text: String,
+    pub value: OptionValue,
+}
+
+impl GivenOption {
+    fn default_of(option: &'static FlinkOption) -> Option<GivenOption> {
+        let text = option.default?;
+        let value = option.values.read(text, FlinkVersion::Any).expect("a default is valid");
+        Some(GivenOption { option, key: option.key.into(), text: text.into(), value })
+    }
+}
+
+impl FlinkOptions {
+    pub fn new(version: FlinkVersion) -> FlinkOptions {
+        FlinkOptions { version, given: Vec::new() }
+    }
+
+    /// Adds an option, in place of an earlier value under any of its keys.
+    pub fn insert(&mut self, new: GivenOption) {
+        self.given.retain(|old| old.option.key != new.option.key);
+        self.given.push(new);
+    }
+
+    /// Sets an option of the table to a value that needs no reading.
+    pub fn set_value(&mut self, key: &str, value: OptionValue) {
+        let option = table::find(key).expect("the option is in the table");
+        self.insert(GivenOption { option, key: key.into(), text: String::new(), value });
+    }
+
+    /// Sets an option as `SET` does, which also takes spellings that Flink refuses. Passes over a
+    /// key that is not in the table.
+    ///
+    /// # Errors
+    /// The remedy for an invalid value.
+    pub fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
+        let Some(option) = table::find(key) else { return Ok(()) };
+        let value = option.values.read_leniently(text.trim())?;
+        self.insert(GivenOption { option, key: key.into(), text: text.into(), value });
+        Ok(())
+    }
+
+    /// Adds Flink's defaults, which hold for a job on a real cluster.
+    #[must_use]
+    pub fn with_defaults(mut self) -> FlinkOptions {
+        let unset = table::OPTIONS.iter().filter(|option| self.get(option.key).is_none());
+        let defaults: Vec<_> = unset.filter_map(GivenOption::default_of).collect();
+        self.given.extend(defaults);
+        self
+    }
+
+    pub fn given(&self) -> &[GivenOption] {
+        &self.given
+    }
+
+    /// Returns the option with this current key.
+    pub fn get(&self, key: &str) -> Option<&GivenOption> {
+        self.given.iter().find(|given| given.option.key == key)
+    }
+
+    /// Returns the value of the option with this current key.
+    pub fn value(&self, key: &str) -> &OptionValue {
+        self.get(key).map_or(&OptionValue::Unset, |given| &given.value)
+    }
+
+    pub fn is_at_least_once(&self) -> bool {
+        self.value(table::CHECKPOINT_MODE).is("at-least-once")
+    }
+
+    /// Whether checkpoints are unaligned. Only exactly-once checkpoints can be.
+    pub fn is_unaligned(&self) -> bool {
+        self.value(table::UNALIGNED).is_true() && !self.is_at_least_once()
+    }
+
+    /// Whether the values of other options leave this one without effect.
+    pub fn is_void(&self, option: &FlinkOption) -> bool {
+        let (value, backend) = (self.value(option.key), self.value(table::STATE_BACKEND));
+        match (option.key, &option.effect) {
+            (_, Effect::RestartParameter(strategy)) => {
+                !self.value(table::RESTART_STRATEGY).is(strategy)
+            }
+            (table::STATE_TTL, _) => self.value(table::RUNTIME_MODE).is("batch"),
+            (table::STATE_BACKEND, _) => *value == OptionValue::Unset,
+            (table::INCREMENTAL, _) => {
+                value.is_true() && !backend.is("embedded") && !backend.is("remote")
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the options that take effect, in the order of the table.
+    fn effective(&self) -> impl Iterator<Item = &GivenOption> {
+        let given = table::OPTIONS.iter().filter_map(|option| self.get(option.key));
+        given.filter(|given| given.value != OptionValue::Unset && !self.is_void(given.option))
+    }
+}

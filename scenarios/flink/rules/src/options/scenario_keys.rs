@@ -1,0 +1,105 @@
+//! The keys of a scenario that options stand for.
+
+use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeNode};
+use stormglass_sim::time::Span;
+use stormglass_sql::FlinkVersion;
+
+use super::table::{self, Effect, FlinkOption};
+use super::values::OptionValue::{self, Duration, Flag, Name, Unset, Whole};
+use super::{FlinkOptions, GivenOption};
+
+/// A key of a scenario with the value that an option implies.
+#[derive(Clone, Debug)]
+pub struct ScenarioKey {
+    pub option: &'static FlinkOption,
+    pub key: &'static str,
+    pub value: TreeNode,
+}
+
+impl FlinkOptions {
+    /// Returns the keys in the order of the table. A later one overrides an earlier one.
+    pub fn scenario_keys(&self) -> Vec<ScenarioKey> {
+        let mut keys = Vec::new();
+        for option in table::OPTIONS {
+            let (Effect::Scenario(key) | Effect::Barriers(key)) = option.effect else { continue };
+            let value = match option.key {
+                // Failed heartbeats matter only to a restart strategy, so they bring the default.
+                table::RESTART_STRATEGY => [table::RESTART_STRATEGY, table::HEARTBEAT_FAILURES]
+                    .iter()
+                    .any(|key| self.get(key).is_some())
+                    .then(|| self.restart_strategy(true)),
+                _ => to_tree(self.scenario_value(option)),
+            };
+            keys.extend(value.map(|value| ScenarioKey { option, key, value }));
+            if option.key == table::CHECKPOINT_MODE && self.is_at_least_once() {
+                keys.push(ScenarioKey { option, key: "guarantee", value: "at-least-once".into() });
+            }
+        }
+        keys
+    }
+
+    fn scenario_value(&self, option: &'static FlinkOption) -> OptionValue {
+        let has_heartbeats = [table::HEARTBEAT_INTERVAL, table::HEARTBEAT_TIMEOUT]
+            .iter()
+            .any(|key| self.get(key).is_some());
+        match (option.key, option.values.cut(self.value(option.key))) {
+            // Each must fit the other, which a scenario's default need not do.
+            (table::HEARTBEAT_INTERVAL | table::HEARTBEAT_TIMEOUT, Unset) if has_heartbeats => {
+                GivenOption::default_of(option).map_or(Unset, |default| default.value)
+            }
+            (_, Unset) => Unset,
+            (table::CHECKPOINT_INTERVAL, _) => self.checkpoint_interval().map_or(Unset, Duration),
+            (table::MAX_CONCURRENT, _) if self.is_unaligned() => Whole(1),
+            (table::UNALIGNED, _) if self.is_unaligned() => Name("unaligned".into()),
+            (table::UNALIGNED, _) => Name("aligned".into()),
+            (table::ALIGNED_TIMEOUT, _) if !self.is_unaligned() => Unset,
+            (table::RETAINED, Whole(0)) => Whole(1),
+            // With -1, only the timeout counts.
+            (table::HEARTBEAT_FAILURES, Whole(..=0)) => Whole(u16::MAX.into()),
+            (
+                table::HEARTBEAT_INTERVAL | table::HEARTBEAT_TIMEOUT | table::BUFFER_TIMEOUT,
+                Duration(span),
+            ) => Duration(span.max(Span::millis(1))),
+            // The adaptive scheduler always restarts the whole job.
+            (table::SCHEDULER, value) if value.is("adaptive") => Name("full".into()),
+            (table::SCHEDULER, _) => Unset,
+            // A remote backend needs no key to be incremental.
+            (table::INCREMENTAL, _) if !self.value(table::STATE_BACKEND).is("embedded") => {
+                Flag(false)
+            }
+            (_, value) => value,
+        }
+    }
+
+    /// Returns the time between checkpoints, if they are on. Flink 2 raises it to the pause.
+    pub fn checkpoint_interval(&self) -> Option<Span> {
+        let pause = self.min_pause().filter(|_| self.version != FlinkVersion::V1_20);
+        Some(self.value(table::CHECKPOINT_INTERVAL).positive_span()?.max(pause.unwrap_or_default()))
+    }
+
+    pub fn min_pause(&self) -> Option<Span> {
+        self.value(table::MIN_PAUSE).positive_span()
+    }
+
+    /// Returns the restart strategy. Its parameters count only if its type is named.
+    pub fn restart_strategy(&self, has_checkpoints: bool) -> TreeNode {
+        let default = if has_checkpoints { "exponential-delay" } else { "none" };
+        let name = self.value(table::RESTART_STRATEGY).name().unwrap_or(default);
+        let parameters = self.effective().filter_map(|GivenOption { option, value, .. }| {
+            let Effect::RestartParameter(_) = option.effect else { return None };
+            Some(TreeEntry::new(option.key.rsplit('.').next()?, to_tree(option.values.cut(value))?))
+        });
+        TreeNode::table(vec![TreeEntry::new(name, TreeNode::table(parameters.collect()))])
+    }
+}
+
+fn to_tree(value: OptionValue) -> Option<TreeNode> {
+    Some(match value {
+        Unset => return None,
+        Flag(flag) => flag.into(),
+        Whole(number) => SettingsTree::Whole(number.into()).into(),
+        OptionValue::Real(number) => SettingsTree::Real(number).into(),
+        Duration(span) => span.into(),
+        Name(name) => name.into(),
+    })
+}

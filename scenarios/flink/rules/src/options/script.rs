@@ -1,0 +1,91 @@
+//! `SET` in a script, on top of the options of its cluster.
+
+use std::ops::Range;
+
+use stormglass_sim::settings::{SettingsError, nearest};
+use stormglass_sql::{
+    AppliedOption, OptionReader, ScriptOptions, ScriptSettings, SetEffect, TableOption,
+};
+
+use super::table::{self, Effect};
+use super::values::OptionValue;
+use super::{FlinkOptions, GivenOption};
+
+impl FlinkOptions {
+    /// Returns the means to parse a script that starts with these options.
+    pub fn for_script(&self) -> ScriptOptions {
+        let reader = Some(std::sync::Arc::new(self.clone()) as _);
+        ScriptOptions { flink_version: self.version, reader, functions: Vec::new() }
+    }
+
+    /// Returns the options after statements `SET` that have been checked.
+    #[must_use]
+    pub fn after(&self, sets: &[TableOption]) -> FlinkOptions {
+        let mut options = self.clone();
+        for TableOption { key, value, .. } in sets {
+            options.set(key, value).expect("the script has been planned");
+        }
+        options
+    }
+}
+
+impl OptionReader for FlinkOptions {
+    fn check_set(&self, set: &TableOption) -> Result<SetEffect, SettingsError> {
+        let TableOption { key, value: text, location } = set;
+        let Some(option) = table::find(key) else {
+            return Ok(SetEffect::PassedOver { meant: misspelt_key(key) });
+        };
+        let value = option.values.read_leniently(text.trim()).map_err(|remedy| {
+            SettingsError::new(location.clone(), format!("`{key}` cannot be '{text}'"), remedy)
+        })?;
+        Ok(match option.values.cut(&value) {
+            _ if !option.acts_on_script() => SetEffect::PassedOver { meant: None },
+            cut @ OptionValue::Whole(limit) if cut != value => SetEffect::Cut(limit),
+            _ => SetEffect::Applied,
+        })
+    }
+
+    fn settings(&self, sets: &[TableOption]) -> ScriptSettings {
+        let (options, mut settings) = (self.after(sets), ScriptSettings::default());
+        for GivenOption { option, value, .. } in options.effective() {
+            if let Effect::Insert(apply) | Effect::Job(apply) = option.effect {
+                apply(&mut settings, &option.values.cut(value));
+            }
+        }
+        for GivenOption { option, key, text, .. } in &options.given {
+            let is_default =
+                option.default == Some(text.as_str()) && sets.iter().all(|set| set.key != *key);
+            if option.acts_on_script() && !options.is_void(option) && !is_default {
+                settings.applied.push(AppliedOption {
+                    key: key.clone(),
+                    value: text.clone(),
+                    is_per_insert: matches!(option.effect, Effect::Insert(_)),
+                });
+            }
+        }
+        ScriptSettings { sets: sets.to_vec(), ..settings }
+    }
+
+    fn check_query(
+        &self,
+        settings: &ScriptSettings,
+        location: &Range<usize>,
+    ) -> Result<(), SettingsError> {
+        let missing = match (settings.mini_batch_size, settings.mini_batch_latency) {
+            (None, _) if settings.has_mini_batch => table::MINI_BATCH_SIZE,
+            (_, None) if settings.has_mini_batch => table::MINI_BATCH_LATENCY,
+            _ => return Ok(()),
+        };
+        let message = format!("mini-batch is enabled without `{missing}`");
+        let help = "SET it to a value above 0 before this statement";
+        Err(SettingsError::new(location.clone(), message, help))
+    }
+}
+
+/// Returns the key that differs by a slip of one or two letters. Many keys of Flink are alike.
+fn misspelt_key(key: &str) -> Option<&'static str> {
+    nearest(key, table::OPTIONS.iter().map(|option| option.key)).filter(|near| {
+        let differing = near.bytes().zip(key.bytes()).filter(|(a, b)| a != b).count();
+        near.len().abs_diff(key.len()) + differing <= 2
+    })
+}

@@ -1,0 +1,213 @@
+//! The configuration of a cluster: `config.yaml`, `flink-conf.yaml`, or the reply of its REST API.
+//!
+//! `files` loads keys and values. The table of options says what they mean. `advice` goes the other
+//! way, from a scenario to options.
+
+use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
+use stormglass_flink_rules::options::{FlinkOptions, GivenOption, OptionValue, ScenarioKey};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Override;
+use stormglass_format::yaml::error_at;
+use stormglass_protocol::cluster::control::RestartStrategy;
+use stormglass_sim::settings::SettingsValue;
+use stormglass_sql::FlinkVersion;
+
+mod advice;
+mod files;
+
+pub use advice::advised_options;
+
+/// The file of Flink 1, which is read line by line.
+const OLD_FILE: &str = "flink-conf.yaml";
+/// Prefixes of keys that plugins read, or that end with a name of the user's choice.
+const OPEN_PREFIXES: &str = "\
+    containerized. env. external-resource. flink.hadoop. flink.yarn. fs. gs. \
+    high-availability. job.autoscaler. kubernetes. metrics. pipeline.global-job-parameters. \
+    presto. python. s3. s3a. security. sql-client. sql-gateway. state.backend.forst.metrics. \
+    state.backend.rocksdb.metrics. table.catalog-store. table.exec.emit. traces. yarn.";
+
+/// Keys and values of a configuration.
+#[derive(Clone, Debug)]
+pub struct FlinkConfig {
+    source: String,
+    version: FlinkVersion,
+    entries: files::Entries,
+    /// Lines of an old file that are not `key: value`.
+    pub skipped_lines: Vec<usize>,
+}
+
+/// The reason why a key has no effect on a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnusedKey {
+    /// Flink has no such option.
+    Unknown,
+    /// Only the other release of Flink has it.
+    OtherRelease,
+    /// Flink prefers this name of the option, which is set, too.
+    Replaced(&'static str),
+    /// Flink reads it only if `restart-strategy.type` names its strategy.
+    OtherStrategy,
+    NotSimulated,
+}
+
+/// Selects the options that a job can use.
+pub type OptionFilter = fn(&FlinkOption) -> bool;
+
+/// Returns the restart strategy of a job with these options.
+pub fn restart_strategy(options: &FlinkOptions, has_checkpoints: bool) -> RestartStrategy {
+    let mut strategy = RestartStrategy::blank();
+    strategy.read(&options.restart_strategy(has_checkpoints)).expect("the names are a scenario's");
+    strategy
+}
+
+/// Returns the keys of a scenario. The restart strategy has all of its parameters, so that it
+/// replaces another.
+pub(crate) fn complete_keys(options: &FlinkOptions) -> Vec<ScenarioKey> {
+    let mut keys = options.scenario_keys();
+    for key in keys.iter_mut().filter(|key| key.option.key == table::RESTART_STRATEGY) {
+        key.value = restart_strategy(options, true).write();
+    }
+    keys
+}
+
+impl FlinkConfig {
+    /// Returns the files that a release looks for in its folder, in order.
+    pub const fn file_names(version: FlinkVersion) -> &'static [&'static str] {
+        match version {
+            FlinkVersion::V1_20 => &[OLD_FILE, "config.yaml"],
+            FlinkVersion::V2_3 => &["config.yaml"],
+            FlinkVersion::Any => &["config.yaml", OLD_FILE],
+        }
+    }
+
+    /// Loads the file with the path `source`. Without a release, `flink-conf.yaml` is read as 1.20
+    /// reads it, and any other file as 2.3 does.
+    ///
+    /// # Errors
+    /// If Flink would not start with this file.
+    pub fn parse(text: &str, source: &str, version: FlinkVersion) -> Result<Self, Diagnostic> {
+        let ((entries, skipped_lines), version) = match (source.ends_with(OLD_FILE), version) {
+            (true, FlinkVersion::V2_3) => {
+                return Err(Diagnostic::new(source, "Flink 2 reads only config.yaml")
+                    .help("choose the release 1.20"));
+            }
+            (true, _) => (files::read_lines(text), FlinkVersion::V1_20),
+            (false, _) => ((files::read_yaml(text, source)?, Vec::new()), version),
+        };
+        Ok(FlinkConfig { source: source.into(), version, entries, skipped_lines })
+    }
+
+    /// Creates the configuration that a running cluster reports.
+    pub(crate) fn from_pairs(
+        pairs: impl IntoIterator<Item = (String, String)>,
+        source: &str,
+        version: FlinkVersion,
+    ) -> Self {
+        let entries = pairs.into_iter().map(|(key, value)| (key, (value, 0))).collect();
+        FlinkConfig { source: source.into(), version, entries, skipped_lines: Vec::new() }
+    }
+
+    /// Returns all keys and values as they are loaded. These can be secrets.
+    pub fn loaded(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.entries.iter().map(|(key, (value, _))| (key.as_str(), value.as_str()))
+    }
+
+    /// Returns the key under which an option is set: its own, or else a deprecated one.
+    pub fn written_key(&self, option: &str) -> Option<&'static str> {
+        let mut keys =
+            table::keys_in(self.version).find(|keys| keys.clone().next() == Some(option))?;
+        keys.find(|key| self.entries.contains_key(*key))
+    }
+
+    /// Reads the selected options.
+    ///
+    /// # Errors
+    /// If Flink refuses one of their values.
+    pub fn options(&self, is_used: OptionFilter) -> Result<FlinkOptions, Diagnostic> {
+        let mut options = FlinkOptions::new(self.version);
+        for option in table::OPTIONS.iter().filter(|option| is_used(option)) {
+            let is_unread =
+                matches!(option.effect, Effect::RestartParameter(_)) && options.is_void(option);
+            let Some(key) = self.written_key(option.key).filter(|_| !is_unread) else { continue };
+            let (text, _) = &self.entries[key];
+            let value =
+                option.values.read(text, self.version).map_err(|help| self.refusal(key, help))?;
+            options.insert(GivenOption { option, key: key.into(), text: text.clone(), value });
+        }
+        match options.get(table::MAX_CONCURRENT) {
+            Some(GivenOption { key, value: OptionValue::Whole(2..), .. })
+                if options.is_unaligned() && options.checkpoint_interval().is_some() =>
+            {
+                Err(self.refusal(key, "write 1 with unaligned checkpoints".into()))
+            }
+            _ => Ok(options),
+        }
+    }
+
+    fn refusal(&self, key: &str, help: String) -> Diagnostic {
+        let (text, line) = &self.entries[key];
+        let message = format!("Flink refuses `{key}: {text}`");
+        match line {
+            0 => Diagnostic::new(&self.source, message).help(help),
+            _ => error_at(&self.source, *line, message).help(help),
+        }
+    }
+
+    /// Returns the overrides that put a scenario on this cluster, with Flink's defaults for what
+    /// the file leaves out. A script starts with the options, and can `SET` them again.
+    pub fn overrides(&self, options: &FlinkOptions, has_script: bool) -> Vec<Override> {
+        let mut overrides =
+            vec![Override::new("cluster.profile", "flink").with_origin(&self.source)];
+        let origin = |option: &FlinkOption| {
+            let key = options.get(option.key).map_or(option.key, |given| &given.key);
+            format!("{}, `{key}`", self.source)
+        };
+        let options = options.clone().with_defaults();
+        if has_script {
+            overrides.extend(options.given().iter().map(|GivenOption { option, text, .. }| {
+                Override::at(&["topology", "flink-options", option.key], text.as_str())
+                    .with_origin(&origin(option))
+            }));
+        } else {
+            let keys = complete_keys(&options).into_iter();
+            overrides.extend(
+                keys.map(|set| Override::new(set.key, set.value).with_origin(&origin(set.option))),
+            );
+        }
+        overrides
+    }
+
+    /// Returns the keys without effect on a job that has these `options`, each with the reason.
+    pub fn unused_keys(
+        &self,
+        is_used: OptionFilter,
+        options: &FlinkOptions,
+    ) -> Vec<(&str, UnusedKey)> {
+        let reason = |key: &str| {
+            let is_in = |version| table::keys_in(version).flatten().any(|known| known == key);
+            let mut keys = table::keys_in(self.version);
+            let Some(mut keys) = keys.find(|keys| keys.clone().any(|known| known == key)) else {
+                let is_open = OPEN_PREFIXES.split(' ').any(|prefix| key.starts_with(prefix));
+                return Some(match is_in(FlinkVersion::V1_20) || is_in(FlinkVersion::V2_3) {
+                    true => UnusedKey::OtherRelease,
+                    false if is_open => UnusedKey::NotSimulated,
+                    false => UnusedKey::Unknown,
+                });
+            };
+            let option = table::find(key).filter(|option| is_used(option));
+            let preferred = match option {
+                Some(option) => self.written_key(option.key),
+                None => keys.find(|key| self.entries.contains_key(*key)),
+            };
+            match (preferred, option) {
+                (Some(preferred), _) if preferred != key => Some(UnusedKey::Replaced(preferred)),
+                (_, Some(option)) if !options.is_void(option) => None,
+                (_, Some(FlinkOption { effect: Effect::RestartParameter(_), .. })) => {
+                    Some(UnusedKey::OtherStrategy)
+                }
+                _ => Some(UnusedKey::NotSimulated),
+            }
+        };
+        self.entries.keys().filter_map(|key| Some((key.as_str(), reason(key)?))).collect()
+    }
+}

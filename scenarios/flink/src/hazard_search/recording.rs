@@ -1,0 +1,68 @@
+//! A finding as a case that can be run on a real Flink.
+
+use serde_json::{Value as Json, json};
+use stormglass_sql::{ColumnOrigin, Script, TableConnector};
+
+use super::finding::CheckFinding;
+use crate::step_run::StepRecord;
+
+/// Timestamp of records whose job does not read it: 2026-01-01.
+const RECORD_TIME: i64 = 1_767_225_600_000;
+
+fn text_of(bytes: Option<&[u8]>) -> Option<String> {
+    bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+}
+
+/// Returns a case in the form of the recordings of Flink in `tests/golden/flink-jobs`.
+pub fn recorded_case(script: &Script, text: &str, finding: &CheckFinding) -> Json {
+    let mut case = json!({ "script": text, "order": "per-key", "inputs": {} });
+    let (steps, sources) = (&finding.steps, script.sources());
+    let records = steps
+        .iter()
+        .enumerate()
+        .flat_map(|(at, step)| step.records.iter().map(move |record| (at, record)));
+    for (step, StepRecord { table, record, .. }) in
+        records.chain((steps.len()..).zip(&finding.closing))
+    {
+        let Some(table) = sources.iter().find(|source| source.name == *table) else { continue };
+        let (mut key, mut value) = (text_of(record.key()), text_of(record.value()));
+        if table.connector == TableConnector::Jdbc
+            && let Ok(Json::Object(mut row)) = serde_json::from_str(&record.text)
+        {
+            let deletes = row.remove("row_kind").is_some_and(|kind| kind == "-D");
+            value = (!deletes).then(|| json!(row).to_string());
+            row.retain(|name, _| table.key.iter().any(|at| table.columns[*at].name == *name));
+            key = (!row.is_empty()).then(|| json!(row).to_string());
+        }
+        // Kafka 4 refuses a timestamp that is more than an hour ahead of its clock.
+        let is_read = table
+            .columns
+            .iter()
+            .any(|column| matches!(column.origin, ColumnOrigin::Metadata { .. }))
+            || table.options.iter().any(|option| option.key.ends_with("timestamp-millis"));
+        let timestamp = if is_read { record.timestamp() } else { step as i64 + RECORD_TIME };
+        let mut entry = json!({ "step": step, "timestamp": timestamp, "key": key, "value": value });
+        if !record.headers().is_empty() {
+            entry["headers"] = record
+                .headers()
+                .iter()
+                .map(|(name, value)| json!([name, text_of(Some(value))]))
+                .collect();
+        }
+        match &mut case["inputs"][&table.place] {
+            // Two tables can read one place.
+            Json::Array(all) if all.last() == Some(&entry) => {}
+            Json::Array(all) => all.push(entry),
+            none => *none = json!([entry]),
+        }
+    }
+    for (number, step) in steps.iter().enumerate().skip(1) {
+        if finding.is_paced {
+            case["step_at_ms"][number.to_string()] = (step.clock - steps[1].clock).into();
+        }
+        if step.crashes {
+            case["crash_after_step"] = number.into();
+        }
+    }
+    case
+}

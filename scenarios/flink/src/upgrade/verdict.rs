@@ -1,0 +1,122 @@
+//! The verdict on a start from a savepoint, and the rows in which it differs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use stormglass_api::value::Value;
+use stormglass_sql::Script;
+
+use super::findings::{RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, UpgradeFindings};
+
+/// Maximum number of rows in a sample.
+const SAMPLE_ROWS: usize = 3;
+
+/// The first of these that applies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StartVerdict {
+    Refused(RefusalPhase),
+    /// Flink reports no error, but state is harmed in these ways, of which not all are allowed.
+    Wrong(Vec<StateEffect>),
+    /// The state fits, but the jobs did not run.
+    NotRun,
+    /// The class of this function is replaced.
+    ReplacedFunction(String),
+    /// This table has another address.
+    MovedTable(String),
+    /// The rows of this sink differ for an unknown reason.
+    Unexplained(String),
+    /// State is harmed only in these allowed ways.
+    Allowed(Vec<StateEffect>),
+    /// The job is changed, and wrote no rows to compare.
+    ChangedWithoutRows,
+    /// The change applies only to new records.
+    Stale,
+    NoRows,
+    EqualRows,
+    /// Rows differ only as after any restart.
+    AsAfterRestart,
+}
+
+/// The changes that only the upgraded job writes to a sink, and those that it does not write.
+#[derive(Debug, Serialize)]
+pub struct SinkDifference {
+    pub sink: String,
+    /// Whether these are rows of the final table, which includes what the old job wrote.
+    pub is_final_table: bool,
+    pub columns: Vec<String>,
+    pub unexpected: ChangeSample,
+    pub missing: ChangeSample,
+}
+
+#[derive(Debug, Serialize)]
+pub struct ChangeSample {
+    pub count: usize,
+    pub first: Vec<Vec<String>>,
+}
+
+/// Returns the changes of a sink that `others` lacks. The sample prefers new rows to retractions.
+fn surplus(sink: &str, own: &SinkChanges, others: &SinkChanges) -> ChangeSample {
+    let mut counts = BTreeMap::<_, i64>::new();
+    others.get(sink).into_iter().flatten().for_each(|row| *counts.entry(row).or_default() += 1);
+    let mut rows = Vec::from_iter(own.get(sink).into_iter().flatten());
+    rows.retain(|row| *counts.entry(*row).and_modify(|left| *left -= 1).or_insert(-1) < 0);
+    rows.sort_by_key(|row| row[0].as_str() == Some("-U"));
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), String::from);
+    let first = rows.iter().take(SAMPLE_ROWS).map(|row| row.iter().map(text).collect());
+    ChangeSample { count: rows.len(), first: first.collect() }
+}
+
+fn differences(script: &Script, got: &SinkChanges, expected: &SinkChanges) -> Vec<SinkDifference> {
+    let outputs = script.outputs().into_iter();
+    let sinks: BTreeMap<_, _> = outputs.map(|output| (output.sink, output.columns)).collect();
+    let all = sinks.into_iter().map(|(sink, columns)| SinkDifference {
+        sink: sink.into(),
+        is_final_table: false,
+        columns: columns.into_iter().map(|(name, _)| name).collect(),
+        unexpected: surplus(sink, got, expected),
+        missing: surplus(sink, expected, got),
+    });
+    all.filter(|sink| sink.unexpected.count + sink.missing.count > 0).collect()
+}
+
+impl UpgradeFindings {
+    /// Judges an attempt to start the `new` script, and compares it with an uninterrupted job.
+    pub fn judge(
+        &self,
+        attempt: &RestoreAttempt,
+        new: &Script,
+        allowed: &[StateEffect],
+    ) -> (StartVerdict, Vec<SinkDifference>) {
+        use StartVerdict::*;
+        let against = |expected| Some(differences(new, attempt.outputs.as_ref()?, expected));
+        let mut sinks = against(&self.uninterrupted).unwrap_or_default();
+        let tables = differences(new, &attempt.tables[0], &attempt.tables[1]).into_iter();
+        sinks.extend(tables.map(|table| SinkDifference { is_final_table: true, ..table }));
+        let restarted = self.restarted.as_ref().and_then(against);
+        let unexplained = sinks.iter().find(|SinkDifference { sink, is_final_table, .. }| {
+            let is_as_restart =
+                restarted.as_ref().is_some_and(|all| all.iter().all(|one| one.sink != *sink));
+            !attempt.affected_sinks.contains(sink) && (*is_final_table || !is_as_restart)
+        });
+        let states = attempt.states.iter().chain(&attempt.sinks);
+        let effects = states.flat_map(|state| &state.effects).map(|(effect, _)| *effect);
+        let effects = BTreeSet::from_iter(effects);
+        let harms = Vec::from_iter(effects.iter().rev().copied().filter(|harm| harm.is_harmful()));
+        let has_no_rows = self.uninterrupted.values().all(Vec::is_empty) && sinks.is_empty();
+        let verdict = match attempt.refusal() {
+            Some(phase) => Refused(phase),
+            None if harms.iter().any(|harm| !allowed.contains(harm)) => Wrong(harms),
+            None if attempt.outputs.is_none() => NotRun,
+            None if let Some(name) = &self.replaced_function => ReplacedFunction(name.clone()),
+            None if let Some(name) = &self.moved_table => MovedTable(name.clone()),
+            None if let Some(difference) = unexplained => Unexplained(difference.sink.clone()),
+            None if !harms.is_empty() => Allowed(harms),
+            None if has_no_rows && self.is_changed => ChangedWithoutRows,
+            None if effects.contains(&StateEffect::Stale) => Stale,
+            None if has_no_rows => NoRows,
+            None if sinks.is_empty() => EqualRows,
+            None => AsAfterRestart,
+        };
+        (verdict, sinks)
+    }
+}
