@@ -37,9 +37,7 @@ impl RunDistribution {
 #[cfg(feature = "cli")]
 impl serde::Serialize for RunDistribution {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (median, min, max) = (self.median(), self.min(), self.max());
-        let json =
-            serde_json::json!({ "runs": self.runs(), "median": median, "min": min, "max": max });
-        json.serialize(serializer)
+        let keys = ["runs", "median", "min", "max"].into_iter();
+        serializer.collect_map(keys.zip([Some(self.runs()), self.median(), self.min(), self.max()]))
     }
 }
