@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use stormglass_runner::case::ProtocolCase;
+use stormglass_runner::failure::{self, repeat};
 use stormglass_runner::host::UserMessage;
 use stormglass_runner::outcome::ProtocolOutcome;
 use stormglass_runner::parallel::{self, Next};
@@ -11,7 +12,6 @@ use stormglass_runner::run::Runner;
 use stormglass_runner::search::{ShrinkBudget, ShrinkProgress};
 use stormglass_runner::signature::Signature;
 use stormglass_runner::system::System;
-use stormglass_runner::{failure, repeat};
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Share;
 

@@ -1,4 +1,6 @@
 //! Further runs after a failure: shrinking, and branches by replay.
+//!
+//! The [`story`] selects its causes, and a [`repeat`] finds hidden randomness.
 
 use stormglass_sim::time::{Instant, Span};
 
@@ -11,6 +13,9 @@ use crate::run::{RunMode, Runner};
 use crate::search::{Search, ShrinkBudget, ShrinkProgress};
 use crate::signature::Signature;
 use crate::trial::{Failure, ForkableRun};
+
+pub mod repeat;
+pub mod story;
 
 /// Number of forks with which a simpler case is tried. Any change shifts all later events, so a
 /// failure can depend on a fault that is not its cause.

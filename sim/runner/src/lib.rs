@@ -7,7 +7,7 @@
 //! - Ready parts: clients and a history that are checked for [`linearizability`], and a
 //!   [`record_log`].
 //! - One [`run`] injects each [`fault`] of a [`case`], and gives an [`outcome`] and a [`journal`].
-//! - After a [`failure`]: shrinking and branching; the [`story`] of its causes; a [`repeat`] that
+//! - After a [`failure`]: shrinking and branching; the story of its causes; a repeat that
 //!   finds hidden randomness.
 //! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the [`search`]
 //!   for a smaller input, the [`likelihood`] of a failure over time, its
@@ -29,10 +29,8 @@ pub mod outcome;
 pub mod panics;
 pub mod parallel;
 pub mod record_log;
-pub mod repeat;
 pub mod run;
 pub mod search;
 pub mod signature;
-pub mod story;
 pub mod system;
 pub mod trial;

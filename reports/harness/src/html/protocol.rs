@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use minijinja::context;
+use stormglass_runner::failure::story;
 use stormglass_runner::journal::EntryKind;
-use stormglass_runner::story;
 use stormglass_sim::time::Instant;
 
 use super::causes::Events;
