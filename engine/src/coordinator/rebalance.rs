@@ -3,7 +3,7 @@
 //! Workers count their work in a [`LoadCounter`] and send [`LoadReport`]s with the counts since the
 //! previous report. The coordinator's [`LoadMeter`] turns them into rates over a window. [`decide`]
 //! determines whether the rates call for a new assignment, which
-//! [`Scheduler::Load`](super::schedule::Scheduler::Load) then makes.
+//! [`Scheduler::Load`](stormglass_protocol::cluster::control::Scheduler::Load) then makes.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
