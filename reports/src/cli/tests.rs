@@ -72,7 +72,7 @@ fn options_keep_their_old_names() {
     let campaign = |option: &str| {
         let words = ["stormglass", "campaign", "storm", option, "10m", "--fail-fast", "3"];
         match Cli::try_parse_from(words).unwrap().command {
-            CliCommand::Campaign(args) => (args.time_limit, args.max_fail),
+            CliCommand::Campaign(args) => (args.options.time_limit, args.options.max_fail),
             _ => unreachable!(),
         }
     };

@@ -3,8 +3,6 @@ use stormglass_harness::campaign::summary::CampaignSummary;
 use stormglass_harness::campaign::tally::PlantedBugCounts;
 use stormglass_scenarios::outcome::Cause;
 use stormglass_sim::units::Share;
-use stormglass_studies::campaign::row::EffectiveFault;
-use stormglass_studies::campaign::tally::FaultCounts;
 
 use super::*;
 use crate::command::campaign::coverage::FaultCounts;
