@@ -114,7 +114,7 @@ fn malformed(error: serde_json::Error) -> ComponentError {
 }
 
 /// Returns the fields with these names, as they are written. Ignores what follows the object.
-pub fn find_fields<'a, 'n>(
+pub(crate) fn find_fields<'a, 'n>(
     json: &'a str,
     names: impl ExactSizeIterator<Item = &'n str> + Clone,
 ) -> Result<Vec<Option<&'a str>>, ComponentError> {
@@ -160,7 +160,7 @@ fn compact(json: &str) -> String {
 
 impl JsonFormat {
     /// Converts one value. Returns `None` if it does not fit the type.
-    pub fn parse_field(&self, json: &str, ty: SqlType) -> Option<Value> {
+    pub(crate) fn parse_field(&self, json: &str, ty: SqlType) -> Option<Value> {
         let parse = |text: &str| text::parse(text, ty, self.has_iso_timestamps);
         match json.as_bytes()[0] {
             b'n' => Some(Value::Null),
@@ -285,7 +285,7 @@ impl JsonFormat {
         self.write_value(out, value, ty).map(|()| out.push(','))
     }
 
-    pub fn write_value(&self, out: &mut String, value: &Value, ty: SqlType) -> Outcome {
+    pub(crate) fn write_value(&self, out: &mut String, value: &Value, ty: SqlType) -> Outcome {
         let text = || text::write(value, ty, self.has_iso_timestamps);
         match (value, ty) {
             (Value::Null, _) => *out += "null",

@@ -1,9 +1,9 @@
 //! Formats turn the value of a record into rows of typed, named columns, and back.
 //!
 //! [`csv`], [`json`], [`raw`], [`debezium`] and [`binlog`] (Canal and Maxwell) follow Flink's
-//! formats; they share the conversion of `text`, and [`options`] chooses one by its name. A [`table`]
-//! spreads its columns over key, value and metadata of a record, or writes lines with `print`.
-//! [`function_calls`] are JSON, too. A spout can also use a format:
+//! formats; they share the conversion of `text`, and [`options`] chooses one by its name. A
+//! [`table`] spreads its columns over key, value and metadata of a record, or writes lines with
+//! `print`. [`function_calls`] are JSON, too. A spout can also use a format:
 //!
 //! ```
 //! use stormglass_api::operators::changes::RowKind;

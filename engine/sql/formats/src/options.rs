@@ -33,7 +33,7 @@ fn known_options(format: &str) -> impl Iterator<Item = &'static str> + Clone {
 }
 
 /// Returns the format of records as databases and spreadsheets export them.
-pub fn exported_csv() -> Arc<dyn RowFormat> {
+pub(crate) fn exported_csv() -> Arc<dyn RowFormat> {
     Arc::new(CsvFormat { is_export: true, ..CsvFormat::default() })
 }
 
@@ -125,7 +125,7 @@ fn delimiter(text: &str) -> Result<u8, &'static str> {
 }
 
 /// Builds a format of a table from the options under the format's prefix.
-pub fn build_format(
+pub(crate) fn build_format(
     table: &TableDescription,
     format: &TableFormat,
 ) -> Result<Arc<dyn RowFormat>, SettingsError> {
@@ -166,7 +166,10 @@ fn is_too_deep(ty: SqlType) -> bool {
 }
 
 /// Checks that the format with this name can represent the columns. Returns a message and a remedy.
-pub fn check_columns(format: &str, columns: &[FormatColumn]) -> Result<(), (String, &'static str)> {
+pub(crate) fn check_columns(
+    format: &str,
+    columns: &[FormatColumn],
+) -> Result<(), (String, &'static str)> {
     let (is_refused, help): (fn(SqlType) -> bool, _) = match format {
         "raw" => {
             let help = "declare one STRING column, and compute the others from it";

@@ -2,7 +2,7 @@
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_sql_functions::types::{STRING, SqlType};
+use stormglass_sql_functions::types::SqlType;
 
 use crate::binlog::BinlogJsonFormat;
 use crate::csv::CsvFormat;

@@ -128,7 +128,7 @@ impl Unit {
 
 /// Adds months to a timestamp, clamping to the last day of the month. Returns `None` beyond
 /// [`MAX_TIME_MS`].
-pub fn add_months(timestamp: i64, months: i64) -> Option<i64> {
+pub(crate) fn add_months(timestamp: i64, months: i64) -> Option<i64> {
     let (year, date) = civil_from_days(timestamp.div_euclid(DAY));
     let (year, months) = (year + months.div_euclid(4_800) * 400, months.rem_euclid(4_800));
     let later = date.checked_add(jiff::Span::new().months(months)).ok()?;
@@ -141,7 +141,7 @@ pub fn add_months(timestamp: i64, months: i64) -> Option<i64> {
 
 /// Returns the number of whole months between two timestamps. As in Flink, the time of day matters
 /// only if those months lead exactly to the date of `to`.
-pub fn months_between(from: i64, to: i64) -> Option<i64> {
+pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
     let midnight = |moment: i64| moment - moment.rem_euclid(DAY);
     let month_index = |moment: i64| Unit::Year.extract(moment) * 12 + Unit::Month.extract(moment);
     let (first, last) = (midnight(from.min(to)), midnight(from.max(to)));

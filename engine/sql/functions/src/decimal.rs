@@ -27,12 +27,12 @@ pub fn unpack(value: &Value) -> i128 {
 }
 
 /// Like [`pack`], for a number of any size.
-pub fn pack_wide(units: I256) -> Value {
+pub(crate) fn pack_wide(units: I256) -> Value {
     i128::try_from(units).map_or_else(|_| Value::Bytes(Arc::from(units.to_be_bytes())), pack)
 }
 
 /// Like [`unpack`], for a number of any size.
-pub fn unpack_wide(value: &Value) -> I256 {
+pub(crate) fn unpack_wide(value: &Value) -> I256 {
     match value {
         Value::Bytes(bytes) if let Some(bytes) = bytes.first_chunk() => I256::from_be_bytes(*bytes),
         _ => unpack(value).into(),
@@ -101,7 +101,7 @@ pub fn parse(text: &str) -> Option<(i128, u8)> {
 
 /// Parses a number with an optional exponent into its unscaled value and scale. Digits beyond
 /// [`WIDE_PRECISION`] are dropped.
-pub fn parse_wide(text: &str) -> Option<(I256, i32)> {
+pub(crate) fn parse_wide(text: &str) -> Option<(I256, i32)> {
     let (number, exponent) = match text.split_once(['e', 'E']) {
         Some((number, exponent)) => (number, exponent.parse::<i32>().ok()?),
         None => (text, 0),

@@ -243,7 +243,8 @@ impl Expression {
     /// Whether `predicate` holds for the expression or any part of it.
     pub fn any_part(&self, predicate: &dyn Fn(&Expression) -> bool) -> bool {
         predicate(self)
-            || matches!(&self.node, Node::Call(_, args) if args.iter().any(|arg| arg.any_part(predicate)))
+            || matches!(&self.node, Node::Call(_, args)
+                if args.iter().any(|arg| arg.any_part(predicate)))
     }
     /// Whether the expression reads neither the clock nor random numbers.
     pub fn is_deterministic(&self) -> bool {

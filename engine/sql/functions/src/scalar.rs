@@ -104,7 +104,7 @@ impl BoundFunction {
     }
 
     /// Whether an error with any values for the arguments that are no literals is the literals'.
-    pub fn fails_regardless_of_rows(&self, args: &[Expression]) -> bool {
+    pub(crate) fn fails_regardless_of_rows(&self, args: &[Expression]) -> bool {
         let are_options_fixed = args.iter().skip(1).all(|arg| arg.as_literal().is_some());
         match self.function.name {
             "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" => {

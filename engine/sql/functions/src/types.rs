@@ -7,7 +7,7 @@ use std::sync::PoisonError;
 use SqlType::*;
 
 /// Maximum length of a `VARCHAR`, which is the length of `STRING`.
-pub const MAX_VARCHAR: u32 = i32::MAX as u32;
+pub(crate) const MAX_VARCHAR: u32 = i32::MAX as u32;
 /// Maximum length of a string that a function returns or that a `CHAR` is padded to.
 const MAX_RESULT_LENGTH: usize = 1 << 24;
 /// Maximum precision of a `DECIMAL`.
@@ -80,7 +80,7 @@ impl<T: Ord> Interner<T> {
 pub const STRING: SqlType = Varchar(MAX_VARCHAR);
 
 /// Rejects a string longer than [`MAX_RESULT_LENGTH`].
-pub fn check_length(length: usize) -> Result<(), String> {
+pub(crate) fn check_length(length: usize) -> Result<(), String> {
     match length > MAX_RESULT_LENGTH {
         true => Err(format!("a text would have a length of {length}: at most {MAX_RESULT_LENGTH}")),
         false => Ok(()),
@@ -196,7 +196,7 @@ impl SqlType {
     }
 
     /// Returns precision and scale of an integer or decimal type.
-    pub fn precision_scale(self) -> Option<(u8, u8)> {
+    pub(crate) fn precision_scale(self) -> Option<(u8, u8)> {
         Some(match self {
             TinyInt => (3, 0),
             SmallInt => (5, 0),

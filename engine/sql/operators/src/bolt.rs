@@ -18,7 +18,7 @@ use stormglass_sql_functions::datetime::MAX_TIME_MS;
 use crate::step::chain::Chain;
 
 /// Encodes a row kind as the first value of a tuple between operators.
-pub fn encode_kind(kind: RowKind) -> Value {
+pub(crate) fn encode_kind(kind: RowKind) -> Value {
     Value::Int(kind as i64)
 }
 
@@ -160,7 +160,7 @@ impl OperatorContext<'_> {
     /// Lends an empty vector that keeps its capacity, for results that are built while state is
     /// borrowed.
     #[inline(always)]
-    pub fn with_buffer(
+    pub(crate) fn with_buffer(
         &mut self,
         work: impl FnOnce(&mut Self, &mut Vec<Value>) -> Outcome,
     ) -> Outcome {
@@ -171,7 +171,7 @@ impl OperatorContext<'_> {
         outcome
     }
     /// Emits consecutive rows of `width` values as inserts.
-    pub fn insert_all(&mut self, rows: &[Value], width: usize) -> Outcome {
+    pub(crate) fn insert_all(&mut self, rows: &[Value], width: usize) -> Outcome {
         rows.chunks(width).try_for_each(|row| self.emit(RowKind::Insert, row))
     }
 
@@ -206,7 +206,11 @@ impl OperatorContext<'_> {
         self.bolt.cell(cell).map_or(&[], unpack_row)
     }
     /// Changes the list in the current key's state in place. An empty list is not stored.
-    pub fn update_list<T>(&mut self, cell: &Cell, change: impl FnOnce(&mut Vec<Value>) -> T) -> T {
+    pub(crate) fn update_list<T>(
+        &mut self,
+        cell: &Cell,
+        change: impl FnOnce(&mut Vec<Value>) -> T,
+    ) -> T {
         let (mut change, mut result) = (Some(change), None);
         self.bolt.update(cell, &mut |value| {
             if !matches!(value, Value::List(_)) {
@@ -222,7 +226,7 @@ impl OperatorContext<'_> {
         result.expect("an update calls its change once")
     }
     /// Removes and returns the list in the current key's state; empty if there is none.
-    pub fn take_list(&mut self, cell: &Cell) -> Vec<Value> {
+    pub(crate) fn take_list(&mut self, cell: &Cell) -> Vec<Value> {
         let mut taken = Value::Null;
         self.bolt.update(cell, &mut |value| taken = std::mem::replace(value, Value::Null));
         match taken {
@@ -231,7 +235,7 @@ impl OperatorContext<'_> {
         }
     }
     /// Stores a list in the current key's state. Does nothing if the list is empty.
-    pub fn put_list(&mut self, cell: &Cell, items: Vec<Value>) {
+    pub(crate) fn put_list(&mut self, cell: &Cell, items: Vec<Value>) {
         if items.is_empty() {
             return;
         }

@@ -83,7 +83,7 @@ pub struct JoinSpec {
 
 impl JoinSpec {
     /// Whether a row can match at all: none of its keys is null, except null-safe ones.
-    pub fn can_match(&self, side: usize, row: &[Value]) -> bool {
+    pub(crate) fn can_match(&self, side: usize, row: &[Value]) -> bool {
         self.keys[side]
             .iter()
             .zip(&self.null_safe)
@@ -98,7 +98,7 @@ impl JoinSpec {
     }
 
     /// Appends the result of [`JoinSpec::concat`] to `values`.
-    pub fn push_both(
+    pub(crate) fn push_both(
         &self,
         side: usize,
         row: &[Value],

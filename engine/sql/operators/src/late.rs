@@ -49,7 +49,7 @@ impl LateRow {
 
 impl OperatorContext<'_> {
     /// Reports a row of input `side` as dropped, because the watermark has passed `time`.
-    pub fn drop_late(&mut self, side: usize, change: RowKind, row: &[Value], time: i64) {
+    pub(crate) fn drop_late(&mut self, side: usize, change: RowKind, row: &[Value], time: i64) {
         LateRow::new(LateKind::Dropped, side, change, row).report(time, self);
     }
 }

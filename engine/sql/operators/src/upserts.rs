@@ -23,7 +23,7 @@ pub struct Upserts {
 }
 
 /// Whether two rows have the same upsert key or, without one, are equal.
-pub fn is_same_row(key: Option<&[usize]>, packed: &Value, row: &[Value]) -> bool {
+pub(crate) fn is_same_row(key: Option<&[usize]>, packed: &Value, row: &[Value]) -> bool {
     let other = unpack_row(packed);
     key.map_or_else(|| other == row, |key| key.iter().all(|at| other[*at] == row[*at]))
 }

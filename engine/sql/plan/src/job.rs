@@ -63,7 +63,7 @@ pub struct Job {
 
 impl Insert {
     /// Whether `ON CONFLICT` keeps the first row of a key, for which it waits for the watermark.
-    pub fn keeps_first_row(&self) -> bool {
+    pub(crate) fn keeps_first_row(&self) -> bool {
         matches!(self.on_conflict, Some(OnConflict::Nothing | OnConflict::Error))
     }
 

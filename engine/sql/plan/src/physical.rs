@@ -4,7 +4,7 @@
 //! On the way it collects stateless steps, and chains them to the next operator below:
 //! `aggregates`, `rankings`, `joins` with their `join_conditions`, `lookups` or `patterns`. Each
 //! adds `bolts`, with the `retention` that the settings ask for. The result has the topology and
-//! [`facts`] about it. [`state_fields`] and `state_types` describe the state, and `explain` the plan.
+//! [`facts`] about it. [`state_fields`] and `state_types` describe state, `explain` the plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -101,7 +101,7 @@ struct PhysicalPlanner<'a> {
 }
 
 /// Builds the one topology that runs all inserts of a job.
-pub fn build_job(name: &str, job: &Job) -> Result<PlannedJob, SettingsError> {
+pub(crate) fn build_job(name: &str, job: &Job) -> Result<PlannedJob, SettingsError> {
     let Some(first) = job.inserts.first() else {
         return fail_at(&(0..0), "there is no INSERT and no query", "end with INSERT or SELECT");
     };

@@ -123,7 +123,7 @@ fn is_proctime_call(expr: &Expr) -> bool {
 
 impl Planner<'_> {
     /// Plans an uncorrelated query.
-    pub fn plan_query(&self, query: &Query) -> Result<Relation, SettingsError> {
+    pub(crate) fn plan_query(&self, query: &Query) -> Result<Relation, SettingsError> {
         let subquery = self.plan_subquery(query, None)?;
         Ok(subquery.relation.truncate(subquery.width))
     }
@@ -253,7 +253,10 @@ fn to_order(relation: &Relation, column: usize, by: &SortKey) -> Order {
 }
 
 /// Renames the leading columns.
-pub fn rename_columns(mut relation: Relation, names: &[Ident]) -> Result<Relation, SettingsError> {
+pub(crate) fn rename_columns(
+    mut relation: Relation,
+    names: &[Ident],
+) -> Result<Relation, SettingsError> {
     if let Some(surplus) = names.get(relation.width()) {
         let message = format!("there are only {} columns", relation.width());
         return Err(error_at(&surplus.location, message, "remove this name"));

@@ -112,7 +112,7 @@ pub struct Relation {
 }
 
 /// Clears the time roles of grouping columns, unless they include a window.
-pub fn clear_time_roles(columns: &mut [Column]) {
+pub(crate) fn clear_time_roles(columns: &mut [Column]) {
     if !has_window(columns) {
         columns.iter_mut().for_each(|column| column.role = Role::Plain);
     }
@@ -144,7 +144,7 @@ impl Relation {
     }
 
     /// Whether any operator in the tree may wait for the watermark.
-    pub fn uses_event_time(&self) -> bool {
+    pub(crate) fn uses_event_time(&self) -> bool {
         let has_time = |relation: &Relation| {
             relation.columns.iter().any(|column| column.role == Role::Rowtime)
         };

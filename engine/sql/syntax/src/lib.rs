@@ -1,4 +1,4 @@
-//! The SQL syntax tree.
+//! The SQL syntax tree, and its parser.
 //!
 //! The parser reads `tokens`, and then `statements`: `definitions` with their `data_types`, and
 //! `queries` with their `grouping`, `expressions` and `json_calls`. It resolves no name.

@@ -128,7 +128,7 @@ impl Table {
     }
 
     /// Whether the first stored column is the kind of each change.
-    pub fn has_kind_column(&self) -> bool {
+    pub(crate) fn has_kind_column(&self) -> bool {
         self.mode != ChangelogMode::Insert && !self.format.has_changes() && self.parts.key.is_none()
     }
 

@@ -192,7 +192,7 @@ impl Table {
     }
 
     /// Whether the records have keys in a format.
-    pub fn has_record_keys(&self) -> bool {
+    pub(crate) fn has_record_keys(&self) -> bool {
         self.parts.key.is_some()
     }
 

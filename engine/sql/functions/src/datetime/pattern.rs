@@ -123,7 +123,7 @@ impl DatePattern {
         }
     }
 
-    pub fn has_letter(&self, letter: char) -> bool {
+    pub(crate) fn has_letter(&self, letter: char) -> bool {
         self.items
             .iter()
             .any(|item| matches!(item, PatternItem::Field(other, _) if *other == letter))
@@ -148,7 +148,7 @@ impl DatePattern {
     }
 
     /// Also returns the offset from UTC in milliseconds, if the pattern has one.
-    pub fn parse_with_offset(&self, mut text: &str) -> Option<(i64, Option<i64>)> {
+    pub(crate) fn parse_with_offset(&self, mut text: &str) -> Option<(i64, Option<i64>)> {
         let (mut fields, mut offset) = (Vec::new(), None);
         for (at, item) in self.items.iter().enumerate() {
             match *item {

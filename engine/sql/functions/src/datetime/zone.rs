@@ -12,7 +12,7 @@ use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
 pub struct Zone(&'static TimeZone);
 
 /// Parses `Z`, `+02`, `+0200`, `+2:00` or `+02:00` to seconds.
-pub fn parse_offset(text: &str) -> Option<i32> {
+pub(crate) fn parse_offset(text: &str) -> Option<i32> {
     let (sign, rest) = match text.split_at_checked(1)? {
         ("Z", "") => return Some(0),
         ("+", rest) => (1, rest),
@@ -71,7 +71,7 @@ impl Zone {
     }
 
     /// Returns the last instant at which clocks show `local` or an earlier time.
-    pub fn last_instant(self, local: i64) -> i64 {
+    pub(crate) fn last_instant(self, local: i64) -> i64 {
         let with = |offset: Offset| local - i64::from(offset.seconds()) * 1_000;
         match self.offset_of(local) {
             AmbiguousOffset::Unambiguous { offset } => with(offset),

@@ -26,20 +26,20 @@ pub enum Renewal {
 }
 
 /// Returns the time of the wall clock, in nanoseconds, at which an entry written now expires.
-pub fn deadline_after(ttl: Span, cx: &mut OperatorContext<'_>) -> i64 {
+pub(crate) fn deadline_after(ttl: Span, cx: &mut OperatorContext<'_>) -> i64 {
     cx.bolt.stamp().saturating_add_unsigned(ttl.0)
 }
 
-pub fn has_passed(deadline: &Value, now: i64) -> bool {
+pub(crate) fn has_passed(deadline: &Value, now: i64) -> bool {
     deadline.as_int().is_some_and(|deadline| deadline <= now)
 }
 
-pub fn report_expiry(side: usize, cx: &mut OperatorContext<'_>) {
+pub(crate) fn report_expiry(side: usize, cx: &mut OperatorContext<'_>) {
     cx.bolt.late(LateKind::ExpiredState(side as u8), 0, &[]);
 }
 
 /// Reports an expiry if the map of the current key has expired entries.
-pub fn report_expired_entries(map: MapState, side: usize, cx: &mut OperatorContext<'_>) {
+pub(crate) fn report_expired_entries(map: MapState, side: usize, cx: &mut OperatorContext<'_>) {
     if map.ttl.is_some() {
         // Reading the entries removes those that have expired.
         let stored = cx.list(&map).len();

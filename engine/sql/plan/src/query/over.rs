@@ -76,7 +76,7 @@ impl OverCalls {
         }))
     }
 
-    /// Adds the operator, if there are calls. Also returns the mapping from placeholders to columns.
+    /// Adds the operator, if there are calls. Also maps placeholders to columns.
     pub(super) fn add_to(
         &self,
         mut relation: Relation,

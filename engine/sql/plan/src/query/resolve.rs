@@ -33,7 +33,7 @@ struct Resolver<'a> {
 }
 
 /// Resolves the query at `location`. Returns a note for each stand-in.
-pub fn resolve_query(
+pub(crate) fn resolve_query(
     query: &mut Relation,
     session: &Session,
     location: &TextRange,
@@ -70,7 +70,7 @@ pub fn resolve_query(
 }
 
 /// Resolves the computed columns of a table.
-pub fn resolve_table(
+pub(crate) fn resolve_table(
     table: &mut Table,
     session: &Session,
 ) -> Result<Vec<ScriptNote>, SettingsError> {

@@ -71,7 +71,7 @@ impl ChangelogTraits {
 }
 
 /// Derives the changelog traits after `steps` from those of the input.
-pub fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> ChangelogTraits {
+pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> ChangelogTraits {
     for step in steps {
         match step {
             Step::Format(..) | Step::DropUpdateBefore | Step::Enforce(_) => {}

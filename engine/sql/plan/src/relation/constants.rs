@@ -18,7 +18,7 @@ type Row = Vec<Value>;
 
 /// Returns the rows of a relation that reads no table, no clock and no random numbers. Returns
 /// `None` for any other relation, or if an expression fails.
-pub fn constant_rows(relation: &Relation) -> Option<Vec<Row>> {
+pub(crate) fn constant_rows(relation: &Relation) -> Option<Vec<Row>> {
     let is_variable = |part: &Relation| match &part.operator {
         Operator::Table(_) => true,
         Operator::Step(step) => !step.is_deterministic(),

@@ -244,7 +244,11 @@ impl UpsertKeys<'_> {
     }
 
     /// Returns, for each side of a join, the shortest upsert key that its shuffle preserves.
-    pub fn of_join_sides(self, sides: &[Relation], on: &[Expression]) -> [Option<Vec<usize>>; 2] {
+    pub(crate) fn of_join_sides(
+        self,
+        sides: &[Relation],
+        on: &[Expression],
+    ) -> [Option<Vec<usize>>; 2] {
         let columns = join_columns(on, sides[0].width());
         [0, 1].map(|side| {
             let keys = after_shuffle(&self.of(&sides[side]), &columns[side]);
