@@ -1,5 +1,6 @@
 //! Tests that compare plans and operators with the references.
 
+mod constants;
 mod expressions;
 mod long_inputs;
 mod plans;
