@@ -130,8 +130,17 @@ impl FlinkConfig {
                 matches!(option.effect, Effect::RestartParameter(_)) && options.is_void(option);
             let Some(key) = self.written_key(option.key).filter(|_| !is_unread) else { continue };
             let (text, _) = &self.entries[key];
-            let value =
-                option.values.read(text, self.version).map_err(|help| self.refusal(key, help))?;
+            let value = match option.values.read(text, self.version) {
+                Ok(value) => value,
+                // Only RocksDB reads this option.
+                Err(_)
+                    if option.key == table::INCREMENTAL
+                        && !options.value(table::STATE_BACKEND).is("embedded") =>
+                {
+                    continue;
+                }
+                Err(help) => return Err(self.refusal(key, help)),
+            };
             options.insert(GivenOption { option, key: key.into(), text: text.clone(), value });
         }
         match options.get(table::MAX_CONCURRENT) {
