@@ -1,6 +1,6 @@
 //! Benchmark of encoding and decoding messages between workers.
 //!
-//!     cargo bench -p stormglass-engine --bench wire --profile campaign
+//!     cargo bench -p stormglass-engine --bench wire
 //!
 //! A batch of 250 tuples, each with a word and a number, is encoded as a frame and decoded again.
 //! Reports the best of several measurements, in CPU time of this thread per tuple (wall time if

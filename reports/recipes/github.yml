@@ -9,7 +9,7 @@ on:
     - cron: "0 2 * * *"
 env:
   # The name of your crate, and its scenarios. For the engine itself: stormglass; swarm reference.
-  PROGRAM: target/campaign/parcels
+  PROGRAM: target/release/parcels
   SCENARIOS: scenarios/*.toml
 jobs:
   seeds:
@@ -32,7 +32,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: Swatinem/rust-cache@v2
-      - run: cargo build --profile campaign
+      - run: cargo build --release
       # 1 (broken) and 2 (not judged) are results: the last job reports them.
       - run: >
           $PROGRAM campaign $SCENARIOS
@@ -51,7 +51,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: Swatinem/rust-cache@v2
-      - run: cargo build --profile campaign
+      - run: cargo build --release
       - uses: actions/download-artifact@v4
         with:
           path: shards

@@ -5,7 +5,7 @@ stages: [campaign, report]
 
 variables:
   # The name of your crate, and its scenarios. For the engine itself: stormglass; swarm reference.
-  PROGRAM: target/campaign/parcels
+  PROGRAM: target/release/parcels
   SCENARIOS: scenarios/*.toml
 
 .program:
@@ -14,7 +14,7 @@ variables:
     key: stormglass
     paths: [target]
   before_script:
-    - cargo build --profile campaign
+    - cargo build --release
 
 shard:
   extends: .program

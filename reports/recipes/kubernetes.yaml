@@ -1,6 +1,6 @@
 # A campaign as an Indexed Job: eight pods run a shard each into a shared volume. A pod that is
 # evicted resumes where it was stopped, because `--resume` also starts a new folder. The image has
-# your crate's program in its path as `stormglass`, built by `cargo build --profile campaign`.
+# your crate's program in its path as `stormglass`, built by `cargo build --release`.
 # Afterwards, where the volume is mounted:
 #
 #     stormglass merge /campaign/shard-* --out /campaign/whole --junit /campaign/junit.xml

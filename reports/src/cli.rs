@@ -72,7 +72,7 @@ Each run ends in one of these verdicts:
               budget), or the checkers could not decide
 
 Ctrl-C ends a campaign with the results so far (exit code 130); a second one ends it at once.
-For long campaigns build with all optimisations: cargo run --profile campaign -- campaign ...
+For long campaigns build with all optimisations: cargo run --release -- campaign ...
 
 Exit codes: 0 all hold, 1 broken, 2 not judged or nothing ran, 64 usage, 70 internal error,
 74 output could not be written";

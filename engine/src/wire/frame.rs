@@ -45,7 +45,7 @@ pub struct FrameId {
 }
 
 /// CPU cost of a step: nanoseconds per message, and picoseconds per byte. Measured by `cargo bench
-/// -p stormglass-engine --bench wire --profile campaign`.
+/// -p stormglass-engine --bench wire`.
 #[derive(Clone, Copy)]
 struct Cost(u64, u64);
 

@@ -11,10 +11,8 @@ mod tests;
 pub fn program() -> String {
     // `cargo run` sets this variable.
     if std::env::var_os("CARGO_MANIFEST_DIR").is_some() {
-        // In another crate, suggest the profile in use, to avoid a rebuild.
-        let package = std::env::var("CARGO_PKG_NAME");
-        let is_other_crate = package.is_ok_and(|name| name != "stormglass");
-        let release = if is_other_crate && cfg!(debug_assertions) { "" } else { " --release" };
+        // Suggest the profile in use, to avoid a rebuild.
+        let release = if cfg!(debug_assertions) { "" } else { " --release" };
         return format!("cargo run{release} --");
     }
     let argv0 = std::env::args().next().unwrap_or_default();

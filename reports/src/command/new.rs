@@ -152,10 +152,8 @@ rust-version = "{rust_version}"
 
 {manifest}
 
-# For campaigns of many seeds: `cargo build --profile campaign`.
-[profile.campaign]
-inherits = "release"
-lto = "fat"
+# For campaigns of many seeds: `cargo run --release`.
+[profile.release]
 codegen-units = 1
 overflow-checks = true
 

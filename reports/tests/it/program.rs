@@ -78,10 +78,10 @@ impl Folder {
         command.spawn().unwrap()
     }
 
-    /// Runs a shell line in which `stormglass` and `cargo run --release --` call the built program.
+    /// Runs a shell line in which `stormglass` and `cargo run --` call the built program.
     /// The exit code is the program's, even inside a pipeline.
     pub(crate) fn shell(&self, line: &str) -> ProgramOutput {
-        let line = line.replace("cargo run --release --", "stormglass");
+        let line = line.replace("cargo run --", "stormglass");
         let script = format!(
             "stormglass() {{ '{PROGRAM}' \"$@\"; echo $? > .exit-code; }}\n\
              echo 0 > .exit-code\n{line}\nexit $(cat .exit-code)"

@@ -13,6 +13,7 @@ pub(crate) fn has_python(modules: &str) -> bool {
     let output = Command::new("python3").args(["-c", &format!("import {modules}")]).output();
     let is_there = output.is_ok_and(|output| output.status.success());
     if !is_there {
+        assert!(std::env::var_os("STORMGLASS_SKIP_NOTHING").is_none(), "Python lacks {modules}");
         // The harness hides the output of `eprintln!`.
         _ = writeln!(
             std::io::stderr(),

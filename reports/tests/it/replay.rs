@@ -12,7 +12,7 @@ fn the_printed_command_reproduces_a_failure_byte_for_byte() {
     let first = folder.run(&flights_with_bug(&[]));
     assert_eq!((first.code, first.err.as_str()), (Some(1), ""), "{}", first.out);
     let command = last_line(&first.out);
-    assert!(command.starts_with("cargo run --release -- replay stormglass-runs/"), "{command}");
+    assert!(command.starts_with("cargo run -- replay stormglass-runs/"), "{command}");
     let again = folder.shell(command);
     assert_eq!((again.code, again.err.as_str()), (Some(1), ""));
     assert_eq!(again.out, first.out.clone() + "\nreproduced: same digest, same verdict\n");

@@ -216,6 +216,7 @@ fn recorded_traces_are_reproduced() {
         }
     }
     for ((system, missing), cases) in &skipped {
+        assert!(env::var_os("STORMGLASS_SKIP_NOTHING").is_none(), "{system} needs {missing}");
         // The harness hides the output of `eprintln!`.
         _ = writeln!(std::io::stderr(), "skipped: {cases} cases of {system} need {missing}");
     }

@@ -3,11 +3,13 @@
 //! Each rule comes with small files that it must reject, which proves that the rule works.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use stormglass_tests::sources::{Source, tree};
 
 pub(crate) mod bans;
 pub(crate) mod bug_declarations;
+mod build;
 mod import_cycles;
 
 /// A rule, its rationale, and example files that violate it.
@@ -142,13 +144,10 @@ const RULES: &[Rule] = &[
         ],
     },
     Rule {
-        name: "names",
-        why: "one public type name has one meaning",
-        check: unique_type_names,
-        counterexamples: &[
-            &[("sim/src/a.rs", "pub struct A;"), ("engine/src/b.rs", "pub enum A {}")],
-            &[("sim/src/a.rs", "pub type A = u8;"), ("sim/src/b.rs", "pub enum A {}")],
-        ],
+        name: "entries",
+        why: "a reader finds a concept by `ls`",
+        check: short_folders,
+        counterexamples: &[&FULL_FOLDER],
     },
     Rule {
         name: "rings",
@@ -196,7 +195,7 @@ fn f() { m::b::f() }",
             &[("sim/src/a.rs", concat!("fn f() { unimple", "mented!() }"))],
             &[("sim/src/a.rs", concat!("#[ig", "nore = \"slow: seeds\"]"))],
             &[
-                (".ci/run", "cargo test --workspace -- --ignored"),
+                (".ci/run", "cargo test --workspace -- --include-ignored"),
                 ("sim/src/a.rs", concat!("#[ig", "nore = \"flaky\"]")),
             ],
             &[("sim/Cargo.toml", "[lib]\ntest = false"), ("sim/src/a.rs", "#[test]\nfn a() {}")],
@@ -219,6 +218,16 @@ fn f() { m::b::f() }",
         check: lints,
         counterexamples: &[&[("sim/Cargo.toml", "[package]\nname = \"a\"")]],
     },
+];
+
+#[rustfmt::skip]
+const FULL_FOLDER: [(&str, &str); ENTRIES + 1] = [
+    ("sim/a.rs", ""), ("sim/b.rs", ""), ("sim/c.rs", ""), ("sim/d.rs", ""), ("sim/e.rs", ""),
+    ("sim/f.rs", ""), ("sim/g.rs", ""), ("sim/h.rs", ""), ("sim/i.rs", ""), ("sim/j.rs", ""),
+    ("sim/k.rs", ""), ("sim/l.rs", ""), ("sim/m.rs", ""), ("sim/n.rs", ""), ("sim/o.rs", ""),
+    ("sim/p.rs", ""), ("sim/q.rs", ""), ("sim/r.rs", ""), ("sim/s.rs", ""), ("sim/t.rs", ""),
+    ("sim/u.rs", ""), ("sim/v.rs", ""), ("sim/w.rs", ""), ("sim/x.rs", ""), ("sim/y.rs", ""),
+    ("sim/z/a.rs", ""),
 ];
 
 const LONG: &str = "0123456789 0123456789 0123456789 0123456789 0123456789 \
@@ -549,27 +558,19 @@ fn columns(tree: &[Source]) -> Vec<String> {
     complaints
 }
 
-/// Checks that public type names are unique. A trait may share its name with a type that implements
-/// it.
-fn unique_type_names(tree: &[Source]) -> Vec<String> {
-    let mut known: BTreeMap<String, &str> = BTreeMap::new();
-    let mut complaints = Vec::new();
-    let product = |source: &&Source| {
-        source.is_product() && source.top_folder() != "tests" && !source.path.contains("/parcels/")
-    };
-    for source in tree.iter().filter(product) {
-        for (number, line) in source.code() {
-            let line = line.strip_prefix("    ").unwrap_or(&line);
-            let kinds = ["pub struct ", "pub enum ", "pub type "];
-            let named = kinds.iter().find_map(|kind| line.strip_prefix(kind));
-            let Some(rest) = named else { continue };
-            let name: String = rest.chars().take_while(|c| c.is_alphanumeric()).collect();
-            if let Some(other) = known.insert(name.clone(), &source.path) {
-                complaints.push(format!("{}:{number}: `{name}` is also in {other}", source.path));
-            }
+/// Maximum number of entries of a folder with code.
+const ENTRIES: usize = 25;
+
+fn short_folders(tree: &[Source]) -> Vec<String> {
+    let mut folders = BTreeMap::<&Path, BTreeSet<&Path>>::new();
+    for source in tree.iter().filter(|source| source.is_rust()) {
+        for entry in Path::new(&source.path).ancestors() {
+            folders.entry(entry.parent().unwrap_or(entry)).or_default().insert(entry);
         }
     }
-    complaints
+    let long = folders.iter().filter(|(_, entries)| entries.len() > ENTRIES);
+    long.map(|(folder, entries)| format!("{}: {} entries", folder.display(), entries.len()))
+        .collect()
 }
 
 fn named_bindings(tree: &[Source]) -> Vec<String> {
@@ -598,7 +599,8 @@ fn finished(tree: &[Source]) -> Vec<String> {
 fn ignored_tests(tree: &[Source]) -> Vec<String> {
     let (ignore, slow) = (concat!("#[ig", "nore"), concat!("#[ig", "nore = \"slow: "));
     let ci = tree.iter().find(|source| source.path == ".ci/run");
-    let runs_slow = ci.is_some_and(|ci| ci.text.contains("cargo test --workspace -- --ignored"));
+    let runs_slow =
+        ci.is_some_and(|ci| ci.text.contains("cargo test --workspace -- --include-ignored"));
     let mut complaints = Vec::new();
     for source in tree.iter().filter(|source| source.is_rust()) {
         for (number, line) in source.lines() {

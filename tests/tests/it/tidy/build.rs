@@ -1,0 +1,25 @@
+//! The two commands of the README share one build.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use stormglass_tests::sources::root;
+
+/// Returns each package that a build needs, with its features.
+fn packages(selection: &str) -> BTreeSet<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--offline", "--prefix=none", "--format={p} {f}"]);
+    let output = cargo.args(selection.split(' ')).current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let lines = String::from_utf8(output.stdout).unwrap();
+    lines.lines().map(|line| line.trim_end_matches(" (*)").to_string()).collect()
+}
+
+/// One more feature of a library would compile it again, and every crate above it.
+#[test]
+fn the_tests_build_no_package_of_the_program_again() {
+    let program = packages("--package=stormglass --edges=normal,build");
+    let tests = packages("--workspace --edges=normal,build,dev");
+    let differing: Vec<&String> = program.difference(&tests).collect();
+    assert!(differing.is_empty(), "add the tests' features to reports/Cargo.toml: {differing:?}");
+}
