@@ -107,7 +107,7 @@ impl JobManager for RestClient<'_> {
             ureq::Error::Timeout(_) => {
                 problem("there is no answer in time".into(), "raise --timeout, or try again later")
             }
-            error if error.to_string().contains("certificate") => problem(
+            error if is_certificate_refused(&error) => problem(
                 format!("the connection failed: {error}"),
                 "name the cluster's authority with --ca-cert",
             ),
@@ -154,4 +154,13 @@ impl JobManager for RestClient<'_> {
             }
         });
     }
+}
+
+fn is_certificate_refused(error: &ureq::Error) -> bool {
+    let tls = match error {
+        ureq::Error::Rustls(error) => Some(error),
+        ureq::Error::Io(error) => error.get_ref().and_then(|cause| cause.downcast_ref()),
+        _ => None,
+    };
+    matches!(tls, Some(rustls::Error::InvalidCertificate(_)))
 }
