@@ -22,7 +22,7 @@ use std::time::Instant as Clock;
 use clock::cpu_time;
 use raft_host::{Load, leader, settings, world};
 use stormglass_api::planted::BugSwitches;
-use stormglass_protocol::raft::{
+use stormglass_cluster::raft::{
     Index, Membership, PersistId, Raft, RaftDurableState, RaftMessage, RaftOutput, RaftRole,
     ReplicaId,
 };

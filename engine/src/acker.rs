@@ -14,7 +14,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Child, Root, TaskId, Tree};
-use stormglass_protocol::message::acking::Ack;
+use stormglass_cluster::message::acking::Ack;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::sorted::SortedMap;
 

@@ -17,21 +17,21 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
 use stormglass_api::planted::RareEvent;
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::lookup::Lookup;
-use stormglass_protocol::message::store::{CopyRequest, PacketNumber};
-use stormglass_protocol::message::store::{Get, GetDone};
-use stormglass_protocol::message::{Message, not_to};
-use stormglass_protocol::model::assignment::SparedTasks;
-use stormglass_protocol::model::file_names::{CHECKPOINT_DIR, id_of, path_of};
-use stormglass_protocol::model::files::{Discard, FileId, FileReadError, checksum};
-use stormglass_protocol::observation::files::FileEvent;
-use stormglass_protocol::observation::{Observation, Resource};
-use stormglass_protocol::services::fence::Fence;
-use stormglass_protocol::services::read_retry::{RereadResult, SuspectRead};
-use stormglass_protocol::services::replies::Replies;
-use stormglass_protocol::store_client::pipeline::{Upload, packet_count, slice_packet};
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::lookup::Lookup;
+use stormglass_cluster::message::store::{CopyRequest, PacketNumber};
+use stormglass_cluster::message::store::{Get, GetDone};
+use stormglass_cluster::message::{Message, not_to};
+use stormglass_cluster::model::assignment::SparedTasks;
+use stormglass_cluster::model::file_names::{CHECKPOINT_DIR, id_of, path_of};
+use stormglass_cluster::model::files::{Discard, FileId, FileReadError, checksum};
+use stormglass_cluster::observation::files::FileEvent;
+use stormglass_cluster::observation::{Observation, Resource};
+use stormglass_cluster::services::fence::Fence;
+use stormglass_cluster::services::read_retry::{RereadResult, SuspectRead};
+use stormglass_cluster::services::replies::Replies;
+use stormglass_cluster::store_client::pipeline::{Upload, packet_count, slice_packet};
 use stormglass_sim::node::{
     ConnId, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane, NodeId,
 };

@@ -11,7 +11,7 @@
 //! * **Decisions are pure.** What the coordinator decides is a function of facts, with table tests
 //!   of its own; what it must not forget changes by replicated commands alone.
 //! * **Processes know no checker.** They report what they do as
-//!   [`Observation`](stormglass_protocol::observation::Observation)s, and do not know who receives
+//!   [`Observation`](stormglass_cluster::observation::Observation)s, and do not know who receives
 //!   them.
 //! * **Assertions state what a process knows of itself.** They hold under every fault, so they
 //!   never test unvalidated input from the network or the disk, and they leave the effects of
@@ -29,7 +29,7 @@
 //! * Fault tolerance: the [`recovery`] mechanisms, and Storm's [`acker`].
 //!
 //! Jobs are written against [`stormglass_api`]. Messages, settings and the traits of connectors are
-//! in [`stormglass_protocol`]. The runtime knows no connector by name.
+//! in [`stormglass_cluster`]. The runtime knows no connector by name.
 #![no_std]
 extern crate alloc;
 #[cfg(test)]

@@ -3,10 +3,10 @@
 use alloc::boxed::Box;
 use core::any::Any;
 
-use stormglass_protocol::connector::ServiceProcess;
-use stormglass_protocol::host::{ClusterProtocol, Cx, WorkerImage};
-use stormglass_protocol::message::Message;
-use stormglass_protocol::services::directory::InDirectory;
+use stormglass_cluster::connector::ServiceProcess;
+use stormglass_cluster::host::{ClusterProtocol, Cx, WorkerImage};
+use stormglass_cluster::message::Message;
+use stormglass_cluster::services::directory::InDirectory;
 use stormglass_sim::node::{Event, Lane, Process};
 
 use crate::checkpoint_store::Store;

@@ -5,7 +5,7 @@
 //! functions below.
 //!
 //! * [`barriers`]: consistent snapshots after Chandy and Lamport, as in Flink. Exactly once. It
-//!   also commits [micro-batches](stormglass_protocol::micro_batches), as in Trident and Spark.
+//!   also commits [micro-batches](stormglass_cluster::micro_batches), as in Trident and Spark.
 //! * `acking`: sources read a record again until the [acker](crate::acker) has seen its whole tree.
 //!   At least once. The same task half serves at-most-once jobs and state that is rebuilt by
 //!   replay.
@@ -16,7 +16,7 @@
 
 use alloc::boxed::Box;
 
-use stormglass_protocol::cluster::{Cluster, Recovery};
+use stormglass_cluster::cluster::{Cluster, Recovery};
 use stormglass_sim::time::Instant;
 
 use crate::task::runtime::TaskRuntime;

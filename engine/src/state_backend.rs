@@ -9,7 +9,7 @@
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{Attempt, CheckpointId, Generation};
-use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
+use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
 
 pub mod file_rows;
 pub mod log;

@@ -2,10 +2,10 @@
 
 use alloc::sync::Arc;
 
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::host::{Cx, WorkerImage};
-use stormglass_protocol::message::Message;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::host::{Cx, WorkerImage};
+use stormglass_cluster::message::Message;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::{Event, Exit, Lane};
 use stormglass_sim::time::{Instant, Span};
 

@@ -2,7 +2,7 @@
 //!
 //! Lane 0 is the worker's main thread; each task runs on the lane with its own number. A worker
 //! holds the tasks of one generation at a time, and the
-//! [regions](stormglass_protocol::cluster::regions) that this has spared. When a service rejects it
+//! [regions](stormglass_cluster::cluster::regions) that this has spared. When a service rejects it
 //! as stale, it asks the coordinator. If it has no tasks in the current generation it exits, and
 //! the supervisor restarts it.
 
@@ -12,18 +12,18 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{Addressee, Attempt, Generation, TaskId};
 use stormglass_api::time::progress::{AlignedPartition, PartitionTime};
 use stormglass_api::value::Value;
-use stormglass_protocol::cluster::control::Scheduler;
-use stormglass_protocol::cluster::{Cluster, ReplacementSettings};
-use stormglass_protocol::connector::client::{ClientEvent, ClientLinks};
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::service::{ClientId, Envelope};
-use stormglass_protocol::message::{Credit, Deployment, Message, not_to, to};
-use stormglass_protocol::model::assignment::{Assignment, SparedTasks};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::probes::{Probe, Site};
-use stormglass_protocol::raft::Term;
-use stormglass_protocol::services::link::Link;
-use stormglass_protocol::store_client::Stores;
+use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::cluster::{Cluster, ReplacementSettings};
+use stormglass_cluster::connector::client::{ClientEvent, ClientLinks};
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::service::{ClientId, Envelope};
+use stormglass_cluster::message::{Credit, Deployment, Message, not_to, to};
+use stormglass_cluster::model::assignment::{Assignment, SparedTasks};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::probes::{Probe, Site};
+use stormglass_cluster::raft::Term;
+use stormglass_cluster::services::link::Link;
+use stormglass_cluster::store_client::Stores;
 use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;

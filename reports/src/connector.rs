@@ -10,22 +10,22 @@ pub use stormglass_api::codec::{Decode, Encode};
 pub use stormglass_api::ids::{CheckpointId, Generation, Partition, Root, ServiceId, TaskId};
 pub use stormglass_api::log::InputLog;
 pub use stormglass_api::topology::{Delivery, SourceKind};
-pub use stormglass_protocol::connector::client::{ClientEvent, ServiceClient};
-pub use stormglass_protocol::connector::durable::{DurableService, ExternalSystem, SystemContext};
-pub use stormglass_protocol::connector::lookup::{
+pub use stormglass_cluster::connector::client::{ClientEvent, ServiceClient};
+pub use stormglass_cluster::connector::durable::{DurableService, ExternalSystem, SystemContext};
+pub use stormglass_cluster::connector::lookup::{
     AsyncLookup, LookupContext, LookupSetup, PendingLookup,
 };
-pub use stormglass_protocol::connector::output::SinkRecord;
-pub use stormglass_protocol::connector::sink::{
+pub use stormglass_cluster::connector::output::SinkRecord;
+pub use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
 };
-pub use stormglass_protocol::connector::source::{
+pub use stormglass_cluster::connector::source::{
     OffsetCommitter, SourceContext, SourceReader, SourceSetup,
 };
-pub use stormglass_protocol::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
-pub use stormglass_protocol::host::Cx;
-pub use stormglass_protocol::message::Message;
-pub use stormglass_protocol::message::acking::{Offsets, OffsetsRequest};
-pub use stormglass_protocol::message::fetch::{Fetch, Records};
-pub use stormglass_protocol::message::service::{Envelope, MessageBody};
+pub use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
+pub use stormglass_cluster::host::Cx;
+pub use stormglass_cluster::message::Message;
+pub use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
+pub use stormglass_cluster::message::fetch::{Fetch, Records};
+pub use stormglass_cluster::message::service::{Envelope, MessageBody};
 pub use stormglass_sim::node::Event;

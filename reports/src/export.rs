@@ -7,9 +7,9 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use stormglass_cluster::observation::Observation;
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::export::{Export, Format, parse_export, shiviz};
-use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::{Run, Setup};

@@ -47,12 +47,12 @@
 
 // The other crates under their own names, so that a user needs one dependency.
 pub use stormglass_api as api;
+pub use stormglass_cluster as cluster;
 pub use stormglass_connectors as connectors;
 pub use stormglass_engine as engine;
 pub use stormglass_format as format;
 pub use stormglass_generators as generators;
 pub use stormglass_inputs as inputs;
-pub use stormglass_protocol as protocol;
 pub use stormglass_scenarios as scenarios;
 pub use stormglass_sim as sim;
 pub use stormglass_studies as studies;

@@ -17,10 +17,10 @@ use std::sync::Arc;
 
 use stormglass_api::ids::CheckpointId;
 use stormglass_api::log::InputLog;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::detail::Detail;
 use stormglass_format::budget::LossProof;
 use stormglass_format::plan::PlannedAction;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::detail::Detail;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;

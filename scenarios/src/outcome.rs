@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
+use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole, Threshold};
 use stormglass_multilang::ChildJournal;
-use stormglass_protocol::observation::{AbortReason, Observation, Suspicion};
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;

@@ -5,9 +5,9 @@
 //! cost per observation does not grow with the length of the run.
 
 use stormglass_api::topology::Topology;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_format::scenario::{Phase, ProtocolPhases};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;

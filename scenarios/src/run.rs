@@ -21,13 +21,13 @@ use std::sync::Arc;
 
 use cluster::{JobRole, ProcessFile, SimulatedCluster};
 use limits::Limits;
+use stormglass_cluster::cluster::joins::PublishedTopic;
+use stormglass_cluster::observation::Observation;
 use stormglass_engine::node::Node;
 use stormglass_format::budget::{Name, service_log};
 use stormglass_format::plan::Fork;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::UnknownRecovery;
-use stormglass_protocol::cluster::joins::PublishedTopic;
-use stormglass_protocol::observation::Observation;
 use stormglass_runner::trial::ForkableRun;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};

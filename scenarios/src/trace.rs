@@ -15,8 +15,8 @@ use stormglass_api::ids::Root;
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::step::TaskStep;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::step::TaskStep;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 

@@ -4,12 +4,12 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Partition;
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::source::{OffsetCommitter, SourceContext, SourceReader};
-use stormglass_protocol::message::fetch::{FETCH_WAIT, Fetch, Records};
-use stormglass_protocol::model::file_names::path_of;
-use stormglass_protocol::model::files::FileId;
-use stormglass_protocol::model::input_files::RECORDS_PER_FILE;
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::source::{OffsetCommitter, SourceContext, SourceReader};
+use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};
+use stormglass_cluster::model::file_names::path_of;
+use stormglass_cluster::model::files::FileId;
+use stormglass_cluster::model::input_files::RECORDS_PER_FILE;
 use stormglass_sim::sorted::SortedMap;
 
 /// The storage from which a source without a broker reads its records.

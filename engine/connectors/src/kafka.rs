@@ -12,9 +12,9 @@ use alloc::sync::Arc;
 
 use stormglass_api::ids::{ServiceId, TaskId};
 use stormglass_api::topology::{Delivery, Topology};
-use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
-use stormglass_protocol::connector::source::{SourceReader, SourceSetup};
-use stormglass_protocol::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
+use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
+use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::settings::Settings;
 

@@ -1,6 +1,6 @@
 //! External systems that a job reads and writes, a folder each.
 //!
-//! They are written against [`stormglass_protocol::connector`], and know no runtime. The runtime
+//! They are written against [`stormglass_cluster::connector`], and know no runtime. The runtime
 //! reaches them through those traits only.
 //!
 //! A folder has the `model` of the system, which is a state machine without I/O, and the processes
@@ -14,7 +14,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-use stormglass_protocol::connector::ConnectorKind;
+use stormglass_cluster::connector::ConnectorKind;
 
 use crate::postgres::debezium::service::DebeziumSettings;
 

@@ -13,9 +13,9 @@ use alloc::format;
 use alloc::string::String;
 
 use stormglass_api::topology::Delivery;
-use stormglass_protocol::connector::durable::DurableService;
-use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
-use stormglass_protocol::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_cluster::connector::durable::DurableService;
+use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;

@@ -6,9 +6,9 @@ use alloc::format;
 use alloc::string::String;
 
 use stormglass_api::topology::Delivery;
-use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
-use stormglass_protocol::connector::source::{SourceReader, SourceSetup};
-use stormglass_protocol::connector::{Connector, ServiceProcess, ServiceSetup};
+use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
+use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
 use stormglass_sim::settings::Settings;
 
 mod broker;

@@ -18,9 +18,9 @@ use alloc::sync::Arc;
 
 use stormglass_api::ids::ServiceId;
 use stormglass_api::topology::{Delivery, Topology};
-use stormglass_protocol::connector::durable::DurableService;
-use stormglass_protocol::connector::sink::{SinkSetup, SinkWriter};
-use stormglass_protocol::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
+use stormglass_cluster::connector::durable::DurableService;
+use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
+use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_sim::settings::Settings;
 
 #[doc(hidden)]

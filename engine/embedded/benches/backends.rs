@@ -24,10 +24,10 @@ use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::delta::{GroupMerger, Keys, range_of};
 use stormglass_api::storage_engine::{EntryChange, StorageEngine, StoredEntry};
 use stormglass_api::value::Value;
+use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 use stormglass_embedded::store::Redb;
 use stormglass_engine::state_backend::CheckpointMarker;
 use stormglass_engine::state_backend::log::{Log, ReplayTarget, recover};
-use stormglass_protocol::model::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
 mod clock;

@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Partition, Root, TaskId};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
 
 use super::Acker;
 use super::pending::PendingRecords;

@@ -7,11 +7,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::state_backend::file_rows::FileRows;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::lookup::{Lookup, LookupOutcome, LookupResponse};
-use stormglass_protocol::model::files::{FileId, FileReadError};
-use stormglass_protocol::services::replies::Replies;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::lookup::{Lookup, LookupOutcome, LookupResponse};
+use stormglass_cluster::model::files::{FileId, FileReadError};
+use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;

@@ -7,15 +7,15 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::store::PutPacket;
-use stormglass_protocol::model::assignment::SparedTasks;
-use stormglass_protocol::model::file_names::path_of;
-use stormglass_protocol::model::file_names::{CHECKPOINT_DIR, file_name, id_of};
-use stormglass_protocol::model::files::Replicas;
-use stormglass_protocol::probes::Site;
-use stormglass_protocol::store_client::pipeline::WriteId;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::store::PutPacket;
+use stormglass_cluster::model::assignment::SparedTasks;
+use stormglass_cluster::model::file_names::path_of;
+use stormglass_cluster::model::file_names::{CHECKPOINT_DIR, file_name, id_of};
+use stormglass_cluster::model::files::Replicas;
+use stormglass_cluster::probes::Site;
+use stormglass_cluster::store_client::pipeline::WriteId;
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket, FileName};
 use stormglass_sim::sorted::SortedMap;
 

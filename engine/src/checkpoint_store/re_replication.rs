@@ -4,10 +4,10 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::services::replies::Replies;
-use stormglass_protocol::store_client::pipeline::{Upload, WriteId};
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::services::replies::Replies;
+use stormglass_cluster::store_client::pipeline::{Upload, WriteId};
 use stormglass_sim::node::ConnId;
 use stormglass_sim::sorted::SortedMap;
 

@@ -4,11 +4,11 @@
 
 use alloc::sync::Arc;
 
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::{ClientOperation, ClientRequest, Message};
-use stormglass_protocol::observation::{Observation, OperationId, RegisterOp};
-use stormglass_protocol::services::pending_request::{PendingRequest, TimerOutcome};
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
+use stormglass_cluster::observation::{Observation, OperationId, RegisterOp};
+use stormglass_cluster::services::pending_request::{PendingRequest, TimerOutcome};
 use stormglass_sim::node::Event;
 use stormglass_sim::time::{Instant, Span};
 

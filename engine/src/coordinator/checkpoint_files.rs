@@ -4,14 +4,14 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_protocol::message::store::CopyRequest;
-use stormglass_protocol::message::{Message, not_to};
-use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
-use stormglass_protocol::model::command::Command;
-use stormglass_protocol::model::files::{Discard, FileId, FileRef};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::files::FileEvent;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::message::store::CopyRequest;
+use stormglass_cluster::message::{Message, not_to};
+use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
+use stormglass_cluster::model::command::Command;
+use stormglass_cluster::model::files::{Discard, FileId, FileRef};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::files::FileEvent;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::{ConnId, NodeId};
 use stormglass_sim::time::Instant;
 

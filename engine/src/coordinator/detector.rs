@@ -18,7 +18,7 @@
 use alloc::collections::VecDeque;
 
 use stormglass_api::planted::PlantedBug;
-use stormglass_protocol::cluster::control::Detector;
+use stormglass_cluster::cluster::control::Detector;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::coordinator::bugs;

@@ -13,8 +13,8 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::CheckpointId;
-use stormglass_protocol::model::files::{FileId, FileRef, Replicas};
-use stormglass_protocol::store_client::pipeline::preferred_stores;
+use stormglass_cluster::model::files::{FileId, FileRef, Replicas};
+use stormglass_cluster::store_client::pipeline::preferred_stores;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 

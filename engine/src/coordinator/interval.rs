@@ -19,7 +19,7 @@
 //! the next leader has them too. The interval follows from them, except for the hysteresis.
 
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_protocol::cluster::control::Adaptive;
+use stormglass_cluster::cluster::control::Adaptive;
 use stormglass_sim::time::Span;
 
 pub mod formulas;

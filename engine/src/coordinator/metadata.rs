@@ -12,17 +12,17 @@ use alloc::vec::Vec;
 use stormglass_api::codec::{Decode, Encode, Reader, Sink};
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, Partition};
 use stormglass_api::planted::BugSwitches;
-use stormglass_protocol::model::assignment::Assignment;
-use stormglass_protocol::model::checkpoint::{
+use stormglass_cluster::model::assignment::Assignment;
+use stormglass_cluster::model::checkpoint::{
     CheckpointKind, CompletedCheckpoint, InitialSavepoint,
 };
-use stormglass_protocol::model::command::JobFailures;
-use stormglass_protocol::model::command::{
+use stormglass_cluster::model::command::JobFailures;
+use stormglass_cluster::model::command::{
     Answer, Command, GenerationEnd, LeaderAndIsr, PlacementGoal, Request, TransactionProgress,
 };
-use stormglass_protocol::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use stormglass_protocol::model::state_transaction::{TransactionPhase, TxState};
-use stormglass_protocol::observation::RegisterOp;
+use stormglass_cluster::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
+use stormglass_cluster::model::state_transaction::{TransactionPhase, TxState};
+use stormglass_cluster::observation::RegisterOp;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;

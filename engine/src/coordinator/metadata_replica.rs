@@ -9,21 +9,21 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::planted::BugSwitches;
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::model::frame::FrameEncoder;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::probes::Probe;
-use stormglass_protocol::raft;
-use stormglass_protocol::raft::{
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::model::frame::FrameEncoder;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::probes::Probe;
+use stormglass_cluster::raft;
+use stormglass_cluster::raft::{
     Entry, Index, Membership, PersistId, Raft, RaftOutput, RaftPoint, RaftRefusal, RaftSnapshot,
     RaftWrite, ReplicaId, Term, storage,
 };
-use stormglass_protocol::services::atomic_replace::{
+use stormglass_cluster::services::atomic_replace::{
     FileReplacement, ReplacementCheck, ReplacementProgress,
 };
-use stormglass_protocol::services::read_retry::{RereadResult, SuspectRead};
+use stormglass_cluster::services::read_retry::{RereadResult, SuspectRead};
 use stormglass_sim::node::{
     DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane, NodeId, TimerId,
 };
@@ -117,7 +117,7 @@ impl Replica {
     pub fn start(&mut self, cx: &mut Cx) {
         let watched = cx.bugs_are_watched();
         let enabled =
-            stormglass_protocol::raft::bugs::ALL.iter().copied().filter(|bug| cx.bug_is_on(*bug));
+            stormglass_cluster::raft::bugs::ALL.iter().copied().filter(|bug| cx.bug_is_on(*bug));
         self.switches = BugSwitches::new(enabled).with_reports_all(watched);
         self.recovery_ticket = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
     }

@@ -1,7 +1,7 @@
 //! Linearizable reads that wait for Raft's confirmation.
 
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 

@@ -3,14 +3,14 @@
 //! Workers count their work in a [`LoadCounter`] and send [`LoadReport`]s with the counts since the
 //! previous report. The coordinator's [`LoadMeter`] turns them into rates over a window. [`decide`]
 //! determines whether the rates call for a new assignment, which
-//! [`Scheduler::Load`](stormglass_protocol::cluster::control::Scheduler::Load) then makes.
+//! [`Scheduler::Load`](stormglass_cluster::cluster::control::Scheduler::Load) then makes.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_protocol::cluster::control::RebalanceSettings;
-use stormglass_protocol::model::assignment::{LoadReport, TaskLoad};
+use stormglass_cluster::cluster::control::RebalanceSettings;
+use stormglass_cluster::model::assignment::{LoadReport, TaskLoad};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};

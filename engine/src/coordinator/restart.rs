@@ -8,8 +8,8 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
-use stormglass_protocol::cluster::control::RestartStrategy;
-use stormglass_protocol::model::command::JobFailures;
+use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::model::command::JobFailures;
 use stormglass_sim::time::{Instant, Span};
 
 /// Inputs of [`decide`].

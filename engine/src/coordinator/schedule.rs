@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
 use stormglass_api::topology::Topology;
-use stormglass_protocol::cluster::control::Scheduler;
+use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::ascending;
 

@@ -1,13 +1,13 @@
-//! The leader's view of the [regions](stormglass_protocol::cluster::regions) that a restart can
+//! The leader's view of the [regions](stormglass_cluster::cluster::regions) that a restart can
 //! spare.
 
 use alloc::sync::Arc;
 
 use stormglass_api::ids::TaskId;
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::model::assignment::{Assignment, SparedTasks};
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::model::assignment::{Assignment, SparedTasks};
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 

@@ -5,11 +5,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_protocol::cluster::control::Scheduler;
-use stormglass_protocol::model::assignment::Assignment;
-use stormglass_protocol::model::command::GenerationEnd;
-use stormglass_protocol::observation::{Observation, Suspicion};
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::model::assignment::Assignment;
+use stormglass_cluster::model::command::GenerationEnd;
+use stormglass_cluster::observation::{Observation, Suspicion};
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};

@@ -2,12 +2,12 @@
 //! checkpoint tuples.
 
 use stormglass_api::ids::{CheckpointId, Root};
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::connector::sink::SinkProgress;
-use stormglass_protocol::message::acking::{Ack, Offsets, OffsetsRequest};
-use stormglass_protocol::message::fetch::Records;
-use stormglass_protocol::message::{Data, Deployment, Message, not_to};
-use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::connector::sink::SinkProgress;
+use stormglass_cluster::message::acking::{Ack, Offsets, OffsetsRequest};
+use stormglass_cluster::message::fetch::Records;
+use stormglass_cluster::message::{Data, Deployment, Message, not_to};
+use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_sim::time::Span;
 
 use alloc::boxed::Box;

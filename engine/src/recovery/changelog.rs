@@ -17,15 +17,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
-use stormglass_protocol::message::topics::{
+use stormglass_cluster::message::topics::{
     ChangelogRequest, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
-use stormglass_protocol::message::{Data, Deployment, Message};
-use stormglass_protocol::model::sink_output::TransactionRecords;
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::probes::Site;
+use stormglass_cluster::message::{Data, Deployment, Message};
+use stormglass_cluster::model::sink_output::TransactionRecords;
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::probes::Site;
 use stormglass_sim::time::Span;
 
 use crate::recovery::interface::{TaskRecovery, Woken};

@@ -6,15 +6,15 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
-use stormglass_protocol::connector::sink::SinkProgress;
-use stormglass_protocol::message::fetch::Records;
-use stormglass_protocol::message::topics::TopicRead;
-use stormglass_protocol::message::{Data, Deployment, Message};
-use stormglass_protocol::model::assignment::Assignment;
-use stormglass_protocol::model::checkpoint::{Barrier, CheckpointKind};
-use stormglass_protocol::model::command::{ClientRequestId, Request};
-use stormglass_protocol::model::files::FileId;
-use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_cluster::connector::sink::SinkProgress;
+use stormglass_cluster::message::fetch::Records;
+use stormglass_cluster::message::topics::TopicRead;
+use stormglass_cluster::message::{Data, Deployment, Message};
+use stormglass_cluster::model::assignment::Assignment;
+use stormglass_cluster::model::checkpoint::{Barrier, CheckpointKind};
+use stormglass_cluster::model::command::{ClientRequestId, Request};
+use stormglass_cluster::model::files::FileId;
+use stormglass_cluster::model::snapshot::Snapshot;
 
 use crate::coordinator::env::Env as CoordinatorEnv;
 use crate::coordinator::metadata::{ApplyResult, Metadata};

@@ -10,8 +10,8 @@
 
 use alloc::boxed::Box;
 
-use stormglass_protocol::message::Message;
-use stormglass_protocol::model::command::Request;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::model::command::Request;
 use stormglass_sim::time::Span;
 
 use crate::coordinator::env::{Env, TimerKind};

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 
 use stormglass_api::state_table::delta::for_each_row;
 use stormglass_api::state_table::rows::GroupedKey;
-use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
 
 /// Encoded rows of a checkpoint file. `None` is a tombstone for a row of an earlier file.

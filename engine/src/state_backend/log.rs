@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::storage_engine::{EntryChange, StoredEntry};
-use stormglass_protocol::model::frame::{FrameEncoder, read_frame};
+use stormglass_cluster::model::frame::{FrameEncoder, read_frame};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::payload::Payload;
 

@@ -13,9 +13,9 @@ use stormglass_api::topology::stream::Stream;
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::tuple::{Head, MessageId, Tuple};
 use stormglass_api::value::Value;
-use stormglass_protocol::message::Data;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::step::{StepKind, tuple_step};
+use stormglass_cluster::message::Data;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::step::{StepKind, tuple_step};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::task::emitter::Emitter;

@@ -5,9 +5,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Root;
-use stormglass_protocol::message::Data;
-use stormglass_protocol::message::topics::{InboxOffset, TaskIncarnation, TaskTransaction};
-use stormglass_protocol::model::sink_output::TransactionRecords;
+use stormglass_cluster::message::Data;
+use stormglass_cluster::message::topics::{InboxOffset, TaskIncarnation, TaskTransaction};
+use stormglass_cluster::model::sink_output::TransactionRecords;
 
 use crate::task::local_changelog::LocalChangelog;
 

@@ -20,10 +20,10 @@ use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::tuple::{Head, MessageId};
 use stormglass_api::value::Value;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::observation::detail::Detail;
-use stormglass_protocol::observation::step::{HeldUse, StepKind, TaskStep, copy_state};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::step::{HeldUse, StepKind, TaskStep, copy_state};
 use stormglass_sim::time::Instant;
 
 use super::links::{Env, Failed};

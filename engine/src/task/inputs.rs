@@ -13,10 +13,10 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::stream::write_stream_name;
 use stormglass_api::topology::{Component, Topology};
-use stormglass_protocol::message::{Credit, Data, Message};
-use stormglass_protocol::model::checkpoint::BarrierMode;
-use stormglass_protocol::observation::CheckpointStep;
-use stormglass_protocol::probes::{Probe, Site};
+use stormglass_cluster::message::{Credit, Data, Message};
+use stormglass_cluster::model::checkpoint::BarrierMode;
+use stormglass_cluster::observation::CheckpointStep;
+use stormglass_cluster::probes::{Probe, Site};
 use stormglass_sim::sorted::SortedSet;
 
 use super::links::{Env, TaskLocation};

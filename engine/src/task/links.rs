@@ -5,17 +5,17 @@ use alloc::vec::Vec;
 use core::mem::discriminant;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, ServiceId, TaskId};
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::connector::client::{ClientLinks, ServiceClient};
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::service::ClientId;
-use stormglass_protocol::model::assignment::Assignment;
-use stormglass_protocol::observation::detail::Detail;
-use stormglass_protocol::observation::{CheckpointStep, Observation};
-use stormglass_protocol::probes::Site;
-use stormglass_protocol::services::link::Link;
-use stormglass_protocol::store_client::Stores;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::connector::client::{ClientLinks, ServiceClient};
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::model::assignment::Assignment;
+use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::{CheckpointStep, Observation};
+use stormglass_cluster::probes::Site;
+use stormglass_cluster::services::link::Link;
+use stormglass_cluster::store_client::Stores;
 use stormglass_sim::node::{ConnId, Lane, NodeId};
 use stormglass_sim::time::Span;
 

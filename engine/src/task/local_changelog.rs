@@ -14,12 +14,12 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::TaskId;
-use stormglass_protocol::cluster::Backend;
-use stormglass_protocol::message::topics::{InboxOffset, TopicState};
-use stormglass_protocol::model::changelog::Changelog;
-use stormglass_protocol::model::frame::{FrameEncoder, read_frame};
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::cluster::Backend;
+use stormglass_cluster::message::topics::{InboxOffset, TopicState};
+use stormglass_cluster::model::changelog::Changelog;
+use stormglass_cluster::model::frame::{FrameEncoder, read_frame};
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::{DiskOp, FileName};
 use stormglass_sim::payload::Payload;

@@ -1,5 +1,5 @@
 //! Drives the [`AsyncLookup`] of a bolt's service. See
-//! [`lookup`](stormglass_protocol::connector::lookup).
+//! [`lookup`](stormglass_cluster::connector::lookup).
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -11,12 +11,12 @@ use stormglass_api::ids::{ServiceId, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_api::topology::stream::{Stream, TableAccess};
 use stormglass_api::tuple::{MessageId, Tuple};
-use stormglass_protocol::connector::BoundConnector;
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::lookup::{
+use stormglass_cluster::connector::BoundConnector;
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::lookup::{
     AsyncLookup, LookupContext, LookupSetup, PendingLookup, SentLookups,
 };
-use stormglass_protocol::message::Data;
+use stormglass_cluster::message::Data;
 
 use super::inputs::Inputs;
 use super::links::Env;

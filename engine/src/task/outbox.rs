@@ -10,11 +10,11 @@ use stormglass_api::planted::RareEvent;
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_api::tuple::{Batch, Head, OpenBatch};
 use stormglass_api::value::Value;
-use stormglass_protocol::message::acking::Ack;
-use stormglass_protocol::message::{Data, Message};
-use stormglass_protocol::model::checkpoint::Barrier;
-use stormglass_protocol::observation::{CheckpointStep, Observation};
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::message::acking::Ack;
+use stormglass_cluster::message::{Data, Message};
+use stormglass_cluster::model::checkpoint::Barrier;
+use stormglass_cluster::observation::{CheckpointStep, Observation};
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::time::{Instant, Span};
 

@@ -6,13 +6,13 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::planted::RareEvent;
-use stormglass_protocol::cluster::Backend;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::model::checkpoint::Barrier;
-use stormglass_protocol::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::observation::{AbortReason, CheckpointStep};
-use stormglass_protocol::probes::{Probe, Site};
+use stormglass_cluster::cluster::Backend;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::model::checkpoint::Barrier;
+use stormglass_cluster::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::{AbortReason, CheckpointStep};
+use stormglass_cluster::probes::{Probe, Site};
 
 use super::links::Env;
 use crate::state_backend::MAX_MEMORY_STATE_BYTES;

@@ -12,12 +12,12 @@ use stormglass_api::time::BEGINNING;
 use stormglass_api::time::clock::WatermarkValve;
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
-use stormglass_protocol::cluster::Backend;
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::model::checkpoint::{Barrier, CompletedCheckpoint};
-use stormglass_protocol::model::snapshot::{Increment, Snapshot};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::step::{SnapshotScope, TaskStep};
+use stormglass_cluster::cluster::Backend;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::model::checkpoint::{Barrier, CompletedCheckpoint};
+use stormglass_cluster::model::snapshot::{Increment, Snapshot};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::step::{SnapshotScope, TaskStep};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::payload::Payload;
 

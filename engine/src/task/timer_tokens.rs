@@ -2,7 +2,7 @@
 //! bits for a task, and 32 bits for a generation.
 
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_protocol::message::service::ClientId;
+use stormglass_cluster::message::service::ClientId;
 
 /// Purpose of a timer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -17,8 +17,8 @@
 use alloc::vec::Vec;
 
 use chacha20poly1305::{AeadInOut, KeyInit, Tag, XChaCha20Poly1305, XNonce};
-use stormglass_protocol::cluster::wire::{Compression, WireFault, WireProtocol, WireSettings};
-use stormglass_protocol::message::Message;
+use stormglass_cluster::cluster::wire::{Compression, WireFault, WireProtocol, WireSettings};
+use stormglass_cluster::message::Message;
 use stormglass_sim::hash::checksum;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

@@ -37,9 +37,9 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
 use stormglass_api::tuple::{Batch, Head, OpenBatch};
 use stormglass_api::value::Value;
-use stormglass_protocol::message::acking::Acks;
-use stormglass_protocol::message::{Credit, Data, Message};
-use stormglass_protocol::model::checkpoint::Barrier;
+use stormglass_cluster::message::acking::Acks;
+use stormglass_cluster::message::{Credit, Data, Message};
+use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_sim::node::Lane;
 use stormglass_sim::time::Instant;
 

@@ -6,10 +6,10 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId, Tree};
 use stormglass_api::tuple::{Head, OpenBatch};
 use stormglass_api::value::Value;
-use stormglass_protocol::cluster::wire::{Compression, WireFault, WireProtocol, WireSettings};
-use stormglass_protocol::message::acking::{Ack, Acks};
-use stormglass_protocol::message::{Credit, Data, Message};
-use stormglass_protocol::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind};
+use stormglass_cluster::cluster::wire::{Compression, WireFault, WireProtocol, WireSettings};
+use stormglass_cluster::message::acking::{Ack, Acks};
+use stormglass_cluster::message::{Credit, Data, Message};
+use stormglass_cluster::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind};
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::time::Instant;
 

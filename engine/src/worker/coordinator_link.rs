@@ -3,11 +3,11 @@
 use alloc::sync::Arc;
 
 use stormglass_api::planted::RareEvent;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::raft::Term;
-use stormglass_protocol::services::link::Link;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::raft::Term;
+use stormglass_cluster::services::link::Link;
 use stormglass_sim::node::NodeId;
 
 use crate::task::timer_tokens;

@@ -3,12 +3,12 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::cluster::wire::WireFault;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::wire::WireEvent;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::cluster::wire::WireFault;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_sim::node::{ConnId, Lane, Message as _, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;

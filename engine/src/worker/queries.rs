@@ -10,10 +10,10 @@ use alloc::sync::Arc;
 use stormglass_api::grouping::java;
 use stormglass_api::value;
 use stormglass_api::value::Value;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::query::Query;
-use stormglass_protocol::observation::{Observation, OperationId};
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::query::Query;
+use stormglass_cluster::observation::{Observation, OperationId};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 

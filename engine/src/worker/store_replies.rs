@@ -1,9 +1,9 @@
 //! Handling of the stores' replies in a worker.
 
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::{Message, not_to};
-use stormglass_protocol::model::files::Replicas;
-use stormglass_protocol::store_client::UploadStatus;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::{Message, not_to};
+use stormglass_cluster::model::files::Replicas;
+use stormglass_cluster::store_client::UploadStatus;
 
 use super::Worker;
 use super::task_driver::Task;

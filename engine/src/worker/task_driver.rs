@@ -9,17 +9,17 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::value::Value;
-use stormglass_protocol::cluster::Recovery;
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::sink::SinkProgress;
-use stormglass_protocol::message::fetch::Records;
-use stormglass_protocol::message::lookup::LookupResponse;
-use stormglass_protocol::message::store::PacketNumber;
-use stormglass_protocol::message::{Data, Deployment, Message};
-use stormglass_protocol::model::files::{FileId, FileReadError};
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::observation::AbortReason;
-use stormglass_protocol::probes::Site;
+use stormglass_cluster::cluster::Recovery;
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::sink::SinkProgress;
+use stormglass_cluster::message::fetch::Records;
+use stormglass_cluster::message::lookup::LookupResponse;
+use stormglass_cluster::message::store::PacketNumber;
+use stormglass_cluster::message::{Data, Deployment, Message};
+use stormglass_cluster::model::files::{FileId, FileReadError};
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::AbortReason;
+use stormglass_cluster::probes::Site;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 

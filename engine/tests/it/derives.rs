@@ -1,7 +1,7 @@
 //! The derive macros, used from outside the engine and on generic types.
 
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_protocol::observation::fact::{Fact, Facts, IsFact};
+use stormglass_cluster::observation::fact::{Fact, Facts, IsFact};
 use stormglass_sim::settings::{Settings, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::units::{Names, Text};
 

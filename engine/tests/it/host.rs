@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use stormglass_api::planted::{PlantedBug, RareEvent};
+use stormglass_cluster::host::{ClusterProtocol, WorkerImage};
+use stormglass_cluster::message::Message;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::probes::{Probe, Site};
 use stormglass_engine::node::Node;
-use stormglass_protocol::host::{ClusterProtocol, WorkerImage};
-use stormglass_protocol::message::Message;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::probes::{Probe, Site};
 use stormglass_sim::node::{
     BlockingDisk, ConnId, Context, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane,
     Message as _, NodeId, Process, TimerId, WriteError,

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use stormglass_api::codec::Encode;
 use stormglass_api::planted::BugSwitches;
-use stormglass_protocol::model::frame::FrameEncoder;
-use stormglass_protocol::raft::storage::{recover, rewrite};
-use stormglass_protocol::raft::{
+use stormglass_cluster::model::frame::FrameEncoder;
+use stormglass_cluster::raft::storage::{recover, rewrite};
+use stormglass_cluster::raft::{
     Index, Membership, PersistId, Raft, RaftMessage, RaftOutput, RaftRole, RaftWrite, ReplicaId,
     ReplicaSettings, Term,
 };

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use stormglass_api::ids::TaskId;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::model::checkpoint::BarrierMode;
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::model::checkpoint::BarrierMode;
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::Event;
 use stormglass_sim::time::Span;
 

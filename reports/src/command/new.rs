@@ -62,7 +62,7 @@ insta = "1"
 [profile.dev.package]
 stormglass-sim.opt-level = 1
 stormglass-api.opt-level = 1
-stormglass-protocol.opt-level = 1
+stormglass-cluster.opt-level = 1
 stormglass-connectors.opt-level = 1
 stormglass-engine.opt-level = 1
 stormglass-scenarios.opt-level = 1

@@ -1,7 +1,7 @@
 //! JSON lines: one observation per line, by the schema that `schema --observations` prints.
 
 use serde_json::Value;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::watch::Stamp;
 
 use crate::text::facts;

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_api::ids::TaskId;
+use stormglass_cluster::observation::Observation;
 use stormglass_harness::export::perfetto::{Slice, Tracks};
-use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::outcome::recording::{CheckpointEnd, RunHistory};
 use stormglass_scenarios::outcome::{RecoveryFacts, RunOutcome};
 use stormglass_sim::node::NodeId;

@@ -29,10 +29,10 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::raft::RaftPoint;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::raft::RaftPoint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::layout::ClusterLayout;

@@ -2,8 +2,8 @@
 //! export. Both come from the engine's definition of each observation.
 
 use serde_json::{Map, Value, json};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::fact::{Fact, FactKind, ObservationKind};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::fact::{Fact, FactKind, ObservationKind};
 use stormglass_sim::watch::Stamp;
 
 use crate::text::words::Names;

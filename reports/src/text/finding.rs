@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use stormglass_protocol::observation::RegisterOp;
+use stormglass_cluster::observation::RegisterOp;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{Finding, MessageTemplate, RegisterCall};
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
-use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
-use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
-use stormglass_protocol::observation::{
+use stormglass_cluster::observation::{
     AbortReason, Observation, OperationId, RegisterOp, Resource, Suspicion,
 };
-use stormglass_protocol::raft::{Index, ReplicaId, Term};
+use stormglass_cluster::raft::{Index, ReplicaId, Term};
+use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
+use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{TopicFacts, Why};
 use stormglass_sim::fault::DamageKind;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_cluster::observation::{AbortReason, Suspicion};
 use stormglass_format::budget::{DestroyedCopy, LossProof, quorum};
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::{AbortReason, Suspicion};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_sim::fault::DamageKind;
 use stormglass_verdict::checks::{Skipped, Warning};

@@ -3,12 +3,12 @@
 //! `files` loads keys and values. The table of options says what they mean. `advice` goes the other
 //! way, from a scenario to options.
 
+use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
 use stormglass_flink_rules::options::{FlinkOptions, GivenOption, OptionValue, ScenarioKey};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_format::yaml::error_at;
-use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sql::FlinkVersion;
 

@@ -41,17 +41,17 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::cluster::wire::WireSettings;
+use stormglass_cluster::cluster::{
+    AckingSettings, ChangelogSettings, CheckpointSettings, FlowSettings, MicroBatchSettings,
+    ReceiverSettings, ReplaySettings, ReplicationSettings, StoreSettings,
+};
+use stormglass_cluster::micro_batches::spouts::SpoutKind;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_connectors::rabbitmq::model::settings::QueueSettings;
-use stormglass_protocol::cluster::control::RestartStrategy;
-use stormglass_protocol::cluster::wire::WireSettings;
-use stormglass_protocol::cluster::{
-    AckingSettings, ChangelogSettings, CheckpointSettings, FlowSettings, MicroBatchSettings,
-    ReceiverSettings, ReplaySettings, ReplicationSettings, StoreSettings,
-};
-use stormglass_protocol::micro_batches::spouts::SpoutKind;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::{

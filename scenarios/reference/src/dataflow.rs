@@ -12,10 +12,10 @@ use stormglass_api::operators::window::LATE;
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping, Topology};
 use stormglass_api::value::Value;
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::rabbitmq::RabbitMqSettings;
 use stormglass_format::budget::Name;
-use stormglass_protocol::connector::BoundConnector;
 use stormglass_verdict::finding::Subject;
 
 use super::grouping::needs_router;

@@ -25,7 +25,7 @@ use stormglass_api::log::{InputLog, PartitionLog};
 use stormglass_api::state::cell::CellKind;
 use stormglass_api::topology::{Component, ComponentKind, SourceKind};
 use stormglass_api::value::Value;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::hash;
 use stormglass_verdict::finding::Finding;
 use stormglass_verdict::pending::Pending;

@@ -7,7 +7,7 @@
 use stormglass_api::ids::{
     Attempt, CheckpointId, Child, Generation, KeyGroup, Root, Sender, TaskId,
 };
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{TupleId, Witness};

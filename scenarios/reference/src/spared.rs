@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 
 /// By generation and spared task: the generation that deployed the task.
 #[derive(Clone, Debug, Default)]

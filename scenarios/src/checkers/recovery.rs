@@ -5,8 +5,8 @@
 
 use std::ops::{Deref, DerefMut};
 
+use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario;
-use stormglass_protocol::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::report::{CheckedEvent, Findings};

@@ -4,7 +4,7 @@
 //! suspect is paused, or if the link between it and the suspecting coordinator is cut in at least
 //! one direction. Slow links and packet loss do not justify a suspicion.
 
-use stormglass_protocol::observation::{Observation, Suspicion};
+use stormglass_cluster::observation::{Observation, Suspicion};
 use stormglass_sim::fault::{Fault, Impairment, Links};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;

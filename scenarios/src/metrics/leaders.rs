@@ -1,7 +1,7 @@
 //! Leadership metrics: elections, leader changes, and the time in which nothing could be committed.
 
-use stormglass_protocol::observation::{Observation, OperationId};
-use stormglass_protocol::raft::{Index, RaftPoint, Term};
+use stormglass_cluster::observation::{Observation, OperationId};
+use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;

@@ -1,6 +1,6 @@
 //! Records the time series of a run and the lifetimes of its processes.
 
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};

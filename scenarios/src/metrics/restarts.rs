@@ -6,10 +6,10 @@
 use std::ops::Range;
 
 use stormglass_api::ids::{CheckpointId, Generation, Root, TaskId};
+use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::RecoveryMechanism;
-use stormglass_protocol::cluster::control::Scheduler;
-use stormglass_protocol::observation::{AbortReason, Observation, Suspicion};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;

@@ -1,8 +1,8 @@
 //! Tests of the leader and detection metrics, with handwritten histories.
 
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_protocol::observation::{Observation as O, OperationId, RegisterOp, Suspicion};
-use stormglass_protocol::raft::{Index, RaftPoint, Term};
+use stormglass_cluster::observation::{Observation as O, OperationId, RegisterOp, Suspicion};
+use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_sim::fault::{Fault, Impairment, Links};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
 use stormglass_api::topology::{Component, Topology};
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Between;

@@ -7,9 +7,9 @@
 //! All coordinators report the same decisions for an entry, in the same order. So if one crashes
 //! midway, the next one to apply the entry supplies the remaining decisions.
 
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::raft::Index;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::raft::Index;
 use stormglass_sim::node::NodeId;
 
 #[cfg(test)]

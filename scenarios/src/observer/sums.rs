@@ -2,8 +2,8 @@
 
 use stormglass_api::topology::{ComponentKind, Delivery, Topology};
 use stormglass_api::value::Value;
+use stormglass_cluster::message::Data;
 use stormglass_format::budget::Name;
-use stormglass_protocol::message::Data;
 use stormglass_verdict::finding::UserText;
 
 use crate::outcome::Why;

@@ -4,8 +4,8 @@
 //! It is made only if [`crate::run::RecordOptions::history`] is set, and has no effect on the run.
 
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
-use stormglass_protocol::model::checkpoint::CheckpointKind;
-use stormglass_protocol::observation::AbortReason;
+use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::observation::AbortReason;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

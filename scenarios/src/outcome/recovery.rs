@@ -5,9 +5,9 @@
 
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
+use stormglass_cluster::observation::{AbortReason, Suspicion};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::UnknownRecovery;
-use stormglass_protocol::observation::{AbortReason, Suspicion};
 use stormglass_sim::time::{Instant, Span};
 
 use super::{abort_name, instant, span, suspicion_name};

@@ -1,7 +1,7 @@
 //! Compares the metrics of a run with the thresholds of its scenario.
 
+use stormglass_cluster::observation::AbortReason;
 use stormglass_format::scenario::{Metric, MetricValue, Threshold};
-use stormglass_protocol::observation::AbortReason;
 use stormglass_verdict::finding::{Finding, Subject, Violation};
 
 use super::{Quantiles, RunOutcome, Verdict};

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::{ComponentKind, Topology};
+use stormglass_cluster::model::state_transaction::TransactionPhase;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_format::scenario::Phase;
-use stormglass_protocol::model::state_transaction::TransactionPhase;
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::observation::{CheckpointStep, Observation};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 

@@ -2,8 +2,8 @@
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::topology::Topology;
+use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Phase;
-use stormglass_protocol::observation::Observation;
 use stormglass_reference::spared::SparedHistory;
 use stormglass_sim::fault::{Fault, Links};
 use stormglass_sim::node::NodeId;

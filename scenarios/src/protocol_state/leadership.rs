@@ -1,8 +1,8 @@
 //! Tracks the leader of the coordinators, and elections.
 
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_format::scenario::Phase;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 

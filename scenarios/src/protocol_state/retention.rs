@@ -4,7 +4,7 @@
 //! The rule is that of Flink's `CheckpointSubsumeHelper`. The engine has a separate implementation.
 
 use stormglass_api::ids::CheckpointId;
-use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_cluster::model::checkpoint::CheckpointKind;
 
 /// A value for each retained checkpoint.
 #[derive(Clone, Debug)]

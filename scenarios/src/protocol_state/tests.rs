@@ -1,8 +1,8 @@
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
+use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::observation::{AbortReason, CheckpointStep, Suspicion};
+use stormglass_cluster::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_format::scenario::{ProtocolKind, Scenario};
-use stormglass_protocol::model::checkpoint::CheckpointKind;
-use stormglass_protocol::observation::{AbortReason, CheckpointStep, Suspicion};
-use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::fault::Links;
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;

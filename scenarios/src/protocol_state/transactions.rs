@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, Root, TaskId};
+use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Phase;
-use stormglass_protocol::observation::Observation;
 use stormglass_reference::spared::SparedHistory;
 
 /// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use stormglass_api::log::{InputLog, PartitionEnd};
+use stormglass_cluster::model::file_names::path_of;
+use stormglass_cluster::model::files::{FileRef, checksum};
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::node::Node;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::model::file_names::path_of;
-use stormglass_protocol::model::files::{FileRef, checksum};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::payload::Payload;

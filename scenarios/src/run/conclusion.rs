@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
+use stormglass_cluster::probes::Probe;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Threshold;
-use stormglass_protocol::probes::Probe;
 use stormglass_verdict::finding::Violation;
 use stormglass_verdict::pending::UnfinishedRun;
 

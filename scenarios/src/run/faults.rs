@@ -1,10 +1,10 @@
 //! Injects the faults of a plan into the world, and tracks their effects.
 
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::console::{CaptureFault, ConsoleMessage, ConsoleRequest};
 use stormglass_format::budget::Name;
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{ActionKind, Harm, ProtocolPhases, ProtocolRole};
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::console::{CaptureFault, ConsoleMessage, ConsoleRequest};
 use stormglass_sim::fault::{ArmedId, Fault};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

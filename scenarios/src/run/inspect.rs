@@ -3,6 +3,8 @@
 
 use stormglass_api::ids::{Generation, Partition};
 use stormglass_api::topology::ComponentKind;
+use stormglass_cluster::model::input_files::RECORDS_PER_FILE;
+use stormglass_cluster::raft::{Membership, ReplicaId};
 use stormglass_connectors::cassandra::model::rows::LatestRows;
 use stormglass_connectors::cassandra::node::TableNode;
 use stormglass_connectors::kafka::broker::Broker;
@@ -10,8 +12,6 @@ use stormglass_engine::node::Node;
 use stormglass_format::budget::{Name, quorum};
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::scenario::{ActionKind, Medium, NetworkSettings, Role};
-use stormglass_protocol::model::input_files::RECORDS_PER_FILE;
-use stormglass_protocol::raft::{Membership, ReplicaId};
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{SortedMap, ascending};

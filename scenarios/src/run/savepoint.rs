@@ -14,13 +14,13 @@ use std::sync::Arc;
 use stormglass_api::ids::{Attempt, CheckpointId, Generation};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Component, Topology};
-use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Operation, OperationSpec, Scenario, Time};
-use stormglass_protocol::model::checkpoint::{
+use stormglass_cluster::model::checkpoint::{
     CheckpointKind, CompletedCheckpoint, InitialSavepoint,
 };
-use stormglass_protocol::model::files::{FileRef, SnapshotHandle};
-use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_cluster::model::files::{FileRef, SnapshotHandle};
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Operation, OperationSpec, Scenario, Time};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::units::{Between, Share};

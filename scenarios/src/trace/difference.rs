@@ -6,7 +6,7 @@ use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
-use stormglass_protocol::observation::step::{SnapshotScope, StepKind, TaskStep};
+use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep};
 use stormglass_verdict::expectations::{Expectations, TableDifference};
 
 /// A step in which a task differs from the oracle, though all its inputs so far were right.

@@ -3,8 +3,8 @@
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::time::BEGINNING;
 use stormglass_api::topology::Topology;
+use stormglass_cluster::observation::step::{StepKind, TaskStep};
 use stormglass_engine::worker::Worker;
-use stormglass_protocol::observation::step::{StepKind, TaskStep};
 use stormglass_sim::time::{Instant, Span};
 
 /// Maximum number of samples. A longer run drops every second one.

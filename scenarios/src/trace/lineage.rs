@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::{AckingEvent, StateVersionChange};
-use stormglass_protocol::observation::fact::Fact;
-use stormglass_protocol::observation::input::InputEvent;
-use stormglass_protocol::observation::queue::QueueBrokerEvent;
-use stormglass_protocol::observation::step::{StepKind, TaskStep};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::{AckingEvent, StateVersionChange};
+use stormglass_cluster::observation::fact::Fact;
+use stormglass_cluster::observation::input::InputEvent;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
+use stormglass_cluster::observation::step::{StepKind, TaskStep};
 
 use super::state_links::{KeyHistory, MAX_LATER_RESULTS};
 use super::{Trace, TraceEvent};

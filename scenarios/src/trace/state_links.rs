@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use stormglass_api::ids::{ComponentId, StreamId};
 use stormglass_api::time::{END, TimeDomain};
 use stormglass_api::value::Value;
-use stormglass_protocol::observation::step::{StepKind, TaskStep};
+use stormglass_cluster::observation::step::{StepKind, TaskStep};
 
 use super::Trace;
 use super::difference::shown_values;

@@ -11,9 +11,9 @@
 //! All results are simulated by [`failover`](super::failover). Times are in seconds.
 
 use serde::Serialize;
+use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Alignment, Guarantee, Override, Scenario, StateBackend};
-use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 

@@ -66,8 +66,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stormglass_api::ids::Root;
 use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_cluster::connector::{Connector, ConnectorKind};
 use stormglass_multilang::Programs;
-use stormglass_protocol::connector::{Connector, ConnectorKind};
 use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 
 use crate::configurable::records::{GENERATORS, Generator};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::ids::ComponentId;
 use stormglass_api::value::Value;
-use stormglass_protocol::observation::step::{StepKind, TaskStep};
+use stormglass_cluster::observation::step::{StepKind, TaskStep};
 
 /// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
 pub const STEP_BUDGET: u64 = 160 << 20;

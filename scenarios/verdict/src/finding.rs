@@ -10,11 +10,11 @@ use stormglass_api::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, Sender, TaskId,
 };
 use stormglass_api::topology::Topology;
+use stormglass_cluster::observation::fact::Fact;
+use stormglass_cluster::observation::{Observation, OperationId, Resource};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Metric, MetricValue, Role, Threshold, UnknownRecovery};
 use stormglass_inputs::rows::RowDifference;
-use stormglass_protocol::observation::fact::Fact;
-use stormglass_protocol::observation::{Observation, OperationId, Resource};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -175,7 +175,7 @@ macro_rules! told {
     ([] $($field:ident)*) => { ("", Vec::new()) };
     ([$says:literal] $($field:ident)*) => {
         ($says, vec![$(
-            (stringify!($field), stormglass_protocol::observation::fact::IsFact::fact($field))
+            (stringify!($field), stormglass_cluster::observation::fact::IsFact::fact($field))
         ),*])
     };
 }

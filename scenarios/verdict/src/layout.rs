@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stormglass_api::topology::{ServiceBinding, Topology};
+use stormglass_cluster::cluster::joins::TopicJoins;
 use stormglass_format::scenario::{Medium, Role, Scenario, Target};
-use stormglass_protocol::cluster::joins::TopicJoins;
 use stormglass_sim::machine::Domain;
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::time::Span;

@@ -1,8 +1,8 @@
 //! Describes the unfinished work at the end of a run, and the reasons for it.
 
 use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
+use stormglass_cluster::observation::{AbortReason, Suspicion};
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::{AbortReason, Suspicion};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

@@ -13,7 +13,7 @@ fn text_of(variant: &Variant) -> Result<String> {
 }
 
 pub(crate) fn facts(input: &DeriveInput) -> Result<TokenStream> {
-    let fact = quote!(stormglass_protocol::observation::fact);
+    let fact = quote!(stormglass_cluster::observation::fact);
     let prefix = string(&input.attrs, "name")?.unwrap_or_default();
     let (mut kinds, mut inner_kinds) = (Vec::new(), Vec::new());
     let (mut kind_arms, mut facts_arms) = (Vec::new(), Vec::new());
@@ -81,7 +81,7 @@ pub(crate) fn facts(input: &DeriveInput) -> Result<TokenStream> {
 }
 
 pub(crate) fn is_fact(input: &DeriveInput) -> Result<TokenStream> {
-    let fact = quote!(stormglass_protocol::observation::fact);
+    let fact = quote!(stormglass_cluster::observation::fact);
     let name = &input.ident;
     let form = string(&input.attrs, "form")?.ok_or_else(|| {
         Error::new_spanned(name, "add `#[form = \"..\"]`, the name of this type in schemas")

@@ -8,7 +8,7 @@
 //!   handlers.
 //! * `input`: helpers that read the annotated type.
 //!
-//! Generated code refers to `stormglass_sim`, `stormglass_api` and `stormglass_protocol`. A crate
+//! Generated code refers to `stormglass_sim`, `stormglass_api` and `stormglass_cluster`. A crate
 //! that has them under other names imports them: `use stormglass::api as stormglass_api;`.
 
 use proc_macro::TokenStream;

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_protocol::raft::{
+use stormglass_cluster::raft::{
     Entry, EntryBody, Index, Membership, RaftDurableState, RaftPoint, RaftSnapshot, ReplicaId,
     Term, fingerprint,
 };

@@ -18,8 +18,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use stormglass_api::planted::BugSwitches;
+use stormglass_cluster::raft::{RaftMessage, bugs};
 use stormglass_harness::prelude::*;
-use stormglass_protocol::raft::{RaftMessage, bugs};
 use stormglass_sim::net::Latency;
 
 use crate::chance::TestRng;

@@ -1,6 +1,6 @@
 //! Plans: a cluster configuration and timed actions, which become faults of the runner.
 
-use stormglass_protocol::raft::{Membership, RaftPoint, ReplicaSettings};
+use stormglass_cluster::raft::{Membership, RaftPoint, ReplicaSettings};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 

@@ -4,7 +4,7 @@
 //! Independent random faults rarely coincide in the way that a subtle bug needs. A profile sets the
 //! weight of each scene.
 
-use stormglass_protocol::raft::{ClockBound, Membership, ReplicaSettings};
+use stormglass_cluster::raft::{ClockBound, Membership, ReplicaSettings};
 use stormglass_sim::time::{Instant, Span};
 
 use super::chance::TestRng;
@@ -104,7 +104,7 @@ impl Profile {
         let voters = if rng.percent(partial_percent) { rng.within(1, replicas) } else { replicas };
         let learners = rng.below(replicas - voters + 1);
         let ids = |from: u64, to: u64| {
-            (from as u16..to as u16).map(stormglass_protocol::raft::ReplicaId).collect()
+            (from as u16..to as u16).map(stormglass_cluster::raft::ReplicaId).collect()
         };
         Membership {
             voters: ids(0, voters),

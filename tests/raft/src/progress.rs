@@ -4,8 +4,8 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use stormglass_cluster::raft::{RaftMessage, RaftRole, ReplicaId};
 use stormglass_harness::prelude::*;
-use stormglass_protocol::raft::{RaftMessage, RaftRole, ReplicaId};
 
 use crate::chance::TestRng;
 use crate::checker::RaftInvariant;

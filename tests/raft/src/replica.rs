@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use stormglass_api::planted::BugSwitches;
-use stormglass_harness::prelude::*;
-use stormglass_protocol::raft::storage::recover;
-use stormglass_protocol::raft::{
+use stormglass_cluster::raft::storage::recover;
+use stormglass_cluster::raft::{
     Index, Membership, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, RaftRole, RaftWrite,
     ReplicaId, ReplicaSettings, Term, fingerprint,
 };
+use stormglass_harness::prelude::*;
 
 use crate::checker::{RaftChecker, RaftInvariant, StepResult, next_state, violated};
 use crate::plan::FaultPoint;

@@ -2,12 +2,12 @@
 //! batched into the next.
 
 use stormglass_api::planted::BugSwitches;
-use stormglass_harness::prelude::*;
-use stormglass_protocol::model::frame::FrameEncoder;
-use stormglass_protocol::raft::storage::rewrite;
-use stormglass_protocol::raft::{
+use stormglass_cluster::model::frame::FrameEncoder;
+use stormglass_cluster::raft::storage::rewrite;
+use stormglass_cluster::raft::{
     PersistId, Raft, RaftDurableState, RaftMessage, RaftWrite, ReplicaId,
 };
+use stormglass_harness::prelude::*;
 
 use crate::checker::{RaftChecker, StepResult};
 

@@ -8,12 +8,12 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use stormglass_api::planted::BugSwitches;
+use stormglass_cluster::observation::queue::DeathReason;
 use stormglass_connectors::rabbitmq::bugs;
 use stormglass_connectors::rabbitmq::model::messages::{
     ConsumerId, DeliveryTag, MessageProperties, Queue, QueueDelivery, QueueEvent,
 };
 use stormglass_connectors::rabbitmq::model::settings::{QueueKind, QueueOverflow, QueueSettings};
-use stormglass_protocol::observation::queue::DeathReason;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Size, Text};

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
 use stormglass_api::ids::Txid;
-use stormglass_protocol::micro_batches::batch_table::{BatchTable, TableKind};
+use stormglass_cluster::micro_batches::batch_table::{BatchTable, TableKind};
 
 use crate::{Outcome, first_difference};
 

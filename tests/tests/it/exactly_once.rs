@@ -1,8 +1,8 @@
 //! Exactly-once invariants, tested over seeds, planted bugs, triggers and failing bolts.
 
+use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{FaultSpec, Scenario};
-use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;

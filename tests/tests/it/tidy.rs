@@ -51,9 +51,9 @@ const RULES: &[Rule] = &[
         check: engine_crates,
         counterexamples: &[
             &[("engine/src/task/a.rs", "use stormglass_connectors::kafka::KafkaSettings;")],
-            &[("engine/protocol/src/a.rs", "fn f(_: stormglass_connectors::hdfs::A) {}")],
+            &[("engine/cluster/src/a.rs", "fn f(_: stormglass_connectors::hdfs::A) {}")],
             &[("engine/connectors/src/a.rs", "use stormglass_engine::worker::Worker;")],
-            &[("engine/sql/plan/src/a.rs", "use stormglass_protocol::cluster::Cluster;")],
+            &[("engine/sql/plan/src/a.rs", "use stormglass_cluster::cluster::Cluster;")],
             &[("engine/api/src/a.rs", "use stormglass_engine::node::Node;")],
         ],
     },
@@ -362,7 +362,7 @@ fn engine_crates(tree: &[Source]) -> Vec<String> {
             Some("src" | "protocol" | "connectors") => {
                 &["stormglass_engine", "stormglass_connectors"]
             }
-            _ => &["stormglass_engine", "stormglass_connectors", "stormglass_protocol"],
+            _ => &["stormglass_engine", "stormglass_connectors", "stormglass_cluster"],
         };
         complaints.extend(check_lines(source, |line| {
             forbidden.iter().find(|name| has_word(line, name)).map(|name| format!("uses `{name}`"))

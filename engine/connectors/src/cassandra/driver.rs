@@ -8,9 +8,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::value::Value;
-use stormglass_protocol::connector::client::ServiceClient;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::table::TableEvent;
+use stormglass_cluster::connector::client::ServiceClient;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::table::TableEvent;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::NodeId;
 

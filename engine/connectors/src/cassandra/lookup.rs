@@ -9,9 +9,9 @@ use alloc::vec::Vec;
 use stormglass_api::component::TableUpdate;
 use stormglass_api::value;
 use stormglass_api::value::Value;
-use stormglass_protocol::connector::lookup::{AsyncLookup, LookupContext, PendingLookup};
-use stormglass_protocol::message::service::Envelope;
-use stormglass_protocol::observation::table::{TableEvent, request_number};
+use stormglass_cluster::connector::lookup::{AsyncLookup, LookupContext, PendingLookup};
+use stormglass_cluster::message::service::Envelope;
+use stormglass_cluster::observation::table::{TableEvent, request_number};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
 

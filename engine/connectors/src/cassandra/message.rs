@@ -4,7 +4,7 @@
 use alloc::sync::Arc;
 
 use stormglass_api::codec::Encode;
-use stormglass_protocol::message::service::MessageBody;
+use stormglass_cluster::message::service::MessageBody;
 
 use crate::cassandra::model::cell::StoredCell;
 use crate::cassandra::model::rows::{LatestRows, RowKey, StorageKey};

@@ -20,13 +20,13 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_protocol::connector::{ServiceProcess, ServiceSetup};
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::service::ClientId;
-use stormglass_protocol::model::files::Replicas;
-use stormglass_protocol::observation::detail::Detail;
-use stormglass_protocol::services::durable_value::DurableValue;
+use stormglass_cluster::connector::{ServiceProcess, ServiceSetup};
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::model::files::Replicas;
+use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::services::durable_value::DurableValue;
 use stormglass_sim::node::{Event, Lane, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};

@@ -7,10 +7,10 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, ComponentId};
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::output;
-use stormglass_protocol::connector::output::OutputId;
-use stormglass_protocol::connector::sink::{SinkBatch, SinkContext, SinkProgress, SinkWriter};
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::output;
+use stormglass_cluster::connector::output::OutputId;
+use stormglass_cluster::connector::sink::{SinkBatch, SinkContext, SinkProgress, SinkWriter};
 use stormglass_sim::time::{Instant, Span};
 
 use super::driver::{self, ClockTimestamps};

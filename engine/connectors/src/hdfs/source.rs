@@ -1,10 +1,10 @@
 //! The reader of growing files.
 
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::source::{OffsetCommitter, SourceContext, SourceReader};
-use stormglass_protocol::message::acking::Offsets;
-use stormglass_protocol::message::fetch::Fetch;
-use stormglass_protocol::message::files::FileBlocks;
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::source::{OffsetCommitter, SourceContext, SourceReader};
+use stormglass_cluster::message::acking::Offsets;
+use stormglass_cluster::message::fetch::Fetch;
+use stormglass_cluster::message::files::FileBlocks;
 
 /// Asks the name node for the blocks with the next records, and downloads them from the stores.
 /// With acking, the name node keeps the offsets, as Storm's `HdfsSpout` keeps them in lock files.

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::Partition;
-use stormglass_protocol::message::service::MessageBody;
+use stormglass_cluster::message::service::MessageBody;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 

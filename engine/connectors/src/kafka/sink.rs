@@ -4,7 +4,7 @@
 //!   id of its own. A refused record fails the job. A refused commit only loses its records.
 //! * A plain sink appends its records, so a restore causes duplicates.
 //! * An idempotent sink writes to a compacted topic, as with Flink's `upsert-kafka`.
-//! * An aggregating sink writes the sums of a [micro-batch](stormglass_protocol::micro_batches) at
+//! * An aggregating sink writes the sums of a [micro-batch](stormglass_cluster::micro_batches) at
 //!   its end.
 //!
 //! A sink writes to the broker that leads the request log. Losing that broker fails the job.
@@ -16,17 +16,17 @@ use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, Generation, TaskId, Txid};
 use stormglass_api::topology::Delivery;
 use stormglass_api::value::Value;
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::sink::{
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkWriter,
 };
-use stormglass_protocol::message::service::MessageBody;
-use stormglass_protocol::micro_batches::batch_sums::OpenSums;
-use stormglass_protocol::micro_batches::spouts::SpoutKind;
-use stormglass_protocol::model::checkpoint::Barrier;
-use stormglass_protocol::model::sink_output::SinkOutput;
-use stormglass_protocol::model::sums::BatchUpdate;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::message::service::MessageBody;
+use stormglass_cluster::micro_batches::batch_sums::OpenSums;
+use stormglass_cluster::micro_batches::spouts::SpoutKind;
+use stormglass_cluster::model::checkpoint::Barrier;
+use stormglass_cluster::model::sink_output::SinkOutput;
+use stormglass_cluster::model::sums::BatchUpdate;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
@@ -141,7 +141,7 @@ impl TopicWriter {
         let (txid, sums) = sums.end_batch(barrier.base);
         let settings = cx.cluster().recovery.micro_batches().copied().unwrap_or_default();
         let is_renumbered = settings.spout == SpoutKind::Plain
-            || cx.host().bug(stormglass_protocol::micro_batches::bugs::BATCH_RENUMBERED);
+            || cx.host().bug(stormglass_cluster::micro_batches::bugs::BATCH_RENUMBERED);
         let batch = if is_renumbered { Txid(barrier.checkpoint.0) } else { txid };
         let update = BatchUpdate { task: cx.id().task, batch, kind: settings.state, sums };
         Some(SinkRequest::Aggregate(Arc::new(update), core::mem::take(records)))

@@ -5,11 +5,11 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::TaskId;
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::source::{OffsetCommitter, SourceContext, SourceReader};
-use stormglass_protocol::message::acking::Offsets;
-use stormglass_protocol::message::fetch::Fetch;
-use stormglass_protocol::message::service::MessageBody;
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::source::{OffsetCommitter, SourceContext, SourceReader};
+use stormglass_cluster::message::acking::Offsets;
+use stormglass_cluster::message::fetch::Fetch;
+use stormglass_cluster::message::service::MessageBody;
 use stormglass_sim::node::NodeId;
 
 use super::bugs;

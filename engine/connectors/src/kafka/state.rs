@@ -14,17 +14,17 @@ use smol_str::{SmolStr, format_smolstr};
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{ComponentId, Generation, Partition, Root, ServiceId};
 use stormglass_api::planted::BugSwitches;
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::cluster::joins::Isolation;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::topics::TaskTransaction;
-use stormglass_protocol::micro_batches::sum_tables::SumTables;
-use stormglass_protocol::model::sink_output::SinkOutput;
-use stormglass_protocol::model::sums::BatchUpdate;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::probes::Probe;
-use stormglass_protocol::services::replies::Replies;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::topics::TaskTransaction;
+use stormglass_cluster::micro_batches::sum_tables::SumTables;
+use stormglass_cluster::model::sink_output::SinkOutput;
+use stormglass_cluster::model::sums::BatchUpdate;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::probes::Probe;
+use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::ConnId;
 
 use super::bugs;
@@ -331,7 +331,7 @@ impl BrokerState {
         self.sinks.keeps_all_rows()
     }
 
-    /// See [`ServiceProcess::rows`](stormglass_protocol::connector::ServiceProcess::rows).
+    /// See [`ServiceProcess::rows`](stormglass_cluster::connector::ServiceProcess::rows).
     pub(super) fn final_rows(&self) -> Vec<Observation> {
         let mut rows: Vec<_> =
             self.sinks.rows(&self.topics).iter().map(UpsertedRow::kept).collect();

@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
-use stormglass_protocol::connector::durable::{ExternalSystem, SystemContext};
-use stormglass_protocol::connector::output::SinkRecord;
-use stormglass_protocol::connector::sink::{SinkBatch, SinkProgress};
-use stormglass_protocol::message::service::MessageBody;
+use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
+use stormglass_cluster::connector::output::SinkRecord;
+use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
+use stormglass_cluster::message::service::MessageBody;
 
 use super::bugs;
 

@@ -3,11 +3,11 @@
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::ComponentId;
 use stormglass_api::value::fingerprint;
-use stormglass_protocol::connector::lookup::{AsyncLookup, LookupContext, PendingLookup};
-use stormglass_protocol::connector::output::SinkRecord;
-use stormglass_protocol::message::service::{Envelope, MessageBody};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::table::{TableEvent, request_number};
+use stormglass_cluster::connector::lookup::{AsyncLookup, LookupContext, PendingLookup};
+use stormglass_cluster::connector::output::SinkRecord;
+use stormglass_cluster::message::service::{Envelope, MessageBody};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::table::{TableEvent, request_number};
 
 /// `SELECT` of a row by the fingerprint of its key.
 #[derive(Clone, Copy, Debug, Encode)]

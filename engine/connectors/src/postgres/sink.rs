@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::CheckpointId;
-use stormglass_protocol::connector::sink::{
+use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkWriter,
 };
 

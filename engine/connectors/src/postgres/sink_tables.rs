@@ -20,10 +20,10 @@ use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, Ta
 use stormglass_api::planted::BugSwitches;
 use stormglass_api::topology::{Delivery, Topology};
 use stormglass_api::value::Value;
-use stormglass_protocol::connector::durable::{ExternalSystem, SystemContext};
-use stormglass_protocol::connector::output::{OutputId, SinkRecord};
-use stormglass_protocol::connector::sink::{SinkBatch, SinkProgress};
-use stormglass_protocol::message::service::MessageBody;
+use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
+use stormglass_cluster::connector::output::{OutputId, SinkRecord};
+use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
+use stormglass_cluster::message::service::MessageBody;
 
 use crate::postgres::bugs;
 use crate::postgres::model::rows::DatabaseTransaction;

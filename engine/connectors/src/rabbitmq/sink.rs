@@ -6,9 +6,9 @@
 use alloc::collections::VecDeque;
 
 use stormglass_api::ids::CheckpointId;
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::sink::{SinkBatch, SinkContext, SinkProgress, SinkWriter};
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::sink::{SinkBatch, SinkContext, SinkProgress, SinkWriter};
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::time::Span;
 
 use super::bugs;

@@ -10,11 +10,11 @@ use alloc::vec::Vec;
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::topology::SourceKind;
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::source::{OffsetCommitter, SourceContext, SourceReader};
-use stormglass_protocol::message::acking::{Offsets, OffsetsRequest};
-use stormglass_protocol::message::fetch::{FETCH_WAIT, Fetch, Records};
-use stormglass_protocol::message::service::MessageBody;
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::source::{OffsetCommitter, SourceContext, SourceReader};
+use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
+use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};
+use stormglass_cluster::message::service::MessageBody;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::sorted::SortedMap;
 

@@ -11,13 +11,13 @@ use alloc::vec::Vec;
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
 use stormglass_api::topology::Topology;
-use stormglass_protocol::connector::durable::{ExternalSystem, SystemContext};
-use stormglass_protocol::connector::output::OutputId;
-use stormglass_protocol::connector::sink::{SinkBatch, SinkProgress};
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::service::MessageBody;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
+use stormglass_cluster::connector::output::OutputId;
+use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::service::MessageBody;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
 
 use super::bugs;
 

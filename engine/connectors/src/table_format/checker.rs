@@ -13,8 +13,8 @@ use core::any::Any;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::Topology;
-use stormglass_protocol::connector::ServiceChecker;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::connector::ServiceChecker;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 

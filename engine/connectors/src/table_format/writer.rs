@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, ComponentId};
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::output::SinkRecord;
-use stormglass_protocol::connector::sink::{
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::output::SinkRecord;
+use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkWriter,
 };
 

@@ -1,9 +1,9 @@
 use alloc::vec::Vec;
 
-use stormglass_protocol::cluster::control::Detector;
-use stormglass_protocol::cluster::control::Scheduler;
-use stormglass_protocol::cluster::{ControlSettings, LoadSettings, ReplacementSettings};
-use stormglass_protocol::observation::Suspicion;
+use stormglass_cluster::cluster::control::Detector;
+use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::cluster::{ControlSettings, LoadSettings, ReplacementSettings};
+use stormglass_cluster::observation::Suspicion;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

@@ -1,7 +1,7 @@
 use alloc::vec::Vec;
 
 use proptest::prelude::*;
-use stormglass_protocol::cluster::control::Detector;
+use stormglass_cluster::cluster::control::Detector;
 use stormglass_sim::time::{Instant, Span};
 
 use super::Heartbeats;

@@ -3,8 +3,8 @@ use alloc::vec::Vec;
 
 use proptest::prelude::*;
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_protocol::cluster::control::RebalanceSettings;
-use stormglass_protocol::model::assignment::{LoadReport, TaskLoad};
+use stormglass_cluster::cluster::control::RebalanceSettings;
+use stormglass_cluster::model::assignment::{LoadReport, TaskLoad};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

@@ -6,7 +6,7 @@ use stormglass_api::ids::TaskId;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
-use stormglass_protocol::cluster::control::Scheduler;
+use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_sim::node::NodeId;
 
 use super::{Edge, Executor, ScheduleRequest, edges, executors, interleaved, schedule};

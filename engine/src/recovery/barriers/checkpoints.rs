@@ -17,14 +17,14 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation};
-use stormglass_protocol::cluster::CheckpointSettings;
-use stormglass_protocol::model::assignment::Assignment;
-use stormglass_protocol::model::checkpoint::{
+use stormglass_cluster::cluster::CheckpointSettings;
+use stormglass_cluster::model::assignment::Assignment;
+use stormglass_cluster::model::checkpoint::{
     Barrier, BarrierAlignment, CheckpointKind, CompletedCheckpoint,
 };
-use stormglass_protocol::model::command::ClientRequestId;
-use stormglass_protocol::model::files::{FileId, FileRef, SnapshotHandle};
-use stormglass_protocol::observation::AbortReason;
+use stormglass_cluster::model::command::ClientRequestId;
+use stormglass_cluster::model::files::{FileId, FileRef, SnapshotHandle};
+use stormglass_cluster::observation::AbortReason;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 

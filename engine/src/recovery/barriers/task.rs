@@ -11,16 +11,16 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
-use stormglass_protocol::connector::sink::SinkProgress;
-use stormglass_protocol::message::{Deployment, Message, not_to};
-use stormglass_protocol::model::checkpoint::{
+use stormglass_cluster::connector::sink::SinkProgress;
+use stormglass_cluster::message::{Deployment, Message, not_to};
+use stormglass_cluster::model::checkpoint::{
     Barrier, BarrierAlignment, BarrierMode, CompletedCheckpoint,
 };
-use stormglass_protocol::model::permit::CommitPermit;
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::model::snapshot::in_flight::{InFlight, TupleIdHasher};
-use stormglass_protocol::observation::{AbortReason, CheckpointStep, Observation};
-use stormglass_protocol::probes::{Probe, Site};
+use stormglass_cluster::model::permit::CommitPermit;
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::model::snapshot::in_flight::{InFlight, TupleIdHasher};
+use stormglass_cluster::observation::{AbortReason, CheckpointStep, Observation};
+use stormglass_cluster::probes::{Probe, Site};
 use stormglass_sim::node::TimerId;
 
 use crate::recovery::interface::{TaskRecovery, Woken};

@@ -17,8 +17,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::TaskId;
-use stormglass_protocol::model::files::SnapshotHandle;
-use stormglass_protocol::model::state_transaction::{CheckpointAction, TransactionPhase, TxState};
+use stormglass_cluster::model::files::SnapshotHandle;
+use stormglass_cluster::model::state_transaction::{CheckpointAction, TransactionPhase, TxState};
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 

@@ -5,7 +5,7 @@ use stormglass_api::state::key_groups::KeyGroups;
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::rows::decode_row;
 use stormglass_api::value::Value;
-use stormglass_protocol::model::snapshot::Increment;
+use stormglass_cluster::model::snapshot::Increment;
 
 use super::*;
 

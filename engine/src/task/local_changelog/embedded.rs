@@ -10,9 +10,9 @@ use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::TaskId;
 use stormglass_api::state_table::delta::{GroupMerger, entry_changes};
 use stormglass_api::storage_engine::{EntryChange, StorageEngine, StoredEntry};
-use stormglass_protocol::message::topics::{InboxOffset, TopicState};
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::message::topics::{InboxOffset, TopicState};
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::payload::Payload;
 

@@ -11,7 +11,7 @@ use stormglass_api::grouping::Route;
 use stormglass_api::ids::{Child, Root, StreamId, TaskId, Tree};
 use stormglass_api::tuple::Head;
 use stormglass_api::value::Value;
-use stormglass_protocol::message::acking::Ack;
+use stormglass_cluster::message::acking::Ack;
 
 use super::Outbox;
 use crate::acker::edge_id;

@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::tuple::Batch;
-use stormglass_protocol::message::Data;
-use stormglass_protocol::model::checkpoint::{Barrier, BarrierAlignment};
-use stormglass_protocol::model::snapshot::in_flight::InFlight;
-use stormglass_protocol::observation::CheckpointStep;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::message::Data;
+use stormglass_cluster::model::checkpoint::{Barrier, BarrierAlignment};
+use stormglass_cluster::model::snapshot::in_flight::InFlight;
+use stormglass_cluster::observation::CheckpointStep;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::time::{Instant, Span};
 
 use super::{Channel, NO_CHANNEL, Outbox};

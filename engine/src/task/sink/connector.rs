@@ -14,18 +14,18 @@ use stormglass_api::ids::{CheckpointId, ServiceId, TaskId};
 use stormglass_api::topology::{Component, Delivery, Grouping, Topology};
 use stormglass_api::value;
 use stormglass_api::value::Value;
-use stormglass_protocol::connector::BoundConnector;
-use stormglass_protocol::connector::client::{ClientEvent, ServiceClient};
-use stormglass_protocol::connector::output::OutputId;
-use stormglass_protocol::connector::sink::{
+use stormglass_cluster::connector::BoundConnector;
+use stormglass_cluster::connector::client::{ClientEvent, ServiceClient};
+use stormglass_cluster::connector::output::OutputId;
+use stormglass_cluster::connector::sink::{
     Committable, SinkBatch, SinkCommitter, SinkContext, SinkProgress, SinkSetup, SinkWriter,
 };
-use stormglass_protocol::message::Data;
-use stormglass_protocol::model::checkpoint::Barrier;
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::table::TableEvent;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::message::Data;
+use stormglass_cluster::model::checkpoint::Barrier;
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::table::TableEvent;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 

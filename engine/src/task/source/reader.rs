@@ -6,15 +6,15 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, Partition, Root, TaskId};
 use stormglass_api::topology::Component;
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::connector::BoundConnector;
-use stormglass_protocol::connector::client::ClientEvent;
-use stormglass_protocol::connector::source::{BoundReader, FetchEnd, SourceContext, SourceReader};
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::acking::{Offsets, OffsetsRequest};
-use stormglass_protocol::message::fetch::{Fetch, Records};
-use stormglass_protocol::message::store::PacketNumber;
-use stormglass_protocol::model::files::{FileId, FileReadError};
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::connector::BoundConnector;
+use stormglass_cluster::connector::client::ClientEvent;
+use stormglass_cluster::connector::source::{BoundReader, FetchEnd, SourceContext, SourceReader};
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
+use stormglass_cluster::message::fetch::{Fetch, Records};
+use stormglass_cluster::message::store::PacketNumber;
+use stormglass_cluster::model::files::{FileId, FileReadError};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 

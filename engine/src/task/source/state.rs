@@ -8,7 +8,7 @@ use stormglass_api::state_table::values::{decode_values, encode_values};
 use stormglass_api::time::progress::SourceProgress;
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
-use stormglass_protocol::cluster::Recovery;
+use stormglass_cluster::cluster::Recovery;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 

@@ -8,9 +8,9 @@ use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_api::time::progress::{AlignedPartition, SourceProgress};
 use stormglass_api::time::{END, WatermarkStrategy};
 use stormglass_api::topology::Component;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::fetch::Records;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::fetch::Records;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::task::bugs;

@@ -17,11 +17,11 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::delta::Keys;
 use stormglass_api::state_table::rows::GroupedKey;
-use stormglass_protocol::cluster::Backend;
-use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
-use stormglass_protocol::model::files::FileRef;
-use stormglass_protocol::model::snapshot::{Increment, Snapshot};
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::cluster::Backend;
+use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
+use stormglass_cluster::model::files::FileRef;
+use stormglass_cluster::model::snapshot::{Increment, Snapshot};
+use stormglass_cluster::probes::Probe;
 
 use super::local::LocalStore;
 use super::remote::RemoteState;

@@ -13,9 +13,9 @@ use stormglass_api::state_table::Key;
 use stormglass_api::topology::Component;
 use stormglass_api::value;
 use stormglass_api::value::Value;
-use stormglass_protocol::message::query::Query;
-use stormglass_protocol::message::{Data, Message};
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::message::query::Query;
+use stormglass_cluster::message::{Data, Message};
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::time::Span;
 

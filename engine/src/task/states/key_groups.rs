@@ -3,8 +3,8 @@
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::topology::{Component, Topology};
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::Observation;
 
 use crate::task::links::Env;
 

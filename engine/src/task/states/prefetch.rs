@@ -10,9 +10,9 @@ use stormglass_api::ids::{KeyGroup, TaskId};
 use stormglass_api::state_table::rows::GroupedKey;
 use stormglass_api::topology::{Component, Grouping, Topology};
 use stormglass_api::value::Value;
-use stormglass_protocol::message::Data;
-use stormglass_protocol::message::lookup::LookupResponse;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::message::Data;
+use stormglass_cluster::message::lookup::LookupResponse;
+use stormglass_cluster::probes::Probe;
 
 use crate::task::bolt::BoltTask;
 use crate::task::bugs;

@@ -13,6 +13,20 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::topology::{Delivery, ServiceBinding, SourceBinding, Topology};
 use stormglass_api::tuple::Tuple;
+use stormglass_cluster::cluster::Backend;
+use stormglass_cluster::cluster::control::Detector;
+use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::cluster::wire::WireSettings;
+use stormglass_cluster::cluster::{
+    CheckpointSettings, Cluster, ControlSettings, FlowSettings, LoadSettings, RaftSettings,
+    ReceiverSettings, Recovery, ReplacementSettings, StateSettings, StoreSettings,
+};
+use stormglass_cluster::connector::source::{BoundReader, SourceSetup};
+use stormglass_cluster::connector::{BoundConnector, Connector, ServiceSetup};
+use stormglass_cluster::message::ClientOperation;
+use stormglass_cluster::model::checkpoint::BarrierMode;
+use stormglass_cluster::raft;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_engine::checkpoint_store::Store;
 use stormglass_engine::clients::operator::{Client, ClientStep, Workload};
@@ -20,20 +34,6 @@ use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::node::Node;
 use stormglass_engine::supervisor::Supervisor;
 use stormglass_engine::worker::Worker;
-use stormglass_protocol::cluster::Backend;
-use stormglass_protocol::cluster::control::Detector;
-use stormglass_protocol::cluster::control::RestartStrategy;
-use stormglass_protocol::cluster::control::Scheduler;
-use stormglass_protocol::cluster::wire::WireSettings;
-use stormglass_protocol::cluster::{
-    CheckpointSettings, Cluster, ControlSettings, FlowSettings, LoadSettings, RaftSettings,
-    ReceiverSettings, Recovery, ReplacementSettings, StateSettings, StoreSettings,
-};
-use stormglass_protocol::connector::source::{BoundReader, SourceSetup};
-use stormglass_protocol::connector::{BoundConnector, Connector, ServiceSetup};
-use stormglass_protocol::message::ClientOperation;
-use stormglass_protocol::model::checkpoint::BarrierMode;
-use stormglass_protocol::raft;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Size;

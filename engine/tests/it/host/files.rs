@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::{Generation, Partition, Root, TaskId};
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::store::{CopyRequest, PacketNumber, PutPacket};
-use stormglass_protocol::message::store::{Get, GetDone};
-use stormglass_protocol::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::store_client::pipeline::{packet_count, slice_packet};
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::store::{CopyRequest, PacketNumber, PutPacket};
+use stormglass_cluster::message::store::{Get, GetDone};
+use stormglass_cluster::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::store_client::pipeline::{packet_count, slice_packet};
 use stormglass_sim::payload::Payload;
 
 use super::message_text::{LineTokens, snapshot};

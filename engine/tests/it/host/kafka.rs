@@ -18,14 +18,14 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
 use stormglass_api::topology::Delivery;
 use stormglass_api::value::fingerprint;
+use stormglass_cluster::connector::sink::{Committable, SinkBatch, SinkProgress};
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
+use stormglass_cluster::message::fetch::{Fetch, Records};
+use stormglass_cluster::message::service::{ClientId, Envelope};
 use stormglass_connectors::kafka::sink::{
     LostTransaction, SinkReply, SinkRequest, TransactionalId,
 };
-use stormglass_protocol::connector::sink::{Committable, SinkBatch, SinkProgress};
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::acking::{Offsets, OffsetsRequest};
-use stormglass_protocol::message::fetch::{Fetch, Records};
-use stormglass_protocol::message::service::{ClientId, Envelope};
 use stormglass_sim::node::Lane;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;

@@ -9,18 +9,18 @@ use stormglass_api::ids::{
 };
 use stormglass_api::tuple::{Batch, Head, OpenBatch};
 use stormglass_api::value::Value;
-use stormglass_protocol::message::store::Get;
-use stormglass_protocol::message::store::PutPacket;
-use stormglass_protocol::message::{Credit, Data, Deployment, Message};
-use stormglass_protocol::model::assignment::{Assignment, LoadReport, TaskLoad};
-use stormglass_protocol::model::checkpoint::{
+use stormglass_cluster::message::store::Get;
+use stormglass_cluster::message::store::PutPacket;
+use stormglass_cluster::message::{Credit, Data, Deployment, Message};
+use stormglass_cluster::model::assignment::{Assignment, LoadReport, TaskLoad};
+use stormglass_cluster::model::checkpoint::{
     Barrier, BarrierAlignment, CheckpointKind, CompletedCheckpoint,
 };
-use stormglass_protocol::model::files::{Discard, FileId, FileRef, Replicas, SnapshotHandle};
-use stormglass_protocol::model::snapshot::Snapshot;
-use stormglass_protocol::model::state_transaction::TxState;
-use stormglass_protocol::observation::{AbortReason, Observation};
-use stormglass_protocol::raft::Term;
+use stormglass_cluster::model::files::{Discard, FileId, FileRef, Replicas, SnapshotHandle};
+use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::model::state_transaction::TxState;
+use stormglass_cluster::observation::{AbortReason, Observation};
+use stormglass_cluster::raft::Term;
 use stormglass_sim::node::{DiskOp, Lane, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::{Instant, Span};
@@ -206,7 +206,7 @@ impl<'a> LineTokens<'a> {
             alignment: pace,
         }
     }
-    fn permit(&mut self) -> stormglass_protocol::model::permit::CommitPermit {
+    fn permit(&mut self) -> stormglass_cluster::model::permit::CommitPermit {
         let checkpoint = self.checkpoint();
         permit(checkpoint, self.generation())
     }

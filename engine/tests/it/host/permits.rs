@@ -1,8 +1,8 @@
 //! Commit permits for tests. Only a coordinator can create one, by completing a checkpoint.
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
-use stormglass_protocol::message::Message;
-use stormglass_protocol::model::permit::CommitPermit;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::model::permit::CommitPermit;
 use stormglass_sim::time::{Instant, Span};
 
 use super::{Host, cluster, message_text};

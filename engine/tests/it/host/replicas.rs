@@ -16,12 +16,12 @@
 
 use std::sync::Arc;
 
-use stormglass_protocol::message::{ClientOperation, ClientRequest, Message};
-use stormglass_protocol::model::checkpoint::CheckpointKind;
-use stormglass_protocol::model::command::Command;
-use stormglass_protocol::observation::RegisterOp;
-use stormglass_protocol::raft;
-use stormglass_protocol::raft::{Entry, EntryBody, Index, MessageKind, RaftPoint, ReplicaId, Term};
+use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
+use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::model::command::Command;
+use stormglass_cluster::observation::RegisterOp;
+use stormglass_cluster::raft;
+use stormglass_cluster::raft::{Entry, EntryBody, Index, MessageKind, RaftPoint, ReplicaId, Term};
 
 use super::cluster::address;
 use super::message_text::{LineTokens, node, number};

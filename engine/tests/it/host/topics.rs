@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::ComponentId;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::service::ClientId;
-use stormglass_protocol::message::topics::{
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::message::topics::{
     ChangelogRequest, InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead,
 };
-use stormglass_protocol::model::sink_output::{SinkOutput, TransactionRecords};
-use stormglass_protocol::model::snapshot::{Increment, Snapshot};
+use stormglass_cluster::model::sink_output::{SinkOutput, TransactionRecords};
+use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 
 use super::cluster::address;
 use super::kafka::client;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::planted::{BugSwitches, PlantedBug};
-use stormglass_protocol::model::frame::FrameEncoder;
-use stormglass_protocol::raft::storage::{recover, rewrite};
-use stormglass_protocol::raft::{
+use stormglass_cluster::model::frame::FrameEncoder;
+use stormglass_cluster::raft::storage::{recover, rewrite};
+use stormglass_cluster::raft::{
     Entry, EntryBody, Index, Membership, PersistId, Raft, RaftDurableState, RaftMessage,
     RaftOutput, RaftPoint, RaftWrite, ReplicaId, ReplicaSettings,
 };
@@ -249,11 +249,11 @@ impl Lab {
 pub(crate) fn disk(term: u32, terms: &[u32]) -> RaftDurableState {
     let entry = |(index, term): (u64, &u32)| {
         let body = EntryBody::Command(Arc::from(format!("{index}.{term} ").as_bytes()));
-        Entry { index: Index(index), term: stormglass_protocol::raft::Term(*term), body }
+        Entry { index: Index(index), term: stormglass_cluster::raft::Term(*term), body }
     };
     let entries = (1..).zip(terms).map(entry).collect();
     RaftDurableState {
-        term: stormglass_protocol::raft::Term(term),
+        term: stormglass_cluster::raft::Term(term),
         entries,
         ..RaftDurableState::default()
     }

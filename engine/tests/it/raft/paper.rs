@@ -1,7 +1,7 @@
 //! Tests of individual statements of the Raft thesis. Each test cites its section. The dialogues
 //! cover longer sequences.
 
-use stormglass_protocol::raft::{
+use stormglass_cluster::raft::{
     Entry, EntryBody, Index, Membership, MessageKind, PersistId, Raft, RaftDurableState,
     RaftMessage, RaftOutput, RaftPoint, RaftRefusal, RaftRole, RaftWrite, ReplicaId, Term,
 };

@@ -31,8 +31,8 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use stormglass_protocol::raft::bugs;
-use stormglass_protocol::raft::{
+use stormglass_cluster::raft::bugs;
+use stormglass_cluster::raft::{
     ClockBound, Entry, EntryBody, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint,
     RaftRefusal, RaftWrite, ReplicaId,
 };

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use stormglass_cluster::probes::Probe;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::jobs::SEPARATOR;
 use stormglass_harness::campaign::distribution::RunDistribution;
 use stormglass_harness::campaign::row::{RowVerdict, RunRow};
 use stormglass_harness::campaign::tally::{Coverage, Tally};
-use stormglass_protocol::probes::Probe;
 use stormglass_runner::signature::Signature;
 use stormglass_scenarios::outcome::Cause;
 use stormglass_studies::campaign::coverage::reachable_probes;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::ids::{CheckpointId, Sender, TaskId};
+use stormglass_cluster::observation::{CheckpointStep, Observation, Resource};
 use stormglass_harness::export::perfetto::Arrows;
-use stormglass_protocol::observation::{CheckpointStep, Observation, Resource};
 use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::causality::CausalLog;
 

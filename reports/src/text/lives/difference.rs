@@ -6,7 +6,7 @@ use serde::Serialize;
 use stormglass_api::ids::ComponentId;
 use stormglass_api::topology::HIDDEN_FIELD;
 use stormglass_api::value::Value;
-use stormglass_protocol::observation::step::TaskStep;
+use stormglass_cluster::observation::step::TaskStep;
 use stormglass_scenarios::trace::difference::StepDivergence;
 use stormglass_studies::failure::explain::lives::wrong_tables;
 use stormglass_verdict::expectations::TableDifference;

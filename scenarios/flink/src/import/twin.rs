@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::options::{FlinkOptions, OptionValue, ScenarioKey, table};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, Exchange, Profile};
-use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::settings::{SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Size, Text};

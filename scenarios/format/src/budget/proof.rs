@@ -6,7 +6,7 @@
 use std::fmt;
 
 use serde::{Serialize, Serializer};
-use stormglass_protocol::observation::fact::{Fact, IsFact};
+use stormglass_cluster::observation::fact::{Fact, IsFact};
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

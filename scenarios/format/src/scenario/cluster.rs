@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_protocol::cluster::control::RestartStrategy;
-use stormglass_protocol::cluster::control::Scheduler;
+use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Names, Share, Size};

@@ -9,9 +9,9 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_multilang::{Programs, PythonFile};
-use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
 };

@@ -1,6 +1,6 @@
 //! Settings of the input: a log of records that arrive at a rate.
 
-use stormglass_protocol::cluster::joins::Isolation;
+use stormglass_cluster::cluster::joins::Isolation;
 use stormglass_sim::settings::{
     self, Field, Schema, Settings, SettingsError, SettingsValue, TreeNode,
 };

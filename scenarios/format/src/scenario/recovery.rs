@@ -1,6 +1,6 @@
 //! Recovery mechanisms, processing guarantees and checkpoint barriers.
 
-use stormglass_protocol::cluster::Recovery;
+use stormglass_cluster::cluster::Recovery;
 use stormglass_sim::settings::Settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;

@@ -2,9 +2,9 @@
 //! state (see the engine's `micro_batches`).
 
 use stormglass_api::topology::{ComponentKind, Delivery, Topology};
-use stormglass_protocol::cluster::MicroBatchSettings;
-use stormglass_protocol::micro_batches::batch_table::TableKind;
-use stormglass_protocol::micro_batches::spouts::SpoutKind;
+use stormglass_cluster::cluster::MicroBatchSettings;
+use stormglass_cluster::micro_batches::batch_table::TableKind;
+use stormglass_cluster::micro_batches::spouts::SpoutKind;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Alignment, Guarantee, Operation, RecoveryMechanism, Scenario};

@@ -2,8 +2,8 @@
 //! database.
 
 use stormglass_api::topology::{ComponentKind, Delivery, Topology};
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
-use stormglass_protocol::connector::BoundConnector;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{InputSource, Medium, RecoveryMechanism, Scenario, TopicPlace};

@@ -2,9 +2,9 @@
 
 use stormglass_api::ids::Partition;
 use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::rabbitmq::RabbitMqSettings;
 use stormglass_connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
-use stormglass_protocol::connector::BoundConnector;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{ActionKind, FaultSpec, Guarantee, Medium, RecoveryMechanism, Scenario};

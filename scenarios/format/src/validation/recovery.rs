@@ -1,9 +1,9 @@
 //! Checks that the recovery mechanism, the barrier settings and the guarantee are compatible.
 
-use stormglass_flink_rules::options::table::INTERRUPTIBLE_TIMERS;
-use stormglass_protocol::cluster::{
+use stormglass_cluster::cluster::{
     AckingSettings, ChangelogSettings, MicroBatchSettings, ReplaySettings, ReplicationSettings,
 };
+use stormglass_flink_rules::options::table::INTERRUPTIBLE_TIMERS;
 use stormglass_sim::time::Span;
 
 use crate::problem::{InvalidValue, invalid, require_positive};

@@ -1,6 +1,6 @@
 //! Checks the parameters of a restart strategy.
 
-use stormglass_protocol::cluster::control::RestartStrategy;
+use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_sim::time::Span;
 
 use crate::problem::{InvalidValue, invalid, require_positive};

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, ServiceBinding, Topology};
+use stormglass_cluster::connector::lookup::LookupSetup;
+use stormglass_cluster::connector::sink::SinkSetup;
+use stormglass_cluster::connector::{BoundConnector, Connector};
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
 use stormglass_connectors::rabbitmq::RabbitMqSettings;
-use stormglass_protocol::connector::lookup::LookupSetup;
-use stormglass_protocol::connector::sink::SinkSetup;
-use stormglass_protocol::connector::{BoundConnector, Connector};
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;

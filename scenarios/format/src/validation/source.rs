@@ -2,10 +2,10 @@
 
 use stormglass_api::ids::Partition;
 use stormglass_api::topology::{Component, SourceBinding, SourceKind, Topology};
+use stormglass_cluster::cluster::Recovery;
+use stormglass_cluster::connector::BoundConnector;
+use stormglass_cluster::connector::source::{BoundReader, SourceReader, SourceSetup};
 use stormglass_connectors::brokerless::{BrokerlessReader, RecordStorage};
-use stormglass_protocol::cluster::Recovery;
-use stormglass_protocol::connector::BoundConnector;
-use stormglass_protocol::connector::source::{BoundReader, SourceReader, SourceSetup};
 use stormglass_sim::settings::suggest;
 
 use crate::problem::{InvalidValue, invalid};

@@ -2,8 +2,8 @@
 
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::cassandra::model::settings::{TableSettings, TimestampSource};
-use stormglass_protocol::connector::BoundConnector;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{RecoveryMechanism, Role, Scenario};

@@ -1,6 +1,6 @@
 //! Checks the wire encoding of messages between workers, and the faults that tamper with them.
 
-use stormglass_protocol::cluster::wire::Compression;
+use stormglass_cluster::cluster::wire::Compression;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Action, Role, Scenario, Target};

@@ -7,7 +7,7 @@ use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId};
 use stormglass_api::time::{BEGINNING, LateKind, LateTuple};
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_protocol::observation::step::{StepKind, TaskStep, copy_state};
+use stormglass_cluster::observation::step::{StepKind, TaskStep, copy_state};
 use stormglass_verdict::expectations::Expectations;
 use stormglass_verdict::finding::TupleId;
 

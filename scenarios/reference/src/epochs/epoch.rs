@@ -11,7 +11,7 @@ use stormglass_api::time::{BEGINNING, TimeDomain, Timer};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, WholeInput};
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_protocol::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
+use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::expectations::Expectations;
 use stormglass_verdict::finding::{Finding, OrderViolation, Violation};

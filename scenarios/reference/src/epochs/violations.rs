@@ -2,8 +2,8 @@
 
 use stormglass_api::component::Outcome;
 use stormglass_api::ids::{ComponentId, Partition, TaskId};
+use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::Name;
-use stormglass_protocol::observation::Observation;
 use stormglass_verdict::finding::{Finding, OrderViolation, UserText, Violation, Witness};
 
 use super::collector::{MisroutedTuple, OracleCollector, RoutingError, SentTuple};

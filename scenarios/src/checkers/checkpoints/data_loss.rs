@@ -6,10 +6,10 @@
 //! Does not verify: that the disks match a proof. The runner inspects the disks.
 
 use stormglass_api::ids::CheckpointId;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::raft::RaftPoint;
 use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, quorum, service_log};
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::raft::RaftPoint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation, Witness};

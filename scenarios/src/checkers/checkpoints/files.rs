@@ -6,11 +6,11 @@
 //!   if it was reported, and otherwise once the stores have verified all their files.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::files::FileEvent;
 use stormglass_engine::coordinator::file_copies::VERIFIED_PER_SECOND;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::files::FileEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};

@@ -6,9 +6,9 @@
 use std::collections::VecDeque;
 
 use stormglass_api::ids::TaskId;
+use stormglass_cluster::model::files::FileId;
+use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::model::files::FileId;
-use stormglass_protocol::observation::Observation;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};

@@ -7,8 +7,8 @@
 //! checkpoint was aborted.
 
 use stormglass_api::ids::CheckpointId;
-use stormglass_protocol::model::checkpoint::CheckpointKind;
-use stormglass_protocol::observation::{AbortReason, Observation};
+use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_verdict::finding::{Finding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;

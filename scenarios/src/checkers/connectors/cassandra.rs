@@ -16,11 +16,11 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{ComponentId, TaskId};
 use stormglass_api::topology::stream::TableAccess;
+use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::table::TableEvent;
 use stormglass_connectors::cassandra::model::rows::RowKey;
-use stormglass_protocol::message::service::ClientId;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::detail::Detail;
-use stormglass_protocol::observation::table::TableEvent;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{ClusterFinding, Invariant};

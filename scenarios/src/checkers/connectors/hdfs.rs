@@ -13,9 +13,9 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::ids::Partition;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::hdfs::GrowingFileEvent;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::hdfs::GrowingFileEvent;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;
 

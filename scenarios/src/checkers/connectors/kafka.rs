@@ -4,9 +4,9 @@
 //! Does not verify the data of a broker that is down, or how soon a silent leader is replaced.
 
 use stormglass_api::ids::Partition;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::input::InputEvent;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::input::InputEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};

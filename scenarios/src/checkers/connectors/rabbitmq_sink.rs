@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::ids::{Child, ComponentId, Root, TaskId};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_reference::dataflow::{Dataflow, queue_broker_of};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;

@@ -5,8 +5,8 @@
 use std::any::Any;
 
 use stormglass_api::ids::ServiceId;
+use stormglass_cluster::connector::{BoundConnector, ServiceChecker};
 use stormglass_format::budget::Name;
-use stormglass_protocol::connector::{BoundConnector, ServiceChecker};
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText};
 use stormglass_verdict::report::{CheckedEvent, Findings};

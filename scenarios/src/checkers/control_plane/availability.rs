@@ -6,8 +6,8 @@
 //! Does not verify that a particular client gets its reply (the progress check covers that), or
 //! anything in a run without clients.
 
-use stormglass_protocol::observation::{Observation, OperationId};
-use stormglass_protocol::raft::{Index, RaftPoint};
+use stormglass_cluster::observation::{Observation, OperationId};
+use stormglass_cluster::raft::{Index, RaftPoint};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};

@@ -4,9 +4,9 @@
 //!
 //! Does not verify: clusters whose links lose packets or limit the transfer of a snapshot.
 
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::raft::{Index, RaftPoint};
 use stormglass_format::scenario::Scenario;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::raft::{Index, RaftPoint};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};

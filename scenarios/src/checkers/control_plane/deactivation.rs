@@ -6,7 +6,7 @@
 //! that.
 
 use stormglass_api::ids::{Generation, Sender, TaskId};
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};

@@ -6,9 +6,9 @@
 //! Does not verify that silent workers are suspected (the progress check covers that), or
 //! suspicions for other reasons.
 
+use stormglass_cluster::observation::{Observation, Suspicion};
+use stormglass_cluster::raft::RaftPoint;
 use stormglass_format::scenario::DetectorKind;
-use stormglass_protocol::observation::{Observation, Suspicion};
-use stormglass_protocol::raft::RaftPoint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;

@@ -17,8 +17,8 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::{Generation, TaskId};
+use stormglass_cluster::observation::{Observation, Resource};
 use stormglass_format::scenario::{Role, Scenario};
-use stormglass_protocol::observation::{Observation, Resource};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::spared::SparedHistory;
 use stormglass_sim::node::NodeId;

@@ -2,9 +2,9 @@
 //!
 //! Does not verify: that a worker follows the newest leader promptly.
 
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::raft::Term;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::raft::Term;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};

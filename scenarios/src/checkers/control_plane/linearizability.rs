@@ -9,8 +9,8 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_cluster::observation::{Observation, OperationId, RegisterOp};
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::{Observation, OperationId, RegisterOp};
 use stormglass_runner::linearizability::Linearizability;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{self, Finding, Invariant, Subject, Violation, Witness};

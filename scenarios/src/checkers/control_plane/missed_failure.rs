@@ -4,9 +4,9 @@
 //! Does not verify: the detection time of an adaptive detector, or the reaction to a suspicion.
 
 use stormglass_api::ids::Generation;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::raft::RaftPoint;
 use stormglass_format::scenario::DetectorKind;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::raft::RaftPoint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;

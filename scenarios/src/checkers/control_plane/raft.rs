@@ -10,8 +10,8 @@
 
 use std::collections::VecDeque;
 
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;

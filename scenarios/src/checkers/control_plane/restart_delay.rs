@@ -8,9 +8,9 @@
 //! that the job does restart (see `progress`).
 
 use stormglass_api::ids::Generation;
+use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::Name;
-use stormglass_protocol::cluster::control::RestartStrategy;
-use stormglass_protocol::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;

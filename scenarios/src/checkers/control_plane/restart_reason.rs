@@ -7,8 +7,8 @@
 //! Does not verify: that a suspicion is correct (see `fair-suspicion`), that a restart helps, or
 //! the first restart under a new leader of a job without checkpoints.
 
-use stormglass_protocol::cluster::control::Scheduler;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;

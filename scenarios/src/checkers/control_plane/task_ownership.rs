@@ -5,7 +5,7 @@
 //! workers that are disconnected from the coordinator.
 
 use stormglass_api::ids::Generation;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;

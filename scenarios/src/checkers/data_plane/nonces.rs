@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::wire::WireEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;

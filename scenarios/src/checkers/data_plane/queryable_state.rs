@@ -11,8 +11,8 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::Generation;
+use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;

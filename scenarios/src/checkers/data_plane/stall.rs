@@ -8,7 +8,7 @@
 //! Does not verify: throughput, or that a source resumes after waiting for slower sources.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
-use stormglass_protocol::observation::{CheckpointStep, Observation};
+use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};

@@ -34,12 +34,12 @@ use stormglass_api::ids::{
 };
 use stormglass_api::topology::{Component, ComponentKind, SourceKind};
 use stormglass_api::value::fingerprint;
+use stormglass_cluster::model::state_transaction::TransactionPhase;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::{AckingEvent, StateVersionChange};
+use stormglass_cluster::observation::input::InputEvent;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
-use stormglass_protocol::model::state_transaction::TransactionPhase;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::{AckingEvent, StateVersionChange};
-use stormglass_protocol::observation::input::InputEvent;
-use stormglass_protocol::observation::queue::QueueBrokerEvent;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

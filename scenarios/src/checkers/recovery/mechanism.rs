@@ -1,8 +1,8 @@
 //! Interface of the checkers for recovery mechanisms.
 
 use stormglass_api::ids::{CheckpointId, Partition};
+use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::{DestroyedCopy, LossProof};
-use stormglass_protocol::observation::Observation;
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_reference::event_time::LateEntry;
 use stormglass_reference::history::History;

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, Generation, Partition, TaskId};
-use stormglass_protocol::cluster::control::RestartStrategy;
-use stormglass_protocol::observation::files::FileEvent;
-use stormglass_protocol::observation::input::InputEvent;
-use stormglass_protocol::observation::{
+use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::observation::files::FileEvent;
+use stormglass_cluster::observation::input::InputEvent;
+use stormglass_cluster::observation::{
     AbortReason, CheckpointStep, Observation as O, OperationId, RegisterOp, Suspicion,
 };
-use stormglass_protocol::raft::{Index, RaftPoint, Term};
+use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{ComponentId, Generation, TaskId};
 use stormglass_api::topology::ServiceBinding;
+use stormglass_cluster::connector::BoundConnector;
+use stormglass_cluster::observation::table::TableEvent;
+use stormglass_cluster::observation::{Observation as O, OperationId, RegisterOp, Suspicion};
+use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_connectors::cassandra::model::settings::TableSettings;
-use stormglass_protocol::connector::BoundConnector;
-use stormglass_protocol::observation::table::TableEvent;
-use stormglass_protocol::observation::{Observation as O, OperationId, RegisterOp, Suspicion};
-use stormglass_protocol::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Witness};

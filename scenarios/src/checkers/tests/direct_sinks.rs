@@ -2,8 +2,8 @@
 
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::topology::Delivery;
-use stormglass_protocol::observation::Observation as O;
-use stormglass_protocol::observation::queue::{DeathReason, QueueBrokerEvent};
+use stormglass_cluster::observation::Observation as O;
+use stormglass_cluster::observation::queue::{DeathReason, QueueBrokerEvent};
 use stormglass_verdict::finding::Finding;
 
 use super::mini::{Event, MiniEngine};

@@ -1,8 +1,8 @@
 //! Corrupted histories: transactions that time out. The transaction timeout is 250 ns, and there is
 //! one observation per nanosecond.
 
+use stormglass_cluster::observation::Observation as O;
 use stormglass_format::scenario::Assumption;
-use stormglass_protocol::observation::Observation as O;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::Finding;
 

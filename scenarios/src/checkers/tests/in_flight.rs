@@ -1,6 +1,6 @@
 //! Corrupted histories: in-flight data of unaligned checkpoints.
 
-use stormglass_protocol::observation::Observation as O;
+use stormglass_cluster::observation::Observation as O;
 use stormglass_verdict::finding::{Finding, OrderViolation};
 use stormglass_verdict::pending::Pending;
 

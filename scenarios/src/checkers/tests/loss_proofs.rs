@@ -1,8 +1,8 @@
 //! Corrupted histories: stalled runs, and proofs of permanent data loss.
 
+use stormglass_cluster::observation::Observation as O;
+use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_format::budget::{COORDINATOR_LOG, LossProof, service_log};
-use stormglass_protocol::observation::Observation as O;
-use stormglass_protocol::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::pending::UnfinishedRun;

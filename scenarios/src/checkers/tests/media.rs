@@ -1,14 +1,14 @@
 //! Tests of the checkers of queues, growing files, nonces and counters, with handwritten histories.
 
 use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
+use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::observation::Resource;
+use stormglass_cluster::observation::detail::Detail;
+use stormglass_cluster::observation::hdfs::GrowingFileEvent;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
+use stormglass_cluster::observation::table::TableEvent;
+use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_connectors::cassandra::model::rows::RowKey;
-use stormglass_protocol::message::service::ClientId;
-use stormglass_protocol::observation::Resource;
-use stormglass_protocol::observation::detail::Detail;
-use stormglass_protocol::observation::hdfs::GrowingFileEvent;
-use stormglass_protocol::observation::queue::QueueBrokerEvent;
-use stormglass_protocol::observation::table::TableEvent;
-use stormglass_protocol::observation::wire::WireEvent;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::{Finding, Witness};
 use stormglass_verdict::report::Findings;

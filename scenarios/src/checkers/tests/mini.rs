@@ -15,8 +15,8 @@ use stormglass_api::topology::stream::Stream;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping, Input, Topology};
 use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_protocol::model::checkpoint::CheckpointKind;
-use stormglass_protocol::observation::{Observation as O, Resource};
+use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::observation::{Observation as O, Resource};
 use stormglass_sim::hash;
 use stormglass_sim::node::NodeId;
 
@@ -171,7 +171,7 @@ impl MiniEngine {
     pub(crate) fn restart(&mut self) {
         let (previous, coordinator) = (Generation(self.generation), NodeId::new(0, 9));
         if let Some(checkpoint) = self.triggered.take() {
-            let reason = stormglass_protocol::observation::AbortReason::Superseded;
+            let reason = stormglass_cluster::observation::AbortReason::Superseded;
             self.report(
                 coordinator,
                 O::CheckpointAborted { checkpoint, generation: previous, reason },

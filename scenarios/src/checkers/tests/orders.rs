@@ -1,8 +1,8 @@
 //! Corrupted histories: the order and the effects of executions.
 
 use stormglass_api::ids::{Child, Generation, KeyGroup, Root, Sender, TaskId};
+use stormglass_cluster::observation::Observation as O;
 use stormglass_format::budget::Name;
-use stormglass_protocol::observation::Observation as O;
 use stormglass_verdict::finding::{Finding, OrderViolation, Subject};
 
 use super::mini::{Event, MiniEngine};

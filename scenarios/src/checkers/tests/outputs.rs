@@ -1,8 +1,8 @@
 //! Corrupted histories: published outputs.
 
 use stormglass_api::ids::{CheckpointId, Partition};
+use stormglass_cluster::observation::Observation as O;
 use stormglass_format::budget::Name;
-use stormglass_protocol::observation::Observation as O;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{Finding, Subject};
 use stormglass_verdict::pending::{Pending, UnfinishedRun};

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use stormglass_api::ids::Child;
-use stormglass_protocol::observation::Observation as O;
+use stormglass_cluster::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine, SplitMix64};
 use super::{check_history, topologies};

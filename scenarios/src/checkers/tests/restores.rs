@@ -2,7 +2,7 @@
 
 use stormglass_api::ids::{CheckpointId, Generation, Sender, TaskId};
 use stormglass_api::topology::Delivery;
-use stormglass_protocol::observation::{Observation as O, Resource};
+use stormglass_cluster::observation::{Observation as O, Resource};
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{Finding, OrderViolation};
 

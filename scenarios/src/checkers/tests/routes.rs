@@ -3,8 +3,8 @@
 use stormglass_api::ids::{Root, Sender, TaskId};
 use stormglass_api::topology::builder::ComponentBuilder;
 use stormglass_api::value::Value;
+use stormglass_cluster::observation::Observation as O;
 use stormglass_format::budget::Name;
-use stormglass_protocol::observation::Observation as O;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::grouping::{ExpectedTargets, GroupingRouter};
 use stormglass_verdict::finding::{Finding, OrderViolation, Subject};

@@ -1,8 +1,8 @@
 //! Corrupted histories: savepoints, stop-with-savepoint, and failovers after failed checkpoints.
 
 use stormglass_api::ids::{CheckpointId, Generation};
-use stormglass_protocol::model::checkpoint::CheckpointKind;
-use stormglass_protocol::observation::{AbortReason, Observation as O};
+use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::observation::{AbortReason, Observation as O};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{Finding, Violation, Witness};

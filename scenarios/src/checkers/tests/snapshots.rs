@@ -1,8 +1,8 @@
 //! Corrupted histories: checkpoints.
 
 use stormglass_api::ids::{Attempt, CheckpointId};
+use stormglass_cluster::observation::Observation as O;
 use stormglass_format::budget::Name;
-use stormglass_protocol::observation::Observation as O;
 use stormglass_verdict::finding::{Finding, MissingStep, Subject};
 
 use super::mini::{Event, MiniEngine};

@@ -2,8 +2,8 @@
 
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_api::topology::Delivery;
+use stormglass_cluster::observation::{Observation as O, Resource};
 use stormglass_format::budget::LossProof;
-use stormglass_protocol::observation::{Observation as O, Resource};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::Finding;

@@ -1,5 +1,5 @@
+use stormglass_cluster::observation::Suspicion;
 use stormglass_format::budget::Name;
-use stormglass_protocol::observation::Suspicion;
 
 use super::*;
 

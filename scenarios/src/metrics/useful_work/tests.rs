@@ -1,7 +1,7 @@
 //! Tests of useful work, with handwritten histories.
 
 use stormglass_api::ids::Generation;
-use stormglass_protocol::observation::Observation as O;
+use stormglass_cluster::observation::Observation as O;
 use stormglass_sim::time::Span;
 use stormglass_topologies::words;
 

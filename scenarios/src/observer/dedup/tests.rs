@@ -1,8 +1,8 @@
 //! A decision counts once, no matter which coordinator applies it first.
 
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
-use stormglass_protocol::observation::Observation as O;
-use stormglass_protocol::raft::{Index, Term};
+use stormglass_cluster::observation::Observation as O;
+use stormglass_cluster::raft::{Index, Term};
 use stormglass_sim::node::NodeId;
 
 use super::DecisionDeduplicator;

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::raft::{RaftPoint, Term};
 use stormglass_format::scenario::Scenario;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::raft::{RaftPoint, Term};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};

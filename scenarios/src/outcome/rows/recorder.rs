@@ -12,13 +12,13 @@ use stormglass_api::ids::{
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_api::value::{Value, fingerprint};
+use stormglass_cluster::message::Data;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
+use stormglass_cluster::observation::table::TableEvent;
+use stormglass_cluster::observation::{Observation, Resource};
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::{PublishedRow, RowField};
-use stormglass_protocol::message::Data;
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::observation::queue::QueueBrokerEvent;
-use stormglass_protocol::observation::table::TableEvent;
-use stormglass_protocol::observation::{Observation, Resource};
 use stormglass_reference::dataflow::{last_write_wins, queue_broker_of};
 use stormglass_sim::hash;
 use stormglass_sim::time::Instant;

@@ -7,6 +7,16 @@ use stormglass_api::log::InputLog;
 use stormglass_api::state_table::Key;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;
+use stormglass_cluster::cluster::regions::FailoverRegions;
+use stormglass_cluster::cluster::{
+    Backend, Cluster, ControlSettings, LoadSettings, RaftSettings, ReceiverSettings,
+    ReplacementSettings, StateSettings, StoreSettings, control,
+};
+use stormglass_cluster::message::ClientOperation;
+use stormglass_cluster::model::checkpoint::{BarrierMode, CheckpointKind};
+use stormglass_cluster::model::command::Command;
+use stormglass_cluster::model::input_files::InputFiles;
+use stormglass_cluster::raft::{self, ClockBound, ReplicaId};
 use stormglass_embedded::store::Redb;
 use stormglass_engine::clients::operator::ClientStep;
 use stormglass_engine::clients::query::QueryWorkload;
@@ -15,16 +25,6 @@ use stormglass_format::scenario::{
     self, Alignment, DetectorKind, Guarantee, KeyedStateSettings, Medium, Operation,
     RecoveryMechanism, Role, Scenario, StateBackend,
 };
-use stormglass_protocol::cluster::regions::FailoverRegions;
-use stormglass_protocol::cluster::{
-    Backend, Cluster, ControlSettings, LoadSettings, RaftSettings, ReceiverSettings,
-    ReplacementSettings, StateSettings, StoreSettings, control,
-};
-use stormglass_protocol::message::ClientOperation;
-use stormglass_protocol::model::checkpoint::{BarrierMode, CheckpointKind};
-use stormglass_protocol::model::command::Command;
-use stormglass_protocol::model::input_files::InputFiles;
-use stormglass_protocol::raft::{self, ClockBound, ReplicaId};
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_sim::time::Instant;

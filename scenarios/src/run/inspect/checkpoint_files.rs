@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::{Attempt, CheckpointId, TaskId};
+use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
+use stormglass_cluster::model::file_names::path_of;
+use stormglass_cluster::model::files::{FileId, FileRef};
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
-use stormglass_protocol::model::file_names::path_of;
-use stormglass_protocol::model::files::{FileId, FileRef};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 

@@ -1,10 +1,10 @@
 //! Samples the load of tasks and machines, and diagnoses overload.
 
+use stormglass_cluster::observation::AbortReason;
+use stormglass_cluster::probes::Probe;
 use stormglass_engine::node::Node;
 use stormglass_engine::state_backend::MAX_MEMORY_STATE_BYTES;
 use stormglass_format::scenario::{Phase, Role};
-use stormglass_protocol::observation::AbortReason;
-use stormglass_protocol::probes::Probe;
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;

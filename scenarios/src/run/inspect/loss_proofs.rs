@@ -2,12 +2,12 @@
 //! checkers need them because no observation reports such a loss.
 
 use stormglass_api::ids::CheckpointId;
+use stormglass_cluster::model::file_names::path_of;
+use stormglass_cluster::model::files::{FileRef, checksum};
+use stormglass_cluster::raft::storage;
 use stormglass_connectors::kafka::broker::Broker;
 use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, service_log};
 use stormglass_format::scenario::Role;
-use stormglass_protocol::model::file_names::path_of;
-use stormglass_protocol::model::files::{FileRef, checksum};
-use stormglass_protocol::raft::storage;
 use stormglass_sim::node::NodeId;
 
 use crate::run::cluster::{ProcessFile, SimulatedCluster};

@@ -14,10 +14,10 @@ use std::sync::Arc;
 use stormglass_api::component::Record;
 use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_api::topology::Topology;
+use stormglass_cluster::cluster::joins::PublishedTopic;
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::joined::TopicContents;
-use stormglass_protocol::cluster::joins::PublishedTopic;
-use stormglass_protocol::connector::BoundConnector;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::layout::ClusterLayout;
 

@@ -3,10 +3,10 @@
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::console::{ConsoleMessage, ConsoleRequest};
 use stormglass_connectors::kafka::broker::Broker;
 use stormglass_connectors::kafka::joined::TopicContents;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::console::{ConsoleMessage, ConsoleRequest};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

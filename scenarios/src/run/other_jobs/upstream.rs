@@ -6,6 +6,8 @@ use std::sync::Arc;
 use stormglass_api::component::Spout;
 use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
+use stormglass_cluster::cluster::joins::PublishedTopic;
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::model::partitioner::partition_of;
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
@@ -16,8 +18,6 @@ use stormglass_format::scenario::{
 use stormglass_generators::faults;
 use stormglass_inputs::file::{InputFile, Loader};
 use stormglass_inputs::records;
-use stormglass_protocol::cluster::joins::PublishedTopic;
-use stormglass_protocol::connector::BoundConnector;
 use stormglass_reference::dataflow::queue_broker_of;
 use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::hash::fingerprint;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
+use stormglass_cluster::model::files::FileRef;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_format::problem::Diagnostic;
-use stormglass_protocol::model::checkpoint::CompletedCheckpoint;
-use stormglass_protocol::model::files::FileRef;
 
 use crate::checkers::recovery::barriers::snapshot::{CheckerSnapshot, SnapshotUnavailable};
 use crate::run::cluster::SimulatedCluster;

@@ -3,13 +3,13 @@
 //! A rare event that never occurred is worth reporting only if its mechanism is enabled. Every new
 //! probe must list its preconditions here.
 
+use stormglass_cluster::cluster::ReceiverSettings;
+use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::probes::Probe;
 use stormglass_format::scenario::{
     ActionKind, Alignment, FaultSpec, Harm, Operation, RecoveryMechanism, Scenario, StateBackend,
 };
 use stormglass_generators::DrawScenario;
-use stormglass_protocol::cluster::ReceiverSettings;
-use stormglass_protocol::cluster::control::Scheduler;
-use stormglass_protocol::probes::Probe;
 
 #[cfg(test)]
 mod tests;

@@ -4,11 +4,11 @@
 //! list the bugs in the order of this table.
 
 use stormglass_api::{operators, time};
+use stormglass_cluster::{micro_batches, raft, services, store_client};
 use stormglass_connectors::{cassandra, hdfs, kafka, part_files, postgres, rabbitmq, table_format};
 use stormglass_engine::checkpoint_store::{self, object_store};
 use stormglass_engine::recovery::{acking, barriers, changelog, stateful_bolts};
 use stormglass_engine::{acker, clients, coordinator, supervisor, task, worker};
-use stormglass_protocol::{micro_batches, raft, services, store_client};
 use stormglass_sql_operators as sql;
 use stormglass_verdict::finding::Invariant;
 

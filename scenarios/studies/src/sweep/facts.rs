@@ -5,8 +5,8 @@
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
+use stormglass_cluster::observation::AbortReason;
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
-use stormglass_protocol::observation::AbortReason;
 use stormglass_scenarios::outcome::{Quantiles, RunOutcome};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Names, Text, UnitError};

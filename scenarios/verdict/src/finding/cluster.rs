@@ -2,8 +2,8 @@
 //! memory, brokers and tables.
 
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, Root, TaskId};
+use stormglass_cluster::raft::Term;
 use stormglass_format::budget::Name;
-use stormglass_protocol::raft::Term;
 use stormglass_sim::time::Span;
 
 use super::{Invariant, findings, named};

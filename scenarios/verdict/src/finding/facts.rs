@@ -4,9 +4,9 @@ use std::fmt;
 
 use stormglass_api::ids::{Child, Root};
 use stormglass_api::value::Value;
-use stormglass_protocol::observation::fact::{Fact, IsFact};
-use stormglass_protocol::observation::{OperationId, RegisterOp};
-use stormglass_protocol::raft::{Index, Term};
+use stormglass_cluster::observation::fact::{Fact, IsFact};
+use stormglass_cluster::observation::{OperationId, RegisterOp};
+use stormglass_cluster::raft::{Index, Term};
 use stormglass_sim::time::Instant;
 
 use super::UserText;

@@ -1,6 +1,6 @@
 //! Findings of the Raft checker.
 
-use stormglass_protocol::raft::{Index, ReplicaId, Term};
+use stormglass_cluster::raft::{Index, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
 
 use super::{Invariant, LogEntry, findings, named};

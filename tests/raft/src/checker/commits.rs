@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_protocol::raft::{
+use stormglass_cluster::raft::{
     Entry, Index, Membership, RaftDurableState, ReplicaId, Term, fingerprint,
 };
 

@@ -1,7 +1,7 @@
 //! Tests of the checker with hand-written histories. Each history violates one invariant in its
 //! last step, and none before.
 
-use stormglass_protocol::raft::{
+use stormglass_cluster::raft::{
     Entry, EntryBody, Index, Membership, RaftDurableState, RaftPoint, RaftSnapshot,
 };
 

@@ -2,8 +2,8 @@
 //! implementation passes the same plans.
 
 use stormglass_api::planted::PlantedBug;
+use stormglass_cluster::raft::bugs;
 use stormglass_harness::prelude::Next;
-use stormglass_protocol::raft::bugs;
 
 use super::with_profile;
 use crate::checker::{CheckScope, RaftInvariant};

@@ -2,11 +2,11 @@
 //! compared.
 
 use serde_json::{Value, json};
+use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink::config::{FlinkConfig, restart_strategy};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_flink_rules::options::table::{self, FlinkOption};
 use stormglass_format::problem::Diagnostic;
-use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::settings::TreeNode;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
+use stormglass_cluster::cluster::joins::Isolation;
 use stormglass_connectors::kafka::model::broker::Topics;
 use stormglass_connectors::kafka::model::consumer::TopicConsumer;
 use stormglass_connectors::kafka::model::error::TopicError;
@@ -15,7 +16,6 @@ use stormglass_connectors::kafka::model::settings::{
     BrokerSettings, ProducerSettings, TopicSettings,
 };
 use stormglass_connectors::kafka::model::transactions::TransactionState;
-use stormglass_protocol::cluster::joins::Isolation;
 
 use super::step::{CaseError, Step, setting_text};
 

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
 use stormglass_api::ids::{CheckpointId, TaskId, Txid};
+use stormglass_cluster::model::state_transaction::{CheckpointAction, TransactionPhase, TxState};
 use stormglass_engine::recovery::stateful_bolts::bolt_commit::versions::StateVersions;
 use stormglass_engine::recovery::stateful_bolts::checkpoint_spout::{
     CheckpointSpout, SpoutDecision,
 };
-use stormglass_protocol::model::state_transaction::{CheckpointAction, TransactionPhase, TxState};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::{Outcome, first_difference};

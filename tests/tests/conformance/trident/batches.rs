@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value as Json, json};
 use stormglass_api::ids::{CheckpointId, Partition, Root, TaskId, Txid};
-use stormglass_protocol::micro_batches::batch_ends::BatchEnds;
-use stormglass_protocol::micro_batches::batch_sums::OpenSums;
-use stormglass_protocol::micro_batches::sum_tables::SumTables;
-use stormglass_protocol::model::sums::{BatchUpdate, Sum};
+use stormglass_cluster::micro_batches::batch_ends::BatchEnds;
+use stormglass_cluster::micro_batches::batch_sums::OpenSums;
+use stormglass_cluster::micro_batches::sum_tables::SumTables;
+use stormglass_cluster::model::sums::{BatchUpdate, Sum};
 
 use super::{kind, output_fields, stored};
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// Number of seeds, limited by the running time of the test.

@@ -1,9 +1,9 @@
 //! Two clusters that share nothing run in one world. Faults in one leave the other's observations
 //! unchanged, down to each nanosecond and each random draw.
 
+use stormglass_cluster::observation::Observation;
 use stormglass_engine::node::Node;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::fault::{
     Break, ClockStep, DiskFailure, Fault, Impairment, Links, MessageAction, Party, partition,

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use stormglass_cluster::probes::Probe;
 use stormglass_connectors::kafka::bugs::ASSIGNED_BEFORE_REVOKED;
 use stormglass_format::scenario::Scenario;
-use stormglass_protocol::probes::Probe;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;

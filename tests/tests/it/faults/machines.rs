@@ -1,9 +1,9 @@
 //! Process, failure-domain, wall-clock and memory faults in whole clusters. All invariants must
 //! hold and the job must catch up.
 
+use stormglass_cluster::probes::{Probe, Site};
 use stormglass_format::scenario::Role;
 use stormglass_generators::DrawScenario;
-use stormglass_protocol::probes::{Probe, Site};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_verdict::layout::ClusterLayout;

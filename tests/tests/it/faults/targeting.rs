@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_cluster::observation::Observation;
 use stormglass_engine::node::Node;
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{
     ActionSpec, FaultSpec, Phase, ProtocolKind, ProtocolRole, Scenario,
 };
 use stormglass_generators::faults::{Precondition, phase_precondition, phase_trigger};
-use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_scenarios::run::Setup;
@@ -209,7 +209,7 @@ fn what_comes_after_something_waits_for_it() {
     let first = run.history.iter().position(|(at, observation)| {
         let committed = matches!(
             observation,
-            Observation::Raft(stormglass_protocol::raft::RaftPoint::Committed { .. })
+            Observation::Raft(stormglass_cluster::raft::RaftPoint::Committed { .. })
         );
         let late = at.time.since(stormglass_sim::time::Instant::ZERO) >= since;
         if !committed || !late {

@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
+use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::{Action, FaultSpec, Target, Time};
-use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Span;

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
+use stormglass_cluster::micro_batches::bugs::BATCH_RENUMBERED;
 use stormglass_engine::task::bugs::BATCH_END_FORGOTTEN;
 use stormglass_format::scenario::Scenario;
-use stormglass_protocol::micro_batches::bugs::BATCH_RENUMBERED;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_verdict::finding::Invariant;
 

@@ -1,6 +1,6 @@
 //! Failover by region: tasks that a failure does not touch continue.
 
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 /// One kill in a job whose regions lie on one worker each.

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::scenario::Scenario;
-use stormglass_protocol::observation::{AbortReason, Observation, Suspicion};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Verdict, Why};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};

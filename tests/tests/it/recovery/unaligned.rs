@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
+use stormglass_cluster::observation::AbortReason;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
-use stormglass_protocol::observation::AbortReason;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};

@@ -52,7 +52,7 @@ fn is_no_std(lib: &str) -> bool {
 
 #[test]
 fn sim_and_engine_have_no_standard_library() {
-    for krate in ["sim", "engine", "engine/api", "engine/protocol", "engine/connectors"] {
+    for krate in ["sim", "engine", "engine/api", "engine/cluster", "engine/connectors"] {
         assert!(is_no_std(&read(root().join(krate).join("src/lib.rs"))), "{krate} is not no_std");
     }
     for source in [

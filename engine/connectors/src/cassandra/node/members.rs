@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use stormglass_protocol::model::files::Replicas;
+use stormglass_cluster::model::files::Replicas;
 use stormglass_sim::node::NodeId;
 
 use crate::cassandra::model::quorum::Consistency;

@@ -1,7 +1,7 @@
 //! A request that waits for replies from replicas.
 
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::model::files::Replicas;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::model::files::Replicas;
 use stormglass_sim::time::Instant;
 
 use super::ReplyTo;

@@ -15,10 +15,10 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::service::ClientId;
-use stormglass_protocol::model::files::Replicas;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::model::files::Replicas;
 use stormglass_sim::time::{Instant, Span};
 
 use super::members::TableCluster;

@@ -14,8 +14,8 @@ use alloc::vec::Vec;
 use smol_str::SmolStr;
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{ComponentId, Partition};
-use stormglass_protocol::message::files::FileBlock;
-use stormglass_protocol::model::files::{FileId, FileRef};
+use stormglass_cluster::message::files::FileBlock;
+use stormglass_cluster::model::files::{FileId, FileRef};
 use stormglass_sim::sorted::SortedMap;
 
 /// All files by their paths.

@@ -20,15 +20,15 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::Partition;
-use stormglass_protocol::connector::ServiceSetup;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::service::{ClientId, MessageBody};
-use stormglass_protocol::message::{ClientOperation, ClientRequest, Message};
-use stormglass_protocol::model::command::{Command, LeaderAndIsr};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::input::InputEvent;
-use stormglass_protocol::probes::Probe;
-use stormglass_protocol::services::pending_request::{PendingRequest, TimerOutcome};
+use stormglass_cluster::connector::ServiceSetup;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::service::{ClientId, MessageBody};
+use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
+use stormglass_cluster::model::command::{Command, LeaderAndIsr};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::input::InputEvent;
+use stormglass_cluster::probes::Probe;
+use stormglass_cluster::services::pending_request::{PendingRequest, TimerOutcome};
 use stormglass_sim::node::{Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 

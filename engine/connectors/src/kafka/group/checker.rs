@@ -14,9 +14,9 @@ use core::any::Any;
 
 use stormglass_api::ids::{ComponentId, Partition, Root, ServiceId, TaskId};
 use stormglass_api::topology::Topology;
-use stormglass_protocol::connector::ServiceChecker;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
+use stormglass_cluster::connector::ServiceChecker;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_sim::node::{ConnId, NodeId};
 use stormglass_sim::time::Instant;
 

@@ -12,12 +12,12 @@ use smol_str::format_smolstr;
 use stormglass_api::ids::{ComponentId, Partition, TaskId};
 use stormglass_api::planted::BugSwitches;
 use stormglass_api::topology::Component;
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::service::ClientId;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::input::InputEvent;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::input::InputEvent;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::{CloseReason, ConnId};
 use stormglass_sim::sorted::SortedMap;
 

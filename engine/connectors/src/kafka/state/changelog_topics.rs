@@ -15,17 +15,17 @@ use core::ops::Range;
 use smol_str::format_smolstr;
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::service::ClientId;
-use stormglass_protocol::message::topics::{
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::message::topics::{
     InboxOffset, RetainedTaskState, STATE_CHUNK_SIZE, TaskIncarnation, TaskTransaction, TopicRead,
     TopicState,
 };
-use stormglass_protocol::message::{Data, Message};
-use stormglass_protocol::model::changelog::Changelog;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::services::replies::Replies;
+use stormglass_cluster::message::{Data, Message};
+use stormglass_cluster::model::changelog::Changelog;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::ConnId;
 use stormglass_sim::sorted::SortedMap;
 

@@ -6,14 +6,14 @@ use core::ops::Range;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::connector::sink::SinkBatch;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::topics::TaskTransaction;
-use stormglass_protocol::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
-use stormglass_protocol::model::sums::BatchUpdate;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::connector::sink::SinkBatch;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::topics::TaskTransaction;
+use stormglass_cluster::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
+use stormglass_cluster::model::sums::BatchUpdate;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::probes::Probe;
 
 use crate::kafka::model::record::{RecordSet, SharedRecords, TopicRecord};
 use crate::kafka::sink::{SinkRequest, TransactionalId};

@@ -13,10 +13,10 @@ use smol_str::SmolStr;
 use stormglass_api::component::Record;
 use stormglass_api::ids::Partition;
 use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
-use stormglass_protocol::cluster::joins::Isolation;
-use stormglass_protocol::cluster::joins::PublishedTopic;
-use stormglass_protocol::message::fetch::{Fetch, Records};
-use stormglass_protocol::model::sink_output::TextRecord;
+use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::cluster::joins::PublishedTopic;
+use stormglass_cluster::message::fetch::{Fetch, Records};
+use stormglass_cluster::model::sink_output::TextRecord;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::kafka::joined::{TopicContents, TopicCounts};

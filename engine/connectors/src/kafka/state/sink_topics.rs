@@ -13,12 +13,12 @@ use smol_str::{SmolStr, format_smolstr};
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, ServiceId, TaskId};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
-use stormglass_protocol::cluster::Cluster;
-use stormglass_protocol::cluster::joins::Isolation;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::probes::Probe;
+use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::time::Span;
 
 use super::entry::{Reporter, UpsertedRow, shared};

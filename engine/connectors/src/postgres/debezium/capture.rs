@@ -20,7 +20,7 @@ use stormglass_api::component::Record;
 use stormglass_api::ids::Partition;
 use stormglass_api::log::PartitionLog;
 use stormglass_api::planted::PlantedBug;
-use stormglass_protocol::message::console::CaptureFault;
+use stormglass_cluster::message::console::CaptureFault;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 

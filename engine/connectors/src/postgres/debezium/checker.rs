@@ -12,7 +12,7 @@ use core::any::Any;
 
 use stormglass_api::ids::Partition;
 use stormglass_api::value::Value;
-use stormglass_protocol::connector::ServiceChecker;
+use stormglass_cluster::connector::ServiceChecker;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 

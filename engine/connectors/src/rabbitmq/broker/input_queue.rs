@@ -7,10 +7,10 @@ use core::ops::Range;
 use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::planted::BugSwitches;
-use stormglass_protocol::host::Cx;
-use stormglass_protocol::message::service::ClientId;
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_cluster::host::Cx;
+use stormglass_cluster::message::service::ClientId;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_sim::node::ConnId;
 use stormglass_sim::time::Instant;
 

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use stormglass_api::planted::{BugSwitches, PlantedBug};
-use stormglass_protocol::observation::queue::DeathReason;
+use stormglass_cluster::observation::queue::DeathReason;
 use stormglass_sim::time::{Instant, Span};
 
 use super::consumers::Consumers;

@@ -1,7 +1,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use stormglass_protocol::observation::queue::DeathReason;
+use stormglass_cluster::observation::queue::DeathReason;
 use stormglass_sim::time::Instant;
 
 use super::messages::{ConsumerId, MessageProperties, Queue, QueueEvent};

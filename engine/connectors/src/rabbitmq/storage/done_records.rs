@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{ComponentId, Partition, Root};
-use stormglass_protocol::observation::Observation;
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::observation::queue::QueueBrokerEvent;
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_sim::sorted::SortedMap;
 
 /// Set of finished records of all components and partitions.

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use proptest::prelude::*;
 use stormglass_api::ids::TaskId;
-use stormglass_protocol::cluster::control::Scheduler;
+use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_sim::node::NodeId;
 
 use crate::coordinator::schedule::load::{TARGET_PERMILLE, TRIGGER_PERMILLE};

@@ -7,8 +7,8 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::CheckpointId;
-use stormglass_protocol::model::checkpoint::CheckpointKind;
-use stormglass_protocol::observation::AbortReason;
+use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::observation::AbortReason;
 
 /// Counter of consecutive checkpoint failures.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -2,11 +2,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
-use stormglass_protocol::cluster::CheckpointSettings;
-use stormglass_protocol::model::assignment::Assignment;
-use stormglass_protocol::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
-use stormglass_protocol::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
-use stormglass_protocol::observation::AbortReason;
+use stormglass_cluster::cluster::CheckpointSettings;
+use stormglass_cluster::model::assignment::Assignment;
+use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
+use stormglass_cluster::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
+use stormglass_cluster::observation::AbortReason;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 

@@ -2,7 +2,7 @@
 //! commit may be repeated, as with its `RedisKeyValueState`.
 
 use stormglass_api::ids::Txid;
-use stormglass_protocol::model::state_transaction::{TransactionPhase, TxState};
+use stormglass_cluster::model::state_transaction::{TransactionPhase, TxState};
 
 /// Committed and prepared transaction ids of one task's state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

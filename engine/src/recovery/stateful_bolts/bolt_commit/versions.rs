@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, Txid};
-use stormglass_protocol::model::state_transaction::TxState;
+use stormglass_cluster::model::state_transaction::TxState;
 
 use super::txids::Txids;
 

@@ -11,9 +11,9 @@ use alloc::vec::Vec;
 use stormglass_api::ids::TaskId;
 use stormglass_api::state_table::rows::{GroupedKey, decode_row};
 use stormglass_api::value::Value;
-use stormglass_protocol::message::Message;
-use stormglass_protocol::message::lookup::{Lookup, LookupOutcome, LookupResponse};
-use stormglass_protocol::model::files::{FileReadError, FileRef, Replicas};
+use stormglass_cluster::message::Message;
+use stormglass_cluster::message::lookup::{Lookup, LookupOutcome, LookupResponse};
+use stormglass_cluster::model::files::{FileReadError, FileRef, Replicas};
 use stormglass_sim::time::Span;
 
 use crate::task::links::Env;

@@ -6,10 +6,10 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
-use stormglass_protocol::message::store::PacketNumber;
-use stormglass_protocol::model::checkpoint::Barrier;
-use stormglass_protocol::model::files::{FileId, FileReadError, FileRef};
-use stormglass_protocol::model::snapshot::Snapshot;
+use stormglass_cluster::message::store::PacketNumber;
+use stormglass_cluster::model::checkpoint::Barrier;
+use stormglass_cluster::model::files::{FileId, FileReadError, FileRef};
+use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
 
 use crate::task::links::Env;

@@ -1,7 +1,7 @@
 //! The scenario of an imported job as TOML, with the origin of each value as a comment.
 
+use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink::import::{Twin, TwinSetting};
-use stormglass_protocol::cluster::control::RestartStrategy;
 use stormglass_sim::settings::SettingsValue;
 
 use crate::page::wrap;

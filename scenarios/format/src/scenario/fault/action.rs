@@ -5,7 +5,7 @@
 //! generated from that entry. A new action also needs an arm in two exhaustive matches: the faults
 //! of `sim` that it injects, and the ranges that random generators use.
 
-use stormglass_protocol::probes::Site;
+use stormglass_cluster::probes::Site;
 use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::settings::{self, Schema, SettingsError, SettingsValue, Slot, TreeNode};
 use stormglass_sim::time::Span;

@@ -1,9 +1,9 @@
 //! Events that can trigger a fault.
 
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
-use stormglass_protocol::observation::acking::AckingEvent;
-use stormglass_protocol::observation::{CheckpointStep, Observation};
-use stormglass_protocol::raft::RaftPoint;
+use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::{CheckpointStep, Observation};
+use stormglass_cluster::raft::RaftPoint;
 use stormglass_sim::units::Names;
 use stormglass_sim::watch::IoStep;
 

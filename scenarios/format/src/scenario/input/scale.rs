@@ -1,6 +1,6 @@
 //! Scaling down: a scenario has the real numbers, and a run has fewer records that each cost more.
 
-use stormglass_protocol::cluster::FlowSettings;
+use stormglass_cluster::cluster::FlowSettings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 

@@ -1,6 +1,6 @@
 //! Tests of parsing and validating restart strategies.
 
-use stormglass_protocol::cluster::control::RestartStrategy;
+use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_sim::time::Span;
 
 use super::{with, wrong};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use stormglass_cluster::probes::Site;
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{
     Action, ActionKind, ActionSpec, Among, Medium, PowerDomain, Role, Scenario, Shape, Target,
     Ways, allocating_role,
 };
-use stormglass_protocol::probes::Site;
 use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Drift, Share, SignedSpan, Size};

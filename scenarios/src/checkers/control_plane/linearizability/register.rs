@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_protocol::observation::RegisterOp;
+use stormglass_cluster::observation::RegisterOp;
 use stormglass_runner::linearizability::{self, Invocation, Linearizability, Model};
 
 /// An operation on a register. Times are logical: positions in the sequence of observations.

@@ -4,7 +4,7 @@
 use RegisterOp::{Add, Read, Set, Swap};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use stormglass_protocol::observation::{Observation as O, OperationId, RegisterOp};
+use stormglass_cluster::observation::{Observation as O, OperationId, RegisterOp};
 use stormglass_runner::linearizability::Linearizability;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;

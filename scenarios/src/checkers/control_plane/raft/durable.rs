@@ -9,7 +9,7 @@
 //! Committing an entry of an older term by counting replicas passes this check: the entry is
 //! durable, although the commit is unsafe.
 
-use stormglass_protocol::raft::{Index, Term};
+use stormglass_cluster::raft::{Index, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{RaftFinding, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;

@@ -4,7 +4,7 @@
 //! be stored as runs of terms. After a restart it is unknown which unsynced writes the disk kept.
 //! The replica then has several possible logs, until later trace points rule some of them out.
 
-use stormglass_protocol::raft::{Index, Term};
+use stormglass_cluster::raft::{Index, Term};
 
 /// A log as runs of terms.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -4,7 +4,7 @@
 //!
 //! Does not verify: the effect of applying an entry.
 
-use stormglass_protocol::raft::{Index, Term};
+use stormglass_cluster::raft::{Index, Term};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_verdict::finding::{LogEntry, RaftFinding, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;

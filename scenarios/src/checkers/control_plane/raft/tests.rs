@@ -6,8 +6,8 @@ mod elections;
 mod logs;
 mod machines;
 
-use stormglass_protocol::observation::Observation as O;
-use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
+use stormglass_cluster::observation::Observation as O;
+use stormglass_cluster::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{Finding, Invariant, LogEntry, RaftFinding, Witness};

@@ -8,7 +8,7 @@
 //! between, it may vote again. A vote was certainly sent if the candidate needed it to win, if it
 //! was the winner's own vote, or if a later entry of the same log is durable.
 
-use stormglass_protocol::raft::{Index, ReplicaId, Term};
+use stormglass_cluster::raft::{Index, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{RaftFinding, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use stormglass_api::ids::{ComponentId, ServiceId, TaskId};
 use stormglass_api::topology::{Component, ComponentKind};
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::observation::Observation;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::expected_outputs::SinkOutput;
 use stormglass_verdict::finding::{Finding, Witness};

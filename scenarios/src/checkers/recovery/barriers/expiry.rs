@@ -13,9 +13,9 @@
 //! Does not verify: that the receiver waits for the full timeout.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::{Assumption, Scenario};
-use stormglass_protocol::observation::Observation;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use stormglass_sim::sorted::SortedMap;

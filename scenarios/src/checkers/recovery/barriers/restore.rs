@@ -14,8 +14,8 @@
 //! checkpoint.
 
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
-use stormglass_protocol::model::checkpoint::CheckpointKind;
-use stormglass_protocol::observation::Observation;
+use stormglass_cluster::model::checkpoint::CheckpointKind;
+use stormglass_cluster::observation::Observation;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::expected_outputs::TransactionKey;
 use stormglass_reference::history::History;

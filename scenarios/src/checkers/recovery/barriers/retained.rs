@@ -9,8 +9,8 @@
 
 use stormglass_api::ids::CheckpointId;
 use stormglass_api::topology::{ComponentKind, Delivery, SourceKind};
+use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_format::scenario::Operation;
-use stormglass_protocol::model::checkpoint::CheckpointKind;
 use stormglass_reference::epochs::Oracle;
 
 use super::lineage::Lineage;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Component;
-use stormglass_protocol::model::checkpoint::CheckpointKind;
+use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::epochs::{Oracle, OracleSnapshot};
 use stormglass_reference::expected_outputs::{ExpectedOutputs, SinkOutput, TransactionKey};

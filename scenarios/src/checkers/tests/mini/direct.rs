@@ -3,7 +3,7 @@
 use stormglass_api::ids::Generation;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_protocol::observation::Observation as O;
+use stormglass_cluster::observation::Observation as O;
 use stormglass_sim::node::NodeId;
 
 use super::{MiniEngine, Task, TaskLogic};

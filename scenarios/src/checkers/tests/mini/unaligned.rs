@@ -1,7 +1,7 @@
 //! Unaligned checkpoints: the contents of the channels become in-flight data.
 
 use stormglass_api::ids::TaskId;
-use stormglass_protocol::observation::Observation as O;
+use stormglass_cluster::observation::Observation as O;
 use stormglass_sim::hash::Mixer;
 
 use super::{Item, MiniEngine, SentTuple, node};

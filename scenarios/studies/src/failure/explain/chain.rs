@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Role;
-use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::node::NodeId;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Scenario;
-use stormglass_protocol::observation::Observation;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};

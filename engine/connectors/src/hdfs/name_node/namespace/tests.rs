@@ -1,5 +1,5 @@
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, TaskId};
-use stormglass_protocol::model::files::{FileId, Replicas};
+use stormglass_cluster::model::files::{FileId, Replicas};
 
 use super::*;
 

@@ -1,4 +1,4 @@
-use stormglass_protocol::model::state_transaction::TransactionPhase;
+use stormglass_cluster::model::state_transaction::TransactionPhase;
 
 use super::*;
 

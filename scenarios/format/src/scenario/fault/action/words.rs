@@ -1,6 +1,6 @@
 //! Enumerated values of action keys, and the formatting of values in descriptions.
 
-use stormglass_protocol::probes::Site;
+use stormglass_cluster::probes::Site;
 use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Drift, Names, Share, SignedSpan, Size, Text};

@@ -1,6 +1,6 @@
 //! Tests of `durable-quorum` and `one-change`.
 
-use stormglass_protocol::raft::{Index, RaftPoint, Term};
+use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::RaftFinding as F;
 

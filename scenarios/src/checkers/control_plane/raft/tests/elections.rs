@@ -1,6 +1,6 @@
 //! Tests of elections and votes.
 
-use stormglass_protocol::raft::{Index, RaftPoint, ReplicaId, Term};
+use stormglass_cluster::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::RaftFinding as F;
 

@@ -1,7 +1,7 @@
 //! Tests of log matching and of logs after a crash.
 
 use proptest::prelude::*;
-use stormglass_protocol::raft::{Index, Term};
+use stormglass_cluster::raft::{Index, Term};
 use stormglass_verdict::finding::RaftFinding as F;
 
 use super::{Invariant, RaftHistory, entry, two_committed};

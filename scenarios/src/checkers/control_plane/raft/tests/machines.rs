@@ -1,7 +1,7 @@
 //! Tests of committing and applying entries.
 
-use stormglass_protocol::observation::Observation as O;
-use stormglass_protocol::raft::{Index, RaftPoint, Term};
+use stormglass_cluster::observation::Observation as O;
+use stormglass_cluster::raft::{Index, RaftPoint, Term};
 use stormglass_verdict::finding::RaftFinding as F;
 
 use super::{Invariant, entry, two_committed};

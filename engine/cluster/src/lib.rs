@@ -12,7 +12,7 @@
 #![no_std]
 extern crate alloc;
 // Derived code refers to this crate by name.
-extern crate self as stormglass_protocol;
+extern crate self as stormglass_cluster;
 #[cfg(test)]
 extern crate std;
 
