@@ -77,7 +77,7 @@ macro_rules! checkers {
         impl Common {
             /// Invariants of each checker.
             #[cfg(test)]
-            const INVARIANTS: &[&[finding::Invariant]] = &[$(<$checker>::INVARIANTS,)+];
+            const INVARIANTS: &[&[stormglass_verdict::finding::Invariant]] = &[$(<$checker>::INVARIANTS,)+];
             /// Type name of each checker, and the frequent observations that it declares.
             #[cfg(test)]
             const READS: &[(&str, &[Frequent])] = &[$((stringify!($checker), <$checker>::READS),)+];

@@ -60,7 +60,7 @@ fn main() {
     });
     let start = std::time::Instant::now();
     let outcome = runner.run(&ProtocolCase::default()).expect("the system is valid");
-    assert_eq!(outcome.signature().as_deref(), Some("event-limit"));
+    assert_eq!(outcome.signature().expect("the run ends at its limit").invariant, "event-limit");
     let nanos = start.elapsed().as_nanos() as f64 / (outcome.events - nodes) as f64;
     println!("{{\"nodes\": {nodes}, \"ns_per_msg\": {nanos:.1}}}");
 }

@@ -181,7 +181,7 @@ impl RunFolder {
         let valid_len = read_rows(path, |row, _| on_row(row))?;
         truncate(&folder.rows, valid_len)
             .map_err(|error| Unwritable::new(&path.join(ROWS_FILE), &error))?;
-        let times_len = read_complete_lines(&path.join(TIMES_FILE), &mut |_, _| Ok(()))?;
+        let times_len = read_complete_lines(&path.join(TIMES_FILE), |_, _| Ok(()))?;
         truncate(&folder.times, times_len)
             .map_err(|error| Unwritable::new(&path.join(TIMES_FILE), &error))?;
         Ok(folder)
@@ -245,7 +245,7 @@ pub(super) fn read_end(folder: &Path) -> Option<CommandEnd> {
 /// If the times cannot be read.
 pub(super) fn read_times(folder: &Path) -> Result<BTreeMap<String, Duration>, CommandError> {
     let (mut times, mut previous_ms) = (BTreeMap::<String, Duration>::new(), 0);
-    read_complete_lines(&folder.join(TIMES_FILE), &mut |_, line| {
+    read_complete_lines(&folder.join(TIMES_FILE), |_, line| {
         if let Ok(RunTiming { scenario, after_ms, .. }) = serde_json::from_slice(line) {
             // A resumed command counts from 0 again.
             let took = after_ms.checked_sub(previous_ms).unwrap_or(after_ms);
@@ -272,7 +272,7 @@ pub fn read_rows<R: FolderRow>(
     mut on_row: impl FnMut(R, &str) -> Result<(), serde_json::Error>,
 ) -> Result<u64, CommandError> {
     let path = folder.join(ROWS_FILE);
-    read_complete_lines(&path, &mut |number, line| {
+    read_complete_lines(&path, |number, line| {
         let row = serde_json::from_slice(line);
         let read = row.and_then(|row| on_row(row, &String::from_utf8_lossy(line)));
         Ok(read.map_err(|error| format!("{}:{number}: not a row: {error}", path.display()))?)
@@ -282,7 +282,7 @@ pub fn read_rows<R: FolderRow>(
 /// Passes each complete line and its number to `on_line`, and returns the number of bytes read.
 fn read_complete_lines(
     path: &Path,
-    on_line: &mut dyn FnMut(u64, &[u8]) -> Result<(), CommandError>,
+    mut on_line: impl FnMut(u64, &[u8]) -> Result<(), CommandError>,
 ) -> Result<u64, CommandError> {
     let unreadable = |error| output::unreadable(path, &error);
     let file = match File::open(path) {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use stormglass::connector::*;
 use stormglass::prelude::*;
 
-const SCENARIO: &str = "tests/it/own_lookup/prices.toml";
+const SCENARIO: &str = "tests/it/api/own_lookup/prices.toml";
 
 #[derive(Clone, Debug, Encode, Decode)]
 struct Quote {

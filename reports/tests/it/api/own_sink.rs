@@ -10,7 +10,7 @@ pub(crate) mod key_value;
 
 use key_value::{Request, Store, Writer};
 
-const SCENARIO: &str = "tests/it/own_sink/key-value.toml";
+const SCENARIO: &str = "tests/it/api/own_sink/key-value.toml";
 const GUIDE: &str = include_str!("../../../guide/write-a-sink.md");
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

@@ -93,7 +93,7 @@ impl SourceReader for MailboxReader {
 
 fn simulation(mistake: &str) -> Simulation {
     let setting = format!("services.mailbox.mistake={mistake}");
-    Simulation::set("tests/it/own_source/mailbox.toml", &[&setting])
+    Simulation::set("tests/it/api/own_source/mailbox.toml", &[&setting])
         .with(Registry::default().with_connector::<MailboxSettings>("mailbox"))
         .cases_into(std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(mistake))
 }

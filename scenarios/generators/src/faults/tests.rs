@@ -432,7 +432,7 @@ fn a_trigger_is_drawn_and_written_with_all_its_conditions() {
     let scenario = Scenario::parse(&format!("{head}\n{text}"), "mine.toml").unwrap();
     let mut drawn = std::collections::BTreeSet::new();
     for seed in 0..50 {
-        let plan = plan(&scenario.drawn(seed), seed, Span::secs(60)).unwrap();
+        let plan = super::plan(&scenario.drawn(seed), seed, Span::secs(60)).unwrap();
         let json = plan.to_json();
         assert_eq!(Plan::from_json(&json, "x").unwrap_or_else(|p| panic!("{p}")), plan, "{json}");
         let Trigger::On(on) = &plan.faults[0].trigger else { panic!("{json}") };
@@ -452,7 +452,7 @@ proptest::proptest! {
         let damaged = format!("{}{with}{}", &text[..cut], text.get(cut + 2..).unwrap_or(""));
         if let Ok(scenario) = Scenario::parse(&damaged, "odd.toml") {
             let _ = scenario.topology(&Registry::default()).map_err(|problem| problem.to_string());
-            let _ = plan(&scenario, 1, Span::secs(60));
+            let _ = super::plan(&scenario, 1, Span::secs(60));
         }
     }
 }

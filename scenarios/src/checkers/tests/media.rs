@@ -8,7 +8,6 @@ use stormglass_cluster::observation::hdfs::GrowingFileEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_cluster::observation::table::TableEvent;
 use stormglass_cluster::observation::wire::WireEvent;
-use stormglass_connectors::cassandra::model::rows::RowKey;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::{Finding, Witness};
 use stormglass_verdict::report::Findings;

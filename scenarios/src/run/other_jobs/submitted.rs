@@ -24,6 +24,7 @@ use stormglass_verdict::finding::FindingTopology;
 use crate::observer::SubmittedObserver;
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
+use crate::run::boot;
 use crate::run::cluster::{JobRole, SimulatedCluster};
 use crate::run::conclusion;
 use crate::run::faults::FaultState;
@@ -47,7 +48,7 @@ impl SubmittedRuns {
     /// Adds the machines and the observer of a job that starts at `at`.
     pub(crate) fn add(&mut self, first: &mut SimulatedCluster, at: Instant, run: TopologyRun) {
         let SimulatedCluster { setup, layout, world, .. } = &run.cluster;
-        crate::run::boot::add_machines(&layout, &setup.scenario, setup.plan.seed, &mut first.world);
+        boot::add_machines(layout, &setup.scenario, setup.plan.seed, &mut first.world);
         let (layout, observer) = (layout.clone(), world.watcher().clone());
         first.world.watcher_mut().submitted.push(SubmittedObserver { layout, observer });
         self.0.push(SubmittedRun {

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn settings() {
-    let set = |setting: &str| catalog::load("reference", &[setting]);
+    let set = |setting: &str| examples::load("reference", &[setting]);
     assert_eq!(set("checkpoint.interval=5s").unwrap().checkpoint.interval, Span::secs(5));
     assert_eq!(set(" checkpoint . interval = '5s' ").unwrap().checkpoint.interval, Span::secs(5));
     assert_eq!(set("cluster.workers=8").unwrap().cluster.workers, 8);
@@ -18,13 +18,13 @@ fn settings() {
     let csv = InputSource::csv("flights.csv", None);
     assert_eq!(set("input.csv.file=flights.csv").unwrap().input.source, csv, "in place of words");
     assert_eq!(set("store.nodes=3").unwrap().cluster.stores, 3, "its old name");
-    let twice = catalog::load("reference", &["cluster.workers=8", "cluster.workers=9"]).unwrap();
+    let twice = examples::load("reference", &["cluster.workers=8", "cluster.workers=9"]).unwrap();
     assert_eq!(twice.cluster.workers, 9);
     assert_eq!(twice.set("cluster.slots=2").unwrap().cluster.members(Role::Worker), 18);
     let (text, settings) = twice.origin.text_and_settings().unwrap();
     assert_eq!(Scenario::parse_with(text, "again", settings), Ok(twice.clone()));
 
-    let wrong = |setting: &str| match catalog::load("reference", &["cluster.cores=4", setting]) {
+    let wrong = |setting: &str| match examples::load("reference", &["cluster.cores=4", setting]) {
         Err(problem) => problem.to_string(),
         Ok(scenario) => scenario.topology(&Registry::default()).unwrap_err().to_string(),
     };
@@ -110,7 +110,7 @@ fn settings() {
 
 #[test]
 fn a_scenario_built_in_rust_is_checked_too() {
-    let mut scenario = catalog::load("reference", &[] as &[&str]).unwrap();
+    let mut scenario = examples::load("reference", &[] as &[&str]).unwrap();
     scenario.origin = SourceText::default();
     scenario.cluster.workers = 1;
     scenario.faults[0].target = Target::Member(Role::Worker, 2);

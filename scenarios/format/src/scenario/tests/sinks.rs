@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn a_scenario_chooses_the_delivery_of_sinks() {
     let kind = |settings: &[&str]| {
-        let scenario = catalog::load("flight-delays", settings).unwrap();
+        let scenario = examples::load("flight-delays", settings).unwrap();
         let topology = scenario.topology(&Registry::default()).unwrap();
         let ComponentKind::Sink(delivery) = topology.find("publish").unwrap().kind else {
             panic!("it is a sink")
@@ -52,7 +52,7 @@ fn the_receiver_has_limits_and_assumptions_have_names() {
 #[test]
 fn an_aggregating_sink_claims_what_spout_and_state_can_keep() {
     let check = |settings: &[&str]| {
-        let scenario = catalog::load("batches", settings);
+        let scenario = examples::load("batches", settings);
         let topology = scenario.and_then(|scenario| scenario.topology(&Registry::default()));
         topology.map_or_else(|problem| problem.to_string(), |_| "fine".to_string())
     };

@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 use stormglass_format::scenario::Scenario;
 use stormglass_format::units::rounded;
+use stormglass_generators::DrawScenario;
 use stormglass_scenarios::catalog;
 use stormglass_sim::time::{Instant, Span};
 
