@@ -30,13 +30,14 @@
 //! ```
 //!
 //! A topology can have settings, which scenarios specify in `topology.settings`. They are any type
-//! with the traits of `serde`:
+//! with the traits of `serde` and `schemars`:
 //!
 //! ```
+//! use schemars::JsonSchema;
 //! use serde::{Deserialize, Serialize};
 //! use stormglass::prelude::*;
 //!
-//! #[derive(Serialize, Deserialize)]
+//! #[derive(Serialize, Deserialize, JsonSchema)]
 //! struct Width {
 //!     readers: Option<u16>,
 //! }

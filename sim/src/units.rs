@@ -35,11 +35,9 @@ impl UnitError {
     }
 }
 
-/// Formats the message. `{:#}` adds a line `help: ..` with the suggested fix.
 impl fmt::Display for UnitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)?;
-        if f.alternate() { write!(f, "\nhelp: {}", self.help) } else { Ok(()) }
+        f.write_str(&self.message)
     }
 }
 
@@ -65,10 +63,6 @@ pub trait Text: Sized {
     fn print(&self) -> String;
     /// Converts an integer without a unit, if the type accepts one.
     fn from_number(_number: u64) -> Option<Self> {
-        None
-    }
-    /// Returns the integer to write instead of a string, if the type is a plain number.
-    fn as_number(&self) -> Option<u64> {
         None
     }
 }
@@ -405,9 +399,6 @@ macro_rules! whole {
             }
             fn from_number(number: u64) -> Option<Self> {
                 $number::try_from(number).ok()
-            }
-            fn as_number(&self) -> Option<u64> {
-                Some((*self).into())
             }
         }
     )*};

@@ -9,7 +9,7 @@ use stormglass_api::log::InputLog;
 use stormglass_api::storage_engine::StorageEngine;
 use stormglass_api::topology::{Delivery, Topology};
 use stormglass_sim::node::{MachineId, NodeId};
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
@@ -119,7 +119,8 @@ pub enum Recovery {
 }
 
 /// Acking, for recovery = "acking", recovery = "stateful-bolts" and recovery = "replay".
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AckingSettings {
     /// A record is replayed if its tuple tree is not complete after this time, or after twice
     /// this time at the latest (Storm's `topology.message.timeout.secs`). With stateful bolts,
@@ -137,7 +138,8 @@ pub struct AckingSettings {
 }
 
 /// Batches, for recovery = "micro-batches".
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MicroBatchSettings {
     /// Contents of a batch that is replayed after a failure: the same records ("transactional") or
     /// the records available by then ("opaque"). With "plain", its records are replayed in a new
@@ -151,7 +153,8 @@ pub struct MicroBatchSettings {
 }
 
 /// Changelogs, for recovery = "changelog".
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ChangelogSettings {
     /// Time between two commits of a task's results (Kafka Streams' `commit.interval.ms`, 100ms
     /// with exactly-once).
@@ -164,7 +167,8 @@ pub struct ChangelogSettings {
 }
 
 /// Copies of tasks, for recovery = "active-replication".
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplicationSettings {
     /// Number of copies of each task, each on a different worker; at least 1 (VoltDB's k-factor
     /// plus one).
@@ -173,7 +177,8 @@ pub struct ReplicationSettings {
 }
 
 /// Rebuilding state from the input, for recovery = "replay".
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplaySettings {
     /// Length of the input that sources replay after a failure, measured back from their committed
     /// offset by the arrival times of records. State is rebuilt from this window only.
@@ -344,7 +349,8 @@ pub struct RaftSettings {
 }
 
 /// Checkpoints.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CheckpointSettings {
     /// Time between the triggers of two checkpoints. With `adaptive`, the interval to start
     /// with.
@@ -401,7 +407,8 @@ pub struct StateSettings {
 }
 
 /// The durable store, which keeps checkpoints.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StoreSettings {
     /// Number of stores that keep a copy of each file, at least 1.
     #[setting(default = 1)]
@@ -421,7 +428,8 @@ pub struct StoreSettings {
 }
 
 /// An object store.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ObjectSettings {
     /// Time until a request takes effect, in addition to network and disk time.
     #[setting(default = Span::millis(30))]
@@ -437,7 +445,8 @@ pub struct ObjectSettings {
 
 /// The receiver, which accepts what sinks publish: a Kafka broker, unless it is a queue or a
 /// database.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReceiverSettings {
     /// A transaction that is not committed this long after it began is discarded. 15min is the
     /// most that a Kafka broker allows by default. Scenarios with long checkpoint intervals get
@@ -463,7 +472,8 @@ pub struct ReceiverSettings {
 }
 
 /// Batching and flow control between tasks.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FlowSettings {
     /// A batch that is not full is sent after this time.
     #[setting(default = Span::millis(100))]
@@ -521,7 +531,8 @@ impl Cluster {
 }
 
 /// A queue that sinks publish to.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct OutputQueueSettings {
     /// Whether the queue drops a message that is published again. A message is identified by the
     /// tuple that produced it.

@@ -21,7 +21,9 @@ use stormglass_api::ids::{ServiceId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::{ServiceBinding, Topology};
 use stormglass_sim::node::{Event, NodeId};
-use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
+use stormglass_sim::settings::{
+    JsonSchema, Schema, SchemaGenerator, SettingsError, SettingsValue, TreeNode, read_strictly,
+};
 use stormglass_sim::time::Instant;
 
 use crate::cluster::Cluster;
@@ -215,20 +217,17 @@ pub struct ConnectorKind {
     /// Reads the settings of a service.
     pub read: fn(&TreeNode) -> Result<Arc<dyn Connector>, SettingsError>,
     /// Describes the settings.
-    pub schema: fn() -> Schema,
+    pub schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
 impl ConnectorKind {
     /// Creates a kind whose settings have the type `C`.
-    pub const fn new<C: Connector + SettingsValue>(name: &'static str) -> Self {
-        fn read<C: Connector + SettingsValue>(
-            tree: &TreeNode,
-        ) -> Result<Arc<dyn Connector>, SettingsError> {
-            let mut connector = C::blank();
-            connector.read(tree)?;
-            Ok(Arc::new(connector))
+    pub const fn new<C: Connector + SettingsValue + JsonSchema>(name: &'static str) -> Self {
+        ConnectorKind {
+            name,
+            read: |tree| Ok(Arc::new(read_strictly::<C>(tree)?)),
+            schema: SchemaGenerator::subschema_for::<C>,
         }
-        ConnectorKind { name, read: read::<C>, schema: || C::blank().schema() }
     }
 }
 

@@ -16,7 +16,7 @@ use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
 use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
 use stormglass_sim::node::NodeId;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 
 pub mod broker;
 #[doc(hidden)]
@@ -33,7 +33,8 @@ const MAX_BROKERS: u16 = 15;
 
 /// Kafka brokers, of which each has a replica of every partition. Transactions time out after
 /// sink.transaction-timeout.
-#[derive(Clone, Copy, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, Debug)]
 pub struct KafkaSettings {
     /// Number of partitions of each sink's topic. If absent, one for each task of the sink. Tasks
     /// that share a partition hold up each other's records until their transactions end.

@@ -16,7 +16,7 @@ use stormglass_api::topology::Delivery;
 use stormglass_cluster::connector::durable::DurableService;
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
@@ -29,7 +29,8 @@ mod writer;
 const MAX_ROLL_INTERVAL: Span = Span::secs(20);
 
 /// A file system in which each sink task writes part files.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PartFileSettings {
     /// A file is closed when it reaches this size.
     #[setting(default = Size(128 << 20))]

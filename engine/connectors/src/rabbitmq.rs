@@ -9,7 +9,7 @@ use stormglass_api::topology::Delivery;
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
 use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 
 mod broker;
 #[doc(hidden)]
@@ -22,7 +22,8 @@ mod storage;
 use model::settings::{QueueKind, QueueSettings};
 
 /// A queue broker with the rules of RabbitMQ.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RabbitMqSettings {
     /// The queues that spouts read.
     #[setting(default)]

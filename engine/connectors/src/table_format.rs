@@ -21,7 +21,7 @@ use stormglass_api::topology::{Delivery, Topology};
 use stormglass_cluster::connector::durable::DurableService;
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 
 #[doc(hidden)]
 pub mod bugs;
@@ -30,7 +30,8 @@ mod snapshot_catalog;
 mod writer;
 
 /// A catalog with a table of data files and snapshots for each sink, as in Iceberg and Paimon.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TableFormatSettings {
     /// Maximum number of rows in a data file.
     #[setting(default = 10_000)]

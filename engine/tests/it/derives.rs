@@ -2,7 +2,7 @@
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_cluster::observation::fact::{Fact, Facts, IsFact};
-use stormglass_sim::settings::{Settings, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode, settings};
 use stormglass_sim::units::{Names, Text};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode, Names, IsFact)]
@@ -39,7 +39,8 @@ enum Ballot<T> {
     },
 }
 
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 struct Quorum<T> {
     #[setting(key = "for")]
     vote: Vote,
@@ -75,11 +76,11 @@ fn facts_have_names_forms_and_values() {
 
 #[test]
 fn settings_and_names_are_read_and_written() {
-    let mut quorum = Quorum::<u16>::blank();
     let members = TreeEntry::new("min-members", 3);
-    let error = quorum.read(&TreeNode::table(vec![members.clone()])).unwrap_err();
+    let error = Quorum::<u16>::read(&TreeNode::table(vec![members.clone()])).unwrap_err();
     assert_eq!(error.message, "the key `for` is missing");
-    quorum.read(&TreeNode::table(vec![members, TreeEntry::new("for", "no")])).unwrap();
+    let quorum =
+        Quorum::<u16>::read(&TreeNode::table(vec![members, TreeEntry::new("for", "no")])).unwrap();
     assert_eq!(quorum.write().to_string(), r#"{ for = "no", min-members = 3 }"#);
     assert_eq!(Vote::parse("in-favor").unwrap_err().help, "did you mean `in-favour`?");
 }

@@ -55,9 +55,8 @@ pub type OptionFilter = fn(&FlinkOption) -> bool;
 
 /// Returns the restart strategy of a job with these options.
 pub fn restart_strategy(options: &FlinkOptions, has_checkpoints: bool) -> RestartStrategy {
-    let mut strategy = RestartStrategy::blank();
-    strategy.read(&options.restart_strategy(has_checkpoints)).expect("the names are a scenario's");
-    strategy
+    RestartStrategy::read(&options.restart_strategy(has_checkpoints))
+        .expect("the names are a scenario's")
 }
 
 /// Returns the keys of a scenario. The restart strategy has all of its parameters, so that it

@@ -1,7 +1,7 @@
 //! JSON support for settings trees, so that plans and cases are read and written like scenarios.
+//! `serde_json` does not give the positions of values.
 
-use serde::de::{Deserialize, Deserializer, Error as _};
-use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
+use serde::Serialize;
 use stormglass_sim::settings::{SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode};
 
 use crate::problem::{Diagnostic, SourceLocation};
@@ -11,9 +11,7 @@ use crate::problem::{Diagnostic, SourceLocation};
 /// # Errors
 /// The first error, with its location.
 pub fn read<T: SettingsValue>(tree: &TreeNode, json: &str, source: &str) -> Result<T, Diagnostic> {
-    let mut value = T::blank();
-    value.read(tree).map_err(|mistake| diagnostic(json, source, mistake))?;
-    Ok(value)
+    T::read(tree).map_err(|mistake| diagnostic(json, source, mistake))
 }
 
 /// Converts an error in a JSON text to a diagnostic with line and column.
@@ -24,75 +22,13 @@ pub fn diagnostic(json: &str, source: &str, mistake: SettingsError) -> Diagnosti
 
 /// Writes a tree as JSON in one line.
 pub fn to_line(tree: &TreeNode) -> String {
-    serde_json::to_string(&Json(tree)).expect("a tree is plain data")
+    serde_json::to_string(tree).expect("a tree is plain data")
 }
 
 /// Writes a value as indented JSON, with a trailing newline.
-pub fn to_pretty(value: &dyn SettingsValue) -> String {
-    let page = serde_json::to_string_pretty(&Json(&value.write()));
-    page.expect("a tree is plain data") + "\n"
+pub fn to_pretty(value: &impl Serialize) -> String {
+    serde_json::to_string_pretty(value).expect("settings are plain data") + "\n"
 }
-
-/// Adapter that serializes a settings tree with its keys in order.
-#[derive(Debug)]
-pub struct Json<'a>(pub &'a TreeNode);
-
-impl Serialize for Json<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        match &self.0.tree {
-            SettingsTree::Text(text) => to.serialize_str(text),
-            SettingsTree::Whole(number) => match u64::try_from(*number) {
-                Ok(number) => to.serialize_u64(number),
-                Err(_) => to.serialize_i64(*number as i64),
-            },
-            SettingsTree::Real(number) => to.serialize_f64(*number),
-            SettingsTree::Flag(flag) => to.serialize_bool(*flag),
-            SettingsTree::List(list) => {
-                let mut seq = to.serialize_seq(Some(list.len()))?;
-                list.iter().try_for_each(|node| seq.serialize_element(&Json(node)))?;
-                seq.end()
-            }
-            SettingsTree::Table(entries) => {
-                let mut map = to.serialize_map(Some(entries.len()))?;
-                for entry in entries {
-                    map.serialize_entry(&entry.key, &Json(&entry.value))?;
-                }
-                map.end()
-            }
-        }
-    }
-}
-
-/// Reads a settings value from a serde deserializer.
-///
-/// # Errors
-/// If deserialization fails or the value is invalid.
-pub fn from_serde<'de, T: SettingsValue, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
-    let text = serde_json::Value::deserialize(from)?.to_string();
-    let tree = parse(&text).map_err(|mistake| D::Error::custom(mistake.message))?;
-    let mut value = T::blank();
-    value.read(&tree).map_err(|mistake| D::Error::custom(mistake.message))?;
-    Ok(value)
-}
-
-/// Implements `Serialize` and `Deserialize` for settings values, for use in rows and manifests.
-#[macro_export]
-macro_rules! in_rows {
-    ($($type:ty),+) => {$(
-        impl serde::Serialize for $type {
-            fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-                let tree = ::stormglass_sim::settings::SettingsValue::write(self);
-                $crate::json::Json(&tree).serialize(to)
-            }
-        }
-        impl<'de> serde::Deserialize<'de> for $type {
-            fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-                $crate::json::from_serde(from)
-            }
-        }
-    )+};
-}
-pub use in_rows;
 
 /// Maximum nesting depth. Chained triggers are the deepest structure in practice.
 const MAX_DEPTH: usize = 100;

@@ -2,9 +2,7 @@
 //! replayed. `stormglass-generators` creates them.
 
 use stormglass_api::planted::RareEvent;
-use stormglass_sim::settings::{
-    self, Field, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
-};
+use stormglass_sim::settings::{SettingsValue, settings};
 use stormglass_sim::time::{Instant, Span};
 pub use stormglass_sim::units::Seed;
 use stormglass_sim::units::Text;
@@ -18,6 +16,7 @@ use crate::units::Drawn;
 pub const VERSION: u32 = 1;
 
 /// The faults of one run.
+#[settings(no_schema)]
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
     /// Format version; see [`VERSION`].
@@ -25,20 +24,25 @@ pub struct Plan {
     /// Name of the scenario for which the plan was generated.
     pub scenario: String,
     /// Seed from which the plan was generated.
+    #[serde(with = "seed_as_text")]
     pub seed: u64,
     /// Operator requests to the cluster, sorted by time.
+    #[setting(default)]
     pub operations: Vec<PlannedOperation>,
     /// Rare events of the engine that are enabled.
+    #[setting(default, key = "rare_events")]
     pub rare_events: Vec<RareEvent>,
     /// The faults, in the scenario's order.
     pub faults: Vec<PlannedFault>,
     /// Points at which the run's randomness diverges from that of its seed, sorted by time.
+    #[setting(default)]
     pub forks: Vec<Fork>,
 }
 
 /// From this instant on, all random draws of the simulation differ. Everything before it, and
 /// what is already in flight, stays the same.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Settings)]
+#[settings(no_schema)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Fork {
     /// Time of the fork.
     pub at: Instant,
@@ -47,7 +51,8 @@ pub struct Fork {
 }
 
 /// An operation whose time has been chosen.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings(no_schema)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PlannedOperation {
     /// Time of the request, by the operator's clock.
     pub at: Instant,
@@ -59,7 +64,8 @@ pub struct PlannedOperation {
 }
 
 /// A fault whose random values have all been chosen.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings(no_schema)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct PlannedFault {
     /// Time or event at which the fault is injected.
     pub trigger: Trigger,
@@ -101,6 +107,7 @@ impl PlannedFault {
 }
 
 /// Condition on which a fault is injected.
+#[settings(no_schema)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trigger {
     /// At an instant of true time since the start of the run.
@@ -109,35 +116,9 @@ pub enum Trigger {
     On(PlannedEventTrigger),
 }
 
-impl SettingsValue for Trigger {
-    fn blank() -> Trigger {
-        Trigger::At(Instant::ZERO)
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        let (mut at, mut on) = (None, None);
-        let mut fields = [Field::new("at", "", &mut at), Field::new("on", "", &mut on)];
-        settings::read_table(&mut fields, from)?;
-        *self = match (at, on) {
-            (Some(at), None) => Trigger::At(at),
-            (None, Some(on)) => Trigger::On(on),
-            _ => return Err(from.error("a trigger is either `at` or `on`", "")),
-        };
-        Ok(())
-    }
-    fn write(&self) -> TreeNode {
-        let (key, value) = match self {
-            Trigger::At(at) => ("at", at.write()),
-            Trigger::On(on) => ("on", on.write()),
-        };
-        TreeNode::table(Vec::from([TreeEntry::new(key, value)]))
-    }
-    fn schema(&self) -> Schema {
-        Schema::Any
-    }
-}
-
 /// Actual time and target of a fault in a run.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings(no_schema)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Resolved {
     /// Time of the injection.
     pub at: Instant,
@@ -191,39 +172,21 @@ impl Plan {
     pub fn from_json(json: &str, source_name: &str) -> Result<Plan, Diagnostic> {
         read_versioned(json, source_name, VERSION, "plan")
     }
-
-    fn fields<'a>(&'a mut self, seed: &'a mut Seed) -> Vec<Field<'a>> {
-        Vec::from([
-            Field::required("version", "The format.", &mut self.version),
-            Field::required("scenario", "The scenario it was made for.", &mut self.scenario),
-            Field::required("seed", "The seed it was drawn with.", seed),
-            Field::new("operations", "What is requested of the cluster.", &mut self.operations),
-            Field::new("rare_events", "Rare events that can happen.", &mut self.rare_events),
-            Field::required("faults", "The faults.", &mut self.faults),
-            Field::new("forks", "Where the run leaves its seed's future.", &mut self.forks),
-        ])
-    }
 }
 
-impl SettingsValue for Plan {
-    fn blank() -> Plan {
-        Plan::new("", 0)
+/// A seed is written as a string, because many readers of JSON round large numbers.
+mod seed_as_text {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Seed;
+
+    pub(super) fn serialize<S: Serializer>(seed: &u64, to: S) -> Result<S::Ok, S::Error> {
+        Seed(*seed).serialize(to)
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        let mut seed = Seed(self.seed);
-        settings::read_table(&mut self.fields(&mut seed), from)?;
-        self.seed = seed.0;
-        Ok(())
-    }
-    fn write(&self) -> TreeNode {
-        settings::write_table(self.clone().fields(&mut Seed(self.seed)))
-    }
-    fn schema(&self) -> Schema {
-        settings::describe("A fault plan.", self.clone().fields(&mut Seed(self.seed)))
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+        Seed::deserialize(from).map(|seed| seed.0)
     }
 }
-
-json::in_rows!(Plan);
 
 /// Parses a JSON file whose `version` must be `expected`. `kind` names the type of file in errors.
 pub fn read_versioned<T: SettingsValue>(

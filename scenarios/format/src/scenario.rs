@@ -28,8 +28,8 @@
 //! ```
 //!
 //! Each key is declared once, with its documentation and its default
-//! ([`Settings`]): here, in the modules below, or in the engine, whose settings a scenario embeds.
-//! The parser, the schema and `--set` are derived from these declarations.
+//! ([`settings`](macro@settings)): here, in the modules below, or in the engine, whose
+//! settings a scenario embeds. The parser, the schema and `--set` are derived from them.
 //!
 //! This module only holds data. `validation` parses and validates a scenario.
 //!
@@ -41,6 +41,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Deserializer, Serialize, de};
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::cluster::wire::WireSettings;
 use stormglass_cluster::cluster::{
@@ -54,8 +55,10 @@ use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 use stormglass_connectors::rabbitmq::model::settings::QueueSettings;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    self, Field, KeySchema, Schema, Settings, SettingsError, SettingsValue, TreeNode,
+    SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeForm, TreeNode, read_beside,
+    settings,
 };
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Names, Rate, Share};
@@ -122,9 +125,10 @@ pub use topology::component::{
 pub use topology::vertex::{Exchange, Vertex};
 pub use topology::{TopologyChoice, TopologySettings};
 
-/// A topology with its input, the cluster that runs it, and the faults to inject.
-#[derive(Clone, Debug, PartialEq, Settings)]
-#[setting(manual)]
+/// A Stormglass scenario: what is run, on what, and what is done to it.
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
+#[serde(remote = "Self")]
 pub struct Scenario {
     /// Name of the scenario, as used on the command line.
     pub name: String,
@@ -172,7 +176,8 @@ pub struct Scenario {
     #[setting(default)]
     pub restart_strategy: Option<RestartStrategy>,
     /// Checkpoints and their barriers.
-    #[setting(default, merge = barriers)]
+    #[setting(default)]
+    #[serde(deserialize_with = "checkpoint_keys")]
     pub checkpoint: CheckpointSettings,
     #[setting(default)]
     pub state: KeyedStateSettings,
@@ -297,16 +302,26 @@ const DEFAULT_LULL: Span = Span::secs(60);
 impl Scenario {
     /// Creates a scenario with default settings and no faults.
     pub fn new(name: &str, topology: &str, rate: Rate, source: InputSource) -> Scenario {
-        let topology = TopologyChoice { name: topology.to_string(), ..TopologyChoice::blank() };
-        let (name, input) = (name.to_string(), InputSettings::new(rate, source));
-        Scenario { name, topology, input, ..Scenario::with_defaults() }
+        let input = InputSettings::new(Rate::per_second(1), InputSource::words(1, 1, 0.0));
+        let required = TreeNode::table(vec![
+            TreeEntry::new("name", ""),
+            TreeEntry::new("topology", TreeNode::table(vec![TreeEntry::new("name", "")])),
+            TreeEntry::new("input", input.write()),
+        ]);
+        let DeclaredKeys(mut scenario) = DeclaredKeys::read(&required).expect("they are valid");
+        (scenario.name, scenario.topology.name) = (name.to_string(), topology.to_string());
+        Scenario { input: InputSettings::new(rate, source), ..scenario }
+    }
+
+    /// Returns the keys that have defaults, with these.
+    pub fn defaults() -> TreeNode {
+        Scenario::new("", "", Rate::per_second(1), InputSource::words(1, 1, 0.0)).write()
     }
 
     /// Reads the values from a document without validating them.
     pub(crate) fn from_source(origin: SourceText) -> Result<Scenario, Diagnostic> {
-        let mut scenario = Scenario::blank();
         let document = origin.document().expect("it was written");
-        scenario.read(document).map_err(|mistake| origin.locate_error(mistake))?;
+        let scenario = Scenario::read_tree(document).map_err(|error| origin.locate_error(error))?;
         Ok(Scenario { origin, ..scenario })
     }
 
@@ -368,40 +383,58 @@ impl Scenario {
     }
 }
 
-impl SettingsValue for Scenario {
-    fn blank() -> Scenario {
-        Scenario::with_defaults()
+/// A scenario with only the keys that its fields declare.
+#[derive(Serialize, Deserialize)]
+struct DeclaredKeys(#[serde(with = "Scenario")] Scenario);
+
+/// Reads the table `checkpoint`, which also has the keys of the barriers.
+fn checkpoint_keys<'de, D: Deserializer<'de>>(from: D) -> Result<CheckpointSettings, D::Error> {
+    let table = TreeNode::deserialize(from)?;
+    let (settings, _) = read_beside(&table, BarrierSettings::KEYS).map_err(de::Error::custom)?;
+    Ok(settings)
+}
+
+/// Returns a copy of a table in which the table under `key` has the keys of `defaults`.
+fn with_defaults_under(table: &TreeNode, key: &str, defaults: &TreeNode) -> TreeNode {
+    let mut table = table.clone();
+    if let SettingsTree::Table(entries) = &mut table.tree
+        && let Some(entry) = entries.iter_mut().find(|entry| entry.key == key)
+    {
+        entry.value = std::mem::take(&mut entry.value).with_defaults(defaults);
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        // A profile supplies defaults, so apply it before the explicit keys.
-        let profile = from.get("cluster").and_then(|cluster| cluster.value.get("profile"));
-        if let Some(profile) = profile {
-            self.cluster.profile.read(&profile.value)?;
-            self.cluster = ClusterSettings::for_profile(self.cluster.profile);
-            self.restart_strategy = self.cluster.profile.restart_strategy();
+    table
+}
+
+impl TreeForm for Scenario {
+    fn read_tree(from: &TreeNode) -> Result<Scenario, SettingsError> {
+        let profile = from.find("cluster.profile").map(Profile::read).transpose()?;
+        let layered = profile.map(|profile| {
+            with_defaults_under(from, "cluster", &ClusterSettings::for_profile(profile).write())
+        });
+        let from = layered.as_ref().unwrap_or(from);
+        let (DeclaredKeys(mut scenario), services) = read_beside(from, &["services"])?;
+        if let Some(checkpoint) = from.find("checkpoint") {
+            (scenario.barriers, _) = read_beside(checkpoint, CheckpointSettings::KEYS)?;
         }
-        for services in settings::read_others(&mut self.fields(), &["services"], from)? {
-            self.cluster.services.read(&services.value)?;
+        if let [services] = services[..] {
+            scenario.cluster.services = SettingsValue::read(&services.value)?;
         }
-        let timeout = from.get("sink").and_then(|sink| sink.value.get("transaction-timeout"));
-        if timeout.is_none() {
+        scenario.restart_strategy =
+            scenario.restart_strategy.or_else(|| profile?.restart_strategy());
+        if from.find("sink.transaction-timeout").is_none() {
             // Raise the default timeout so that a long checkpoint interval needs no other key. A
             // new leader waits a full interval before its first checkpoint.
-            let longest = self.checkpoint.interval + self.max_recovery_time();
-            self.sink.transaction_timeout = self.sink.transaction_timeout.max(longest);
+            let longest = scenario.checkpoint.interval + scenario.max_recovery_time();
+            scenario.sink.transaction_timeout = scenario.sink.transaction_timeout.max(longest);
         }
-        Ok(())
+        Ok(scenario)
     }
-    fn write(&self) -> TreeNode {
-        let mut services = self.cluster.services.clone();
-        let services = settings::write_table(vec![Field::new("services", "", &mut services)]);
-        settings::write_table(self.clone().fields()).concat(services)
-    }
-    fn schema(&self) -> Schema {
-        let doc = "A Stormglass scenario: what is run, on what, and what is done to it.";
-        let services = "External systems by name. Sinks, topics and look-ups name their service, \
-            and faults name its processes: `orders-db`, or `orders-db-2` for one of several.";
-        let services = KeySchema::table("services", services, self.cluster.services.schema());
-        settings::describe(doc, Scenario::blank().fields()).with_keys(vec![services])
+    fn write_tree(&self) -> TreeNode {
+        let declared = DeclaredKeys(self.clone()).write();
+        let services = Some(&self.cluster.services).filter(|services| !services.is_empty());
+        let services = services.map(|services| TreeEntry::new("services", services.write()));
+        with_defaults_under(&declared, "checkpoint", &self.barriers.write())
+            .concat(TreeNode::table(Vec::from_iter(services)))
     }
 }
+serde_as_tree!(Scenario);

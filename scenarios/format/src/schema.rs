@@ -1,150 +1,149 @@
-//! The JSON Schema (2020-12) of scenario files, for editors. Keys, documentation and defaults are
-//! generated from the settings declarations.
-//!
-//! `schemars` describes serde types, and scenario files are not read by serde.
+//! The JSON Schema (2020-12) of scenario files, for editors. `schemars` derives it from the
+//! declarations of the settings. This module adds the registry's settings and adapts it to TOML.
 
+use schemars::generate::SchemaSettings;
+use schemars::transform::{RecursiveTransform, Transform};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value as Json, json};
-use stormglass_sim::settings::{self, KeySchema, Schema, SettingsValue, TreeNode};
 use stormglass_sim::units::Between;
 use stormglass_topologies::Registry;
 
-use crate::json as written;
-use crate::scenario::{ClusterSettings, Profile, Scenario};
+use crate::scenario::{
+    BarrierSettings, ClusterSettings, InputSource, Profile, Scenario, ServiceSpec,
+};
 
 /// Returns the JSON Schema of scenarios, including the settings of the topologies in `registry`.
 pub fn scenario_schema(registry: &Registry) -> Json {
-    let mut schema = convert(&Scenario::blank().schema(), "#");
+    let generator = &mut SchemaSettings::draft2020_12()
+        .with(|all| all.inline_subschemas = true)
+        .into_generator();
+    let mut schema = Scenario::json_schema(generator).to_value();
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["title"] = json!("Stormglass scenario");
-    add_storm_defaults(&mut schema["properties"]["cluster"]["properties"]);
-    schema["properties"]["store"]["properties"]["nodes"] = json!({
+    let keys = &mut schema["properties"];
+    let barriers = BarrierSettings::json_schema(generator).to_value();
+    for (key, property) in barriers["properties"].as_object().into_iter().flatten() {
+        keys["checkpoint"]["properties"][key] = property.clone();
+    }
+    // A `topic` source has no `rate`, so no key of an input is required.
+    let sources = InputSource::json_schema(generator).to_value();
+    for path in ["/input", "/topics/additionalProperties"] {
+        let input = keys.pointer_mut(path).and_then(Json::as_object_mut).expect("it is a table");
+        input.remove("required");
+        input.insert("oneOf".into(), sources["oneOf"].clone());
+    }
+    keys["store"]["properties"]["nodes"] = json!({
         "type": "integer", "minimum": 1, "deprecated": true,
         "description": "Old name of `cluster.stores`.",
     });
-    add_service_kinds(&mut schema["properties"]["services"]["additionalProperties"], registry);
+    keys["services"] = services_schema(registry, generator);
     let settings = registry.names().filter_map(|name| {
-        let settings = registry.settings(name)?;
-        let settings = convert(&settings, "#/properties/topology/properties/settings");
         Some(json!({
             "if": { "properties": { "name": { "const": name } } },
-            "then": { "properties": { "settings": settings } },
+            "then": { "properties": { "settings": registry.settings(name, generator)? } },
         }))
     });
-    let settings: Vec<Json> = settings.collect();
-    if !settings.is_empty() {
-        schema["properties"]["topology"]["allOf"] = json!(settings);
-    }
+    keys["topology"]["allOf"] = settings.collect();
+    schema["$defs"] = generator.take_definitions(false).into();
+    let mut schema = Schema::try_from(schema).expect("it is an object");
+    RecursiveTransform(adapt_to_toml).transform(&mut schema);
+    let mut schema = schema.to_value();
+    add_storm_defaults(&mut schema["properties"]["cluster"]["properties"]);
     schema
 }
 
-/// Adds the keys of each kind of service to the schema of a service.
-fn add_service_kinds(service: &mut Json, registry: &Registry) {
+/// Returns the schema of `services`, with the keys of each kind of service.
+fn services_schema(registry: &Registry, generator: &mut SchemaGenerator) -> Json {
+    let mut service = ServiceSpec::json_schema(generator).to_value();
     let kinds = registry.connectors().map(|kind| {
-        let mut keys = convert(&(kind.schema)(), "#/properties/services/additionalProperties");
+        let mut keys = (kind.schema)(generator).to_value();
         (keys["properties"]["kind"], keys["properties"]["nodes"]) = (json!({}), json!({}));
         json!({ "if": { "properties": { "kind": { "const": kind.name } } }, "then": keys })
     });
     service["allOf"] = kinds.collect();
     service["additionalProperties"] = json!(true);
+    let description = "External systems by name. Sinks, topics and look-ups name their service, \
+        and faults name its processes: `orders-db`, or `orders-db-2` for one of several.";
+    json!({ "type": "object", "description": description, "additionalProperties": service })
+}
+
+/// Removes `null`, which TOML lacks, and states the default in the description. The variants of an
+/// enum become keys of its table, so that editors offer them.
+fn adapt_to_toml(schema: &mut Schema) {
+    let Some(schema) = schema.as_object_mut() else { return };
+    for key in ["type", "enum", "anyOf"] {
+        let Some(Json::Array(choices)) = schema.get_mut(key) else { continue };
+        choices.retain(|choice| match key {
+            "type" => choice != "null",
+            _ => !choice.is_null() && choice["type"] != "null",
+        });
+        match (key, choices.clone().as_slice()) {
+            ("type", [only]) => schema[key] = only.clone(),
+            ("anyOf", [Json::Object(only)]) => {
+                schema.remove(key);
+                for (key, value) in only {
+                    schema.entry(key).or_insert(value.clone());
+                }
+            }
+            _ => {}
+        }
+    }
+    if let Some(keys) = schema.get("oneOf").and_then(variants_as_keys) {
+        schema.remove("oneOf");
+        schema.insert("type".into(), json!("object"));
+        schema.insert("additionalProperties".into(), json!(false));
+        for (key, property) in keys {
+            schema.entry("properties").or_insert(json!({}))[key] = property;
+        }
+    }
+    // Unknown keys are errors, also in a type without `deny_unknown_fields`.
+    if schema.contains_key("properties") && schema.get("type").is_some_and(|name| name == "object")
+    {
+        schema.entry("additionalProperties").or_insert(json!(false));
+    }
+    schema.remove("format");
+    // Neither a table nor the full range is worth showing as a default.
+    let is_shown = |default: &Json| {
+        !default.is_null() && !default.is_object() && *default != json!(Between::ANY)
+    };
+    let mut text =
+        schema.get("description").and_then(Json::as_str).unwrap_or("").replace('\n', " ");
+    if let Some(default) = schema.remove("default").filter(is_shown) {
+        text += &format!(" Default {}.", unquoted(&default));
+        schema.insert("default".into(), default);
+    }
+    if !text.is_empty() {
+        schema.insert("description".into(), json!(text.trim_start()));
+    }
+}
+
+/// Returns the key and schema of each variant, if each is a table with a single key.
+fn variants_as_keys(variants: &Json) -> Option<Vec<(String, Json)>> {
+    let key = |variant: &Json| {
+        let keys = variant["properties"].as_object().filter(|keys| keys.len() == 1)?;
+        let (key, mut property) = keys.clone().into_iter().next()?;
+        if let Some(description) = variant.get("description") {
+            property.as_object_mut()?.insert("description".into(), description.clone());
+        }
+        property.get("const").is_none().then_some((key, property))
+    };
+    variants.as_array()?.iter().map(key).collect()
 }
 
 /// Appends the default of the Storm profile to the description of each key for which it differs.
 fn add_storm_defaults(cluster: &mut Json) {
-    let profile_keys =
-        |profile| match settings::describe("", ClusterSettings::for_profile(profile).fields()) {
-            Schema::Table(_, known) => known,
-            _ => Vec::new(),
-        };
-    for (catalog, storm) in profile_keys(Profile::Catalog).iter().zip(profile_keys(Profile::Storm))
-    {
-        let Some(default) = storm.default.filter(|storm| catalog.default.as_ref() != Some(storm))
-        else {
-            continue;
-        };
-        let description = &mut cluster[catalog.key]["description"];
-        let text = description.as_str().unwrap_or_default();
-        if catalog.key != "profile" {
-            *description =
-                json!(format!("{text} With profile = \"storm\": {}.", unquoted(&default)));
+    let storm = json!(ClusterSettings::for_profile(Profile::Storm));
+    for (key, default) in storm.as_object().into_iter().flatten() {
+        let property = &mut cluster[key];
+        if key != "profile" && !default.is_object() && property["default"] != *default {
+            let text = property["description"].as_str().unwrap_or_default();
+            property["description"] =
+                json!(format!("{text} With profile = \"storm\": {}.", unquoted(default)));
         }
     }
 }
 
 /// Formats a default value without quotes, for use in a sentence.
-fn unquoted(default: &TreeNode) -> String {
-    default.as_text().map_or_else(|| default.to_string(), str::to_string)
-}
-
-/// Converts a settings schema to JSON Schema. `path` is the JSON pointer that recursive references
-/// use.
-fn convert(schema: &Schema, path: &str) -> Json {
-    match schema {
-        Schema::Any => json!({ "type": "object" }),
-        Schema::Unknown => json!({}),
-        Schema::Flag => json!({ "type": "boolean" }),
-        Schema::Real => json!({ "type": "number" }),
-        Schema::Whole(max) => match u32::try_from(*max) {
-            Ok(max) => json!({ "type": "integer", "minimum": 0, "maximum": max }),
-            Err(_) => json!({ "type": "integer", "minimum": 0 }),
-        },
-        Schema::Text("^", _) => json!({ "type": "string" }),
-        Schema::Text(pattern, example) => {
-            json!({ "type": "string", "pattern": pattern, "examples": [example] })
-        }
-        Schema::Names(names) => json!({ "type": "string", "enum": names }),
-        Schema::Either(schemas) => {
-            let choices: Vec<_> = schemas.iter().map(|schema| convert(schema, path)).collect();
-            json!({ "anyOf": choices })
-        }
-        Schema::List(items) => {
-            json!({ "type": "array", "items": convert(items, &format!("{path}/items")) })
-        }
-        Schema::Map(names, values) => {
-            let schema = convert(values, &format!("{path}/additionalProperties"));
-            let mut map = json!({ "type": "object", "additionalProperties": schema });
-            if !names.is_empty() {
-                map["propertyNames"] = json!({ "type": "string", "enum": names });
-            }
-            map
-        }
-        Schema::Table(doc, known) => {
-            let mut properties = serde_json::Map::new();
-            for key in known {
-                properties.insert(key.key.to_string(), property(key, path));
-            }
-            let mut table = json!({
-                "type": "object", "properties": properties, "additionalProperties": false,
-            });
-            if !doc.is_empty() {
-                table["description"] = json!(doc);
-            }
-            let required = known.iter().filter(|key| key.required).map(|key| key.key);
-            let required: Vec<&str> = required.collect();
-            if !required.is_empty() {
-                table["required"] = json!(required);
-            }
-            table
-        }
-        Schema::Recursive => json!({ "$ref": path }),
-    }
-}
-
-fn property(known: &KeySchema, path: &str) -> Json {
-    let KeySchema { key, doc, default, schema, .. } = known;
-    let path = match schema {
-        Schema::Recursive => path.to_string(),
-        _ => format!("{path}/properties/{key}"),
-    };
-    let mut property = convert(schema, &path);
-    if !doc.is_empty() {
-        property["description"] = json!(doc);
-    }
-    // The full range is not worth showing as a default.
-    if let Some(default) = default.as_ref().filter(|default| **default != Between::ANY.write()) {
-        let doc = property["description"].as_str().unwrap_or_default();
-        property["description"] =
-            json!(format!("{doc} Default {}.", unquoted(default)).trim_start());
-        property["default"] = json!(written::Json(default));
-    }
-    property
+fn unquoted(default: &Json) -> String {
+    default.as_str().map_or_else(|| default.to_string(), str::to_string)
 }

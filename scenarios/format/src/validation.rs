@@ -6,7 +6,7 @@
 //! combination that a seed may draw) and `topology` (per-component settings).
 
 use stormglass_flink_rules::HazardKind;
-use stormglass_sim::settings::{SettingsValue, TreeNode, suggest};
+use stormglass_sim::settings::{TreeNode, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Share, Size, Text};
 

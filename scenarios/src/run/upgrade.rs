@@ -8,7 +8,6 @@ use std::sync::Arc;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{Operation, Scenario};
-use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Finding, FindingTopology, Subject, Violation};

@@ -31,7 +31,7 @@ use stormglass_format::scenario::{Guarantee, Override, RecoveryMechanism, Scenar
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_sim::settings::{SettingsTree, SettingsValue};
+use stormglass_sim::settings::SettingsTree;
 use stormglass_topologies::Registry;
 
 use crate::sweep::CellResults;
@@ -106,7 +106,7 @@ impl Variant {
             return Ok(Variant::new(&label, scenario.clone(), scenario));
         }
         let written = scenario.origin.document();
-        let defaults = Scenario::blank().write();
+        let defaults = Scenario::defaults();
         let others = RecoveryMechanism::ALL.iter().flat_map(|other| other.keys());
         let foreign = others.filter(|key| !mechanism.keys().contains(key));
         let reset = foreign.filter(|key| written.is_some_and(|tree| tree.find(key).is_some()));

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use stormglass_api::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
 use stormglass_api::operators::changes::{ToRetract, ToUpsert};
@@ -32,7 +33,7 @@ mod patterns;
 pub(crate) mod records;
 
 /// A generated topology.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Graph {
     /// The components.
@@ -43,7 +44,7 @@ pub(crate) struct Graph {
 }
 
 /// A component of a generated topology.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 struct Vertex {
     /// Name of the component.
     name: String,
@@ -67,7 +68,7 @@ struct Vertex {
     stages: Vec<PatternStage>,
 }
 
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 enum WindowFunction {
     #[default]

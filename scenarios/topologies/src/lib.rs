@@ -1,5 +1,5 @@
 //! Topologies by name: the shipped ones, and those of a user. Scenarios refer to them as
-//! `topology.name`. The module `settings` reads their `topology.settings`.
+//! `topology.name`.
 //!
 //! ```
 //! use stormglass_api::topology::builder::TopologyBuilder;
@@ -22,8 +22,9 @@
 //! ```
 //! # use stormglass_api::topology::builder::TopologyBuilder;
 //! # use stormglass_topologies::{Registry, words};
+//! # use schemars::JsonSchema;
 //! # use serde::{Deserialize, Serialize};
-//! #[derive(Serialize, Deserialize)]
+//! #[derive(Serialize, Deserialize, JsonSchema)]
 //! struct Width {
 //!     readers: Option<u16>,
 //! }
@@ -62,13 +63,13 @@ use std::fmt;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use stormglass_api::ids::Root;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_cluster::connector::{Connector, ConnectorKind};
 use stormglass_multilang::Programs;
-use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
+use stormglass_sim::settings::{
+    JsonSchema, Schema, SchemaGenerator, SettingsError, SettingsValue, TreeNode, read_strictly,
+};
 
 use crate::configurable::records::{GENERATORS, Generator};
 
@@ -85,7 +86,6 @@ pub mod lookups;
 pub mod machines;
 pub mod orders;
 pub mod rows;
-mod settings;
 pub mod shared;
 pub mod shop;
 #[cfg(test)]
@@ -107,7 +107,7 @@ pub struct Registry {
 trait TopologyFactory {
     fn make(&self, settings: &TreeNode) -> Result<TopologyBuilder, SettingsError>;
     /// Returns the schema of the settings; `None` if the topology has no settings.
-    fn schema(&self) -> Option<Schema>;
+    fn schema(&self, generator: &mut SchemaGenerator) -> Option<Schema>;
 }
 
 impl TopologyFactory for fn() -> TopologyBuilder {
@@ -124,23 +124,20 @@ impl TopologyFactory for fn() -> TopologyBuilder {
             }
         }
     }
-    fn schema(&self) -> Option<Schema> {
+    fn schema(&self, _: &mut SchemaGenerator) -> Option<Schema> {
         None
     }
 }
 
 /// Factory of a topology with settings of type `S`.
-struct WithSettings<S> {
-    make: fn(&S) -> TopologyBuilder,
-    schema: fn() -> Schema,
-}
+struct WithSettings<S>(fn(&S) -> TopologyBuilder);
 
-impl<S: Serialize + DeserializeOwned> TopologyFactory for WithSettings<S> {
+impl<S: SettingsValue + JsonSchema> TopologyFactory for WithSettings<S> {
     fn make(&self, tree: &TreeNode) -> Result<TopologyBuilder, SettingsError> {
-        Ok((self.make)(&settings::read(tree)?))
+        Ok((self.0)(&read_strictly(tree)?))
     }
-    fn schema(&self) -> Option<Schema> {
-        Some((self.schema)())
+    fn schema(&self, generator: &mut SchemaGenerator) -> Option<Schema> {
+        Some(generator.subschema_for::<S>())
     }
 }
 
@@ -178,15 +175,15 @@ impl Default for Registry {
             .with("strict-words", checked::strict)
             .with("line-count", words::lines)
             .with_generator("sentences", words::sentence)
-            .with_documented_settings("word-lookup", lookups::topology)
-            .with_documented_settings("ad-clicks", shop::clicks)
-            .with_documented_settings("card-fraud", shop::fraud)
-            .with_documented_settings("machine-load", machines::topology)
-            .with_documented_settings("known-words", rows::topology)
-            .with_documented_settings("order-view", orders::topology)
-            .with_documented_settings("page-totals", visits::totals)
-            .with_documented_settings("page-views", visits::topology)
-            .with_documented_settings("visitors", visits::visitors)
+            .with_settings("word-lookup", lookups::topology)
+            .with_settings("ad-clicks", shop::clicks)
+            .with_settings("card-fraud", shop::fraud)
+            .with_settings("machine-load", machines::topology)
+            .with_settings("known-words", rows::topology)
+            .with_settings("order-view", orders::topology)
+            .with_settings("page-totals", visits::totals)
+            .with_settings("page-views", visits::topology)
+            .with_settings("visitors", visits::visitors)
             .with_generator("auctions", auctions::event)
     }
 }
@@ -201,29 +198,15 @@ impl Registry {
     /// Adds a topology with settings of its own, which a scenario writes under `topology.settings`.
     ///
     /// The settings are any serde type; `Span`, `Size`, `Rate` and `Share` are written with their
-    /// units. A key that the type does not use is an error. `Serialize` provides the defaults for
-    /// the JSON schema of scenarios.
+    /// units. A key that the type does not use is an error. The `JsonSchema` of `schemars`
+    /// describes them in the schema of scenarios.
     #[must_use]
-    pub fn with_settings<S: Serialize + DeserializeOwned + 'static>(
+    pub fn with_settings<S: SettingsValue + JsonSchema + 'static>(
         mut self,
         name: &str,
         make: fn(&S) -> TopologyBuilder,
     ) -> Self {
-        let factory = WithSettings { make, schema: settings::schema::<S> };
-        self.factories.insert(name.to_string(), Arc::new(factory));
-        self
-    }
-    /// As [`Registry::with_settings`], for a type that also derives
-    /// [`Settings`](stormglass_sim::settings::Settings): its documentation comments, which serde
-    /// does not see, become the descriptions in the JSON schema.
-    #[must_use]
-    pub fn with_documented_settings<S: Serialize + DeserializeOwned + SettingsValue + 'static>(
-        mut self,
-        name: &str,
-        make: fn(&S) -> TopologyBuilder,
-    ) -> Self {
-        let factory = WithSettings { make, schema: || S::blank().schema() };
-        self.factories.insert(name.to_string(), Arc::new(factory));
+        self.factories.insert(name.to_string(), Arc::new(WithSettings(make)));
         self
     }
     /// Adds a record generator, to which scenarios refer as `input.generator.name`.
@@ -248,16 +231,11 @@ impl Registry {
     /// Adds a kind of service, to which scenarios refer as `services.NAME.kind`. The other keys of
     /// that table are read into `C`, as in [`Registry::with_settings`].
     #[must_use]
-    pub fn with_connector<C: Connector + Serialize + DeserializeOwned>(
+    pub fn with_connector<C: Connector + SettingsValue + JsonSchema>(
         mut self,
         kind: &'static str,
     ) -> Self {
-        let connector = ConnectorKind {
-            name: kind,
-            read: |tree| Ok(Arc::new(settings::read::<C>(tree)?)),
-            schema: settings::schema::<C>,
-        };
-        self.connectors.insert(kind, connector);
+        self.connectors.insert(kind, ConnectorKind::new::<C>(kind));
         self
     }
     /// Sets whether scenarios may start programs. By default they may not.
@@ -285,7 +263,7 @@ impl Registry {
     /// Creates the builder of a topology with default settings; none if there is no such topology,
     /// or if it needs settings.
     pub fn get(&self, name: &str) -> Option<TopologyBuilder> {
-        self.make(name, &TreeNode::blank())?.ok()
+        self.make(name, &TreeNode::default())?.ok()
     }
     /// Creates the builder of a topology with the settings that a scenario writes; none if there is
     /// no such topology.
@@ -297,8 +275,8 @@ impl Registry {
         self.factories.get(name).map(|maker| maker.make(settings))
     }
     /// Returns the schema of a topology's settings, if it has any.
-    pub fn settings(&self, name: &str) -> Option<Schema> {
-        self.factories.get(name)?.schema()
+    pub fn settings(&self, name: &str, generator: &mut SchemaGenerator) -> Option<Schema> {
+        self.factories.get(name)?.schema(generator)
     }
     /// Returns the names of all topologies, in alphabetical order.
     pub fn names(&self) -> impl Iterator<Item = &str> + Clone {

@@ -4,14 +4,13 @@
 //! field and does not ack them. Some queries fail, and their words are replayed. The size of each
 //! batch goes to `sizes` unanchored, because it may be lost.
 
-use serde::{Deserialize, Serialize};
 use stormglass_api::component::{Bolt, BoltContext, Outcome};
 use stormglass_api::time::Timer;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::Value;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 
 use super::words::{Count, Words};
 
@@ -19,8 +18,8 @@ use super::words::{Count, Words};
 const SIZES: &str = "sizes";
 
 /// Lookups in batches.
-#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct Lookups {
     /// Number of words that are looked up at once.
     #[setting(default = 20)]

@@ -4,7 +4,6 @@
 //! derived from a hash of the record and its arrival time. Each report has its own delay, so
 //! reports arrive out of order.
 
-use serde::{Deserialize, Serialize};
 use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_api::operators::window::{AVERAGE, LATE, Window};
 use stormglass_api::state::ValueState;
@@ -14,14 +13,14 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 
 use super::visits::Delays;
 
 /// Load reports of machines.
-#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct MachineLoad {
     /// Loads are averaged over this time.
     #[setting(default = Span::secs(5))]

@@ -9,7 +9,6 @@
 //! [`generate`] simulates the application: orders are opened, paid, renumbered and sent, and most
 //! are then deleted.
 
-use serde::{Deserialize, Serialize};
 use stormglass_api::component::csv::RecordLayout;
 use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_api::ids::Root;
@@ -22,15 +21,15 @@ use stormglass_api::value::Value;
 use stormglass_connectors::postgres::model::publication::ChangeKind;
 use stormglass_connectors::postgres::model::record::ChangeRecord;
 use stormglass_sim::hash::Mixer;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sql_formats::debezium::DebeziumJsonFormat;
 use stormglass_sql_formats::{FormatColumn, RowFormat, SqlType};
 
 use super::rows::KnownRows;
 
 /// Settings of the `order-view` topology.
-#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct ViewUse {
     /// Whether a bolt looks orders up. It needs a database or a distributed table.
     #[setting(default = false)]

@@ -5,20 +5,19 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
 use stormglass_api::component::{Bolt, BoltContext, LookupRequest, Outcome, TableUpdate};
 use stormglass_api::ids::TaskId;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::{Declarer, TableAccess};
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 
 use super::words::{Count, Words};
 
 /// Settings of the `known-words` topology.
-#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct TableUse {
     /// Whether a bolt looks the words up. It needs a distributed table or a database.
     #[setting(default = true)]

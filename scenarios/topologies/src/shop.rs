@@ -7,7 +7,6 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
 use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
 use stormglass_api::operators::pattern::{Pattern, Skip};
@@ -17,14 +16,14 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 
 use super::visits::Delays;
 
 /// Events of a shop.
-#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct ShopEvents {
     /// Maximum time from an ad to its click, and from the probing payments of a fraud to the theft.
     #[setting(default = Span::secs(10))]

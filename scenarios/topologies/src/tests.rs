@@ -1,5 +1,6 @@
 use stormglass_api::topology::Grouping;
 use stormglass_api::value::Value;
+use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
 
 use super::flights::Flight;
 use super::*;
@@ -125,4 +126,20 @@ fn a_topic_keeps_values_and_their_types() {
     assert_eq!(topic::read(&topic::write(&values)).unwrap(), values);
     assert_eq!(topic::read("\"a"), Err("a double quote is missing"));
     assert_eq!(topic::read("\"a\"b"), Err("a comma is missing after a double quote"));
+}
+
+#[test]
+fn shipped_settings_are_read_as_they_are_documented() {
+    let registry = crate::Registry::default();
+    let inline =
+        schemars::generate::SchemaSettings::default().with(|all| all.inline_subschemas = true);
+    let mut generator = inline.into_generator();
+    // The components of `generated` have no default.
+    for name in registry.names().filter(|name| *name != "generated") {
+        let Some(schema) = registry.settings(name, &mut generator) else { continue };
+        let keys = schema.get("properties").unwrap().as_object().unwrap().iter();
+        let defaults = keys.map(|(key, property)| TreeEntry::new(key, property["default"].write()));
+        let result = registry.make(name, &TreeNode::table(defaults.collect())).unwrap();
+        assert_eq!(result.err(), None, "{name}");
+    }
 }

@@ -5,7 +5,6 @@
 //!
 //! `page-totals` reads the topic that `page-views` publishes, and sums the views.
 
-use serde::{Deserialize, Serialize};
 use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_api::operators::window::{COUNT, DISTINCT, LATE, SUM, Window};
 use stormglass_api::state::ValueState;
@@ -15,7 +14,7 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 
 use super::topic::TopicSpout;
@@ -24,8 +23,8 @@ use super::topic::TopicSpout;
 pub const EPOCH: i64 = 1_767_225_600_000;
 
 /// Page views.
-#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct PageViews {
     /// Length of a window.
     #[setting(default = Span::secs(60))]
@@ -201,8 +200,8 @@ pub fn topology(settings: &PageViews) -> TopologyBuilder {
 }
 
 /// Totals of page views.
-#[derive(Clone, PartialEq, Debug, Settings, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct PageTotals {
     /// Length of a window.
     #[setting(default = Span::secs(10))]

@@ -3,7 +3,7 @@
 //! * `codec`: [`Encode`](macro@Encode) and [`Decode`](macro@Decode), for bytes and digests.
 //! * `facts`: [`Facts`](macro@Facts) and [`IsFact`](macro@IsFact), for reflection for observations.
 //! * `names`: [`Names`](macro@Names), for the names of an enum's variants.
-//! * `settings`: [`Settings`](macro@Settings), for keys, defaults and schema of settings.
+//! * `settings`: [`settings`](macro@settings), for the keys and defaults of settings.
 //! * `handled`: [`Handled`](macro@Handled), for exhaustive patterns for the engine's message
 //!   handlers.
 //! * `input`: helpers that read the annotated type.
@@ -75,26 +75,23 @@ pub fn names(input: TokenStream) -> TokenStream {
     expand(input, names::derive)
 }
 
-/// Implements `SettingsValue` for a `Clone` type and adds `fields()`. Documentation comments become
-/// the descriptions in the schema.
+/// Derives `Serialize`, `Deserialize` and `JsonSchema` for settings, with keys in kebab-case.
+/// Unknown keys are errors. `#[settings(no_schema)]` leaves out `JsonSchema`.
 ///
-/// A struct is a table. If all its fields have defaults, it also implements `Default`. An enum is a
-/// table with one key, which selects the variant and holds the table of its fields; it also gets
-/// `NAMES`, `name()`, `blank_of()`, `known()` and `under()`.
+/// A struct gets `KEYS`, and `Default` if all its fields have defaults. An enum is a table with one
+/// key, which selects the variant; it gets `NAMES` and `name()`.
 ///
-/// Options in `#[setting(..)]`:
+/// Options of a field, in `#[setting(..)]`:
 ///
 /// * `default = expression`, or `default` for that of the type. A field without one is required.
-/// * `key = "for"` on a field or variant replaces its name in kebab-case. A field with the key `""`
-///   is the whole table.
-/// * `skip` on a field: it has no key, and starts with its default.
-/// * `merge = other` on a field of a struct: its table also has the keys of the skipped field
-///   `other`.
-/// * `manual` on a struct: only `fields()` and `with_defaults()` are generated, for a hand-written
-///   `SettingsValue`.
-#[proc_macro_derive(Settings, attributes(setting))]
-pub fn settings(input: TokenStream) -> TokenStream {
-    expand(input, settings::derive)
+///   An optional `Option`, `Vec` or `BTreeMap` is not written if it is empty.
+/// * `key = "for"` replaces its name, or that of a variant.
+/// * `skip`: it has no key, and starts with its default.
+#[proc_macro_attribute]
+pub fn settings(argument: TokenStream, input: TokenStream) -> TokenStream {
+    let argument = syn::parse_macro_input!(argument as Option<syn::Ident>);
+    let input = syn::parse_macro_input!(input as DeriveInput);
+    settings::expand(argument, input).unwrap_or_else(Error::into_compile_error).into()
 }
 
 /// Defines the patterns `to!(handler)` and `not_to!(handler)` for the enum in the crate's module

@@ -1,42 +1,38 @@
-//! `Settings`.
+//! `settings`: translates `#[setting(..)]` to the attributes of serde, whose `default` cannot be an
+//! expression.
 
 use proc_macro2::TokenStream;
-use quote::quote;
-use syn::{Attribute, Data, DeriveInput, Error, Expr, Fields, Ident, LitStr, Result, Token};
+use quote::{format_ident, quote};
+use syn::{
+    Attribute, Data, DeriveInput, Error, Expr, Field, Ident, LitStr, Result, Token, Type,
+    parse_quote,
+};
 
-use crate::input::{binding, doc, impl_header, kebab_case, pattern, variants};
+use crate::input::kebab_case;
 
 /// Contents of `#[setting(..)]`.
 #[derive(Default)]
 struct Options {
     key: Option<String>,
-    default: Option<TokenStream>,
-    merge: Option<Ident>,
+    default: Option<Expr>,
+    has_default: bool,
     skip: bool,
-    manual: bool,
 }
 
 impl Options {
-    fn parse(attributes: &[Attribute], allowed: &[&str]) -> Result<Options> {
+    /// Parses the options of a field or variant, and removes their attribute.
+    fn take(attributes: &mut Vec<Attribute>) -> Result<Options> {
         let mut options = Options::default();
-        for attribute in attributes.iter().filter(|attribute| attribute.path().is_ident("setting"))
-        {
+        for attribute in attributes.extract_if(.., |found| found.path().is_ident("setting")) {
             attribute.parse_nested_meta(|option| {
-                let name = option.path.require_ident()?.to_string();
-                match allowed.iter().copied().find(|allowed| *allowed == name) {
-                    Some("key") => options.key = Some(option.value()?.parse::<LitStr>()?.value()),
-                    Some("default") if option.input.peek(Token![=]) => {
-                        let value: Expr = option.value()?.parse()?;
-                        options.default = Some(quote!(#value));
+                match option.path.require_ident()?.to_string().as_str() {
+                    "key" => options.key = Some(option.value()?.parse::<LitStr>()?.value()),
+                    "default" if option.input.peek(Token![=]) => {
+                        options.default = Some(option.value()?.parse()?);
                     }
-                    Some("default") => options.default = Some(type_default()),
-                    Some("merge") => options.merge = Some(option.value()?.parse()?),
-                    Some("skip") => options.skip = true,
-                    Some("manual") => options.manual = true,
-                    _ => {
-                        let message = format!("unknown option; allowed here: {allowed:?}");
-                        return Err(option.error(message));
-                    }
+                    "default" => options.has_default = true,
+                    "skip" => options.skip = true,
+                    _ => return Err(option.error("options are `key`, `default` and `skip`")),
                 }
                 Ok(())
             })?;
@@ -45,186 +41,117 @@ impl Options {
     }
 }
 
-fn type_default() -> TokenStream {
-    quote!(::core::default::Default::default())
-}
-
-/// Code for a struct, or for one variant of an enum.
-struct Table {
-    /// Expression that creates it with its defaults.
-    blank: TokenStream,
-    /// Match arm that lists its keys.
-    fields_arm: TokenStream,
-    has_required_key: bool,
-}
-
-fn table(path: &TokenStream, fields: &Fields) -> Result<Table> {
-    let settings = quote!(stormglass_sim::settings);
-    let (mut values, mut keys, mut has_required_key) = (Vec::new(), Vec::new(), false);
-    for (index, field) in fields.iter().enumerate() {
-        let Some(ident) = &field.ident else {
-            return Err(Error::new_spanned(field, "a setting needs a name, which is its key"));
-        };
-        let options = Options::parse(&field.attrs, &["key", "default", "merge", "skip"])?;
-        let (ty, value) = (&field.ty, binding(index));
-        let default = options.default.or_else(|| options.skip.then(type_default));
-        let required = default.is_none();
-        has_required_key |= required;
-        let initial = default.unwrap_or(quote!(<#ty as #settings::SettingsValue>::blank()));
-        values.push(quote!(#ident: #initial));
-        if options.skip {
-            continue;
-        }
-        let key = options.key.unwrap_or_else(|| kebab_case(ident));
-        let doc = doc(&field.attrs);
-        let (doc, slot) = match options.merge {
-            None => (doc.as_str(), quote!(#settings::Slot::Value(#value))),
-            Some(other) => {
-                let index = fields.iter().position(|field| field.ident.as_ref() == Some(&other));
-                let other = binding(index.ok_or(Error::new_spanned(&other, "no such field"))?);
-                let merged = quote!(#value.fields().into_iter().chain(#other.fields()).collect());
-                ("", quote!(#settings::Slot::Table(#doc, #merged)))
-            }
-        };
-        keys.push(quote! {
-            #settings::Field { key: #key, doc: #doc, required: #required, slot: #slot }
-        });
-    }
-    let pattern = pattern(path, fields, &quote!(ref mut));
-    Ok(Table {
-        blank: quote!(#path { #(#values),* }),
-        fields_arm: quote!(#pattern => #settings::parts::Vec::from([#(#keys),*])),
-        has_required_key,
-    })
-}
-
-pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
-    match &input.data {
-        Data::Struct(data) => derive_struct(input, &data.fields),
-        _ => derive_enum(input),
+/// Returns the function that tells whether an optional value of this type is left out on writing.
+fn absence_test(ty: &Type) -> Option<&'static str> {
+    let Type::Path(path) = ty else { return None };
+    match path.path.segments.last()?.ident.to_string().as_str() {
+        "Option" => Some("Option::is_none"),
+        "Vec" => Some("Vec::is_empty"),
+        "BTreeMap" => Some("BTreeMap::is_empty"),
+        _ => None,
     }
 }
 
-fn header(input: &DeriveInput, implemented: Option<&TokenStream>) -> TokenStream {
-    let bound = quote!(stormglass_sim::settings::SettingsValue + ::core::clone::Clone);
-    impl_header(input, implemented, &bound)
+/// The keys of one type's fields, and the functions that return their defaults.
+struct Fields {
+    owner: String,
+    keys: Vec<String>,
+    functions: Vec<TokenStream>,
 }
 
-fn derive_struct(input: &DeriveInput, fields: &Fields) -> Result<TokenStream> {
-    let (settings, result) = (quote!(stormglass_sim::settings), quote!(::core::result::Result));
-    let Table { blank, fields_arm, has_required_key } = table(&quote!(Self), fields)?;
-    let (vis, doc, inherent) = (&input.vis, doc(&input.attrs), header(input, None));
-    let methods = quote! {
-        #inherent {
-            /// Returns the keys in declaration order.
-            #vis fn fields(&mut self) -> #settings::parts::Vec<#settings::Field<'_>> {
-                match *self { #fields_arm }
+impl Fields {
+    /// Gives a field the attributes of serde. Returns its default; `None` if it is required.
+    fn translate(&mut self, field: &mut Field) -> Result<Option<Expr>> {
+        let Options { key, default, has_default, skip } = Options::take(&mut field.attrs)?;
+        let is_type_default = default.is_none();
+        let type_default = (has_default || skip).then(|| parse_quote!(Default::default()));
+        let default: Option<Expr> = default.or(type_default);
+        let Some(ident) = &field.ident else { return Ok(None) };
+        let key = key.unwrap_or_else(|| kebab_case(ident));
+        let mut options = vec![if skip { quote!(skip) } else { quote!(rename = #key) }];
+        if let Some(default) = &default {
+            let ty = &field.ty;
+            let path = if is_type_default {
+                format!("<{}>::default", quote!(#ty))
+            } else {
+                let name = format_ident!("default_{}", self.functions.len());
+                self.functions.push(quote!(#[inline] fn #name() -> #ty { #default }));
+                format!("{}::{name}", self.owner)
+            };
+            options.push(quote!(default = #path));
+            let test = absence_test(&field.ty).filter(|_| !skip);
+            options.extend(test.map(|test| quote!(skip_serializing_if = #test)));
+        }
+        field.attrs.push(parse_quote!(#[serde(#(#options),*)]));
+        self.keys.extend((!skip).then_some(key));
+        Ok(default)
+    }
+}
+
+pub(crate) fn expand(argument: Option<Ident>, mut input: DeriveInput) -> Result<TokenStream> {
+    let name = input.ident.clone();
+    let (parameters, arguments, bounds) = input.generics.split_for_impl();
+    let mut fields = Fields { owner: name.to_string(), keys: Vec::new(), functions: Vec::new() };
+    let mut default = None;
+    let vis = &input.vis;
+    let methods = match &mut input.data {
+        Data::Struct(data) => {
+            let mut values = Vec::new();
+            for field in &mut data.fields {
+                let member = field.ident.clone();
+                values.push(fields.translate(field)?.map(|value| quote!(#member: #value)));
             }
-            fn with_defaults() -> Self {
-                #blank
+            default = values.into_iter().collect::<Option<Vec<_>>>().map(|values| {
+                quote!(impl #parameters Default for #name #arguments #bounds {
+                    fn default() -> Self { Self { #(#values),* } }
+                })
+            });
+            let keys = &fields.keys;
+            quote! {
+                /// Keys of all fields.
+                #vis const KEYS: &'static [&'static str] = &[#(#keys),*];
             }
         }
+        Data::Enum(data) => {
+            let mut keys = Vec::new();
+            for variant in &mut data.variants {
+                let key = Options::take(&mut variant.attrs)?.key;
+                let key = key.unwrap_or_else(|| kebab_case(&variant.ident));
+                variant.attrs.push(parse_quote!(#[serde(rename = #key)]));
+                keys.push(key);
+                for field in &mut variant.fields {
+                    fields.translate(field)?;
+                }
+            }
+            let variants = data.variants.iter().map(|variant| &variant.ident);
+            quote! {
+                /// Keys of all variants.
+                #vis const NAMES: &'static [&'static str] = &[#(#keys),*];
+                /// Returns the key of this variant.
+                #vis const fn name(&self) -> &'static str {
+                    match self { #(Self::#variants { .. } => #keys,)* }
+                }
+            }
+        }
+        Data::Union(_) => return Err(Error::new_spanned(name, "settings cannot be a union")),
     };
-    if Options::parse(&input.attrs, &["manual"])?.manual {
-        return Ok(methods);
-    }
-    let default = (!has_required_key).then(|| {
-        let header = header(input, Some(&quote!(::core::default::Default)));
-        quote!(#header { fn default() -> Self { Self::with_defaults() } })
-    });
-    let header = header(input, Some(&quote!(#settings::SettingsValue)));
+    let settings = quote!(stormglass_sim::settings);
+    let schema = match argument {
+        Some(argument) if argument == "no_schema" => None,
+        Some(other) => return Err(Error::new_spanned(other, "the only argument is `no_schema`")),
+        None => Some(quote! {
+            #[derive(#settings::JsonSchema)]
+            #[schemars(crate = "stormglass_sim::settings::schemars")]
+        }),
+    };
+    let functions = fields.functions;
     Ok(quote! {
-        #methods
+        #[derive(#settings::serde::Serialize, #settings::serde::Deserialize)]
+        #[serde(crate = "stormglass_sim::settings::serde", deny_unknown_fields)]
+        #schema
+        #input
+        #[allow(dead_code)]
+        impl #parameters #name #arguments #bounds { #methods #(#functions)* }
         #default
-        #header {
-            fn blank() -> Self {
-                Self::with_defaults()
-            }
-            fn read(
-                &mut self,
-                from: &#settings::TreeNode,
-            ) -> #result<(), #settings::SettingsError> {
-                #settings::read_table(&mut self.fields(), from)
-            }
-            fn write(&self) -> #settings::TreeNode {
-                #settings::write_table(self.clone().fields())
-            }
-            fn schema(&self) -> #settings::Schema {
-                #settings::describe(#doc, Self::with_defaults().fields())
-            }
-        }
-    })
-}
-
-fn derive_enum(input: &DeriveInput) -> Result<TokenStream> {
-    let (settings, result) = (quote!(stormglass_sim::settings), quote!(::core::result::Result));
-    let option = quote!(::core::option::Option);
-    Options::parse(&input.attrs, &[])?;
-    let variants = variants(input)?;
-    let (mut keys, mut blanks, mut fields_arms) = (Vec::new(), Vec::new(), Vec::new());
-    for variant in &variants {
-        let ident = &variant.ident;
-        let table = table(&quote!(Self::#ident), &variant.fields)?;
-        keys.push(Options::parse(&variant.attrs, &["key"])?.key.unwrap_or(kebab_case(ident)));
-        blanks.push(table.blank);
-        fields_arms.push(table.fields_arm);
-    }
-    let first = blanks.first().ok_or(Error::new_spanned(&input.ident, "add a variant"))?;
-    let idents = variants.iter().map(|variant| &variant.ident);
-    let docs = variants.iter().map(|variant| doc(&variant.attrs));
-    let (vis, doc, inherent) = (&input.vis, doc(&input.attrs), header(input, None));
-    let header = header(input, Some(&quote!(#settings::SettingsValue)));
-    Ok(quote! {
-        #inherent {
-            /// Keys of all variants.
-            #vis const NAMES: &'static [&'static str] = &[#(#keys),*];
-            /// Returns the key of this variant.
-            #vis const fn name(&self) -> &'static str {
-                match self { #(Self::#idents { .. } => #keys,)* }
-            }
-            /// Returns the variant with this key, filled with its defaults.
-            #vis fn blank_of(name: &str) -> #option<Self> {
-                match name { #(#keys => #option::Some(#blanks),)* _ => #option::None }
-            }
-            /// Returns the keys of this variant's table in declaration order.
-            #vis fn fields(&mut self) -> #settings::parts::Vec<#settings::Field<'_>> {
-                match *self { #(#fields_arms,)* }
-            }
-            /// Returns the key and schema of each variant.
-            #vis fn known() -> #settings::parts::Vec<#settings::KeySchema> {
-                let known = Self::NAMES.iter().zip([#(#docs),*]).filter_map(|(name, doc)| {
-                    let schema = #settings::describe(doc, Self::blank_of(name)?.fields());
-                    #option::Some(#settings::KeySchema::table(name, doc, schema))
-                });
-                known.collect()
-            }
-            /// Reads the variant that the entry's key names.
-            ///
-            /// # Errors
-            /// If the key names no variant, or the table is invalid.
-            #vis fn under(entry: &#settings::TreeEntry) -> #result<Self, #settings::SettingsError> {
-                let value = Self::blank_of(&entry.key);
-                let mut value = value.ok_or_else(|| entry.unknown(Self::NAMES))?;
-                #settings::read_table(&mut value.fields(), &entry.value).map(|()| value)
-            }
-        }
-        #header {
-            fn blank() -> Self {
-                #first
-            }
-            fn read(
-                &mut self,
-                from: &#settings::TreeNode,
-            ) -> #result<(), #settings::SettingsError> {
-                Self::under(#settings::only(from, Self::NAMES)?).map(|value| *self = value)
-            }
-            fn write(&self) -> #settings::TreeNode {
-                let table = #settings::write_table(self.clone().fields());
-                #settings::TreeNode::table([#settings::TreeEntry::new(self.name(), table)].into())
-            }
-            fn schema(&self) -> #settings::Schema {
-                #settings::Schema::Table(#doc, Self::known())
-            }
-        }
     })
 }

@@ -115,6 +115,16 @@ impl TreeNode {
             _ => &[],
         }
     }
+    /// Returns the entries of a table.
+    ///
+    /// # Errors
+    /// If this is another value.
+    pub fn as_table(&self) -> Result<&[TreeEntry], SettingsError> {
+        match &self.tree {
+            SettingsTree::Table(entries) => Ok(entries),
+            _ => Err(self.mismatch("a table")),
+        }
+    }
     /// Returns the entry for `key` if this is a table that contains it.
     pub fn get(&self, key: &str) -> Option<&TreeEntry> {
         self.entries().iter().find(|entry| entry.key == key)
@@ -189,6 +199,20 @@ impl TreeNode {
     pub fn error(&self, message: impl Into<String>, help: impl Into<String>) -> SettingsError {
         SettingsError::new(self.span.clone(), message, help)
     }
+    /// Builds the error for a value of the wrong type.
+    pub fn mismatch(&self, expected: &str) -> SettingsError {
+        self.error(format!("expected {expected}, found {}", self.describe()), "")
+    }
+    /// Adds the entries of `defaults` whose keys this table lacks.
+    #[must_use]
+    pub fn with_defaults(mut self, defaults: &TreeNode) -> TreeNode {
+        let missing = defaults.entries().iter().filter(|entry| self.get(&entry.key).is_none());
+        let missing: Vec<TreeEntry> = missing.cloned().collect();
+        if let SettingsTree::Table(entries) = &mut self.tree {
+            entries.extend(missing);
+        }
+        self
+    }
     /// Describes the value for an error message, as in `the text "5s"`.
     pub fn describe(&self) -> String {
         match &self.tree {
@@ -210,12 +234,28 @@ impl SettingsError {
             suggested_key: String::new(),
         }
     }
-    /// Prepends `key` to the suggested key, for passing the error up to the parent table.
-    pub(super) fn prefix_key(mut self, key: &str) -> SettingsError {
-        if !self.suggested_key.is_empty() {
-            self.suggested_key = format!("{key}.{}", self.suggested_key);
+    /// Builds the error for a required key that a table lacks.
+    pub fn missing_key(span: Range<usize>, key: &str) -> Self {
+        SettingsError::new(span, format!("the key `{key}` is missing"), "")
+    }
+    /// Reads an error from the alternate form of its `Display`. Any other text is the message.
+    pub(super) fn from_display(text: &str) -> Self {
+        let parts: Vec<&str> = text.rsplitn(5, '\0').collect();
+        let [end, start, key, help, message] = parts[..] else { return Self::new(0..0, text, "") };
+        let span = start.parse().unwrap_or(0)..end.parse().unwrap_or(0);
+        SettingsError { suggested_key: key.into(), ..Self::new(span, message, help) }
+    }
+}
+
+/// Formats the message. `{:#}` appends the other fields, because `serde::de::Error::custom` lets an
+/// error reach the deserializer only as `Display`.
+impl fmt::Display for SettingsError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let SettingsError { span: Range { start, end }, message, help, suggested_key } = self;
+        match f.alternate() {
+            true => write!(f, "{message}\0{help}\0{suggested_key}\0{start}\0{end}"),
+            false => f.write_str(message),
         }
-        self
     }
 }
 

@@ -1,7 +1,7 @@
 //! Settings of the coordinator's decisions: scheduling, failure detection, rebalancing, the
 //! checkpoint interval and restarts.
 
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::{SettingsValue, settings};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Names, Share};
 
@@ -94,7 +94,8 @@ pub struct RebalanceSettings {
 }
 
 /// Adaptation of the checkpoint interval to the failures and costs observed during the run.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Adaptive {
     /// Shortest interval.
     pub min: Span,
@@ -107,7 +108,8 @@ pub struct Adaptive {
 
 /// A restart strategy of Flink: how often a failed job restarts, and after which delay. Set exactly
 /// one of these keys.
-#[derive(Clone, Copy, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub enum RestartStrategy {
     /// The job restarts a limited number of times, always after the same delay.
     FixedDelay {
@@ -159,6 +161,12 @@ pub enum RestartStrategy {
 }
 
 impl RestartStrategy {
+    /// Returns the strategy with this name, with its defaults.
+    #[inline]
+    pub fn named(name: &str) -> Option<RestartStrategy> {
+        RestartStrategy::read(&name.into()).ok()
+    }
+
     /// Returns the longest delay that this strategy can impose.
     pub const fn longest_delay(&self) -> Span {
         match *self {

@@ -2,7 +2,7 @@
 
 use stormglass_api::codec::Encode;
 use stormglass_derive::IsFact;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::units::Names;
 
 /// A protocol of Thrift.
@@ -28,7 +28,8 @@ pub enum Compression {
 }
 
 /// Messages between workers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WireSettings {
     /// The protocol of Apache Thrift in which workers write messages to each other: "compact"
     /// or "binary". If absent, the size of messages is estimated, and writing them takes no CPU

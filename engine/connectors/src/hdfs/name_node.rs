@@ -36,7 +36,7 @@ use stormglass_cluster::services::durable_value::DurableValue;
 use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Event, Lane};
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
@@ -55,7 +55,8 @@ const FREE_AFTER: Span = Span::secs(5);
 const FREE_TIMER: u64 = 1;
 
 /// Files that writers append to.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct GrowingFileSettings {
     /// Time between two blocks that a writer appends to a file.
     #[setting(default = Span::millis(500))]

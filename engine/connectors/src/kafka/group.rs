@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::Partition;
 use stormglass_cluster::message::service::MessageBody;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 
 use super::model::assignors::Assignor;
@@ -23,7 +23,8 @@ pub(super) mod reader;
 
 /// Settings of the members of a consumer group. The default times are shorter than Kafka's,
 /// because simulations last seconds.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ConsumerGroupSettings {
     /// Time without a fetch after which a task leaves the group: `max.poll.interval.ms`.
     #[setting(default = Span::secs(30))]

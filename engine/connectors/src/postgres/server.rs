@@ -15,7 +15,7 @@ use stormglass_cluster::message::Message;
 use stormglass_cluster::message::service::Envelope;
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::{Event, Lane, NodeId};
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 
 use super::lookup::{DatabaseLookup, RowSelect, SelectedRow};
@@ -28,7 +28,8 @@ const LOOK_UP_CPU: Span = Span::micros(5);
 
 /// A relational database, in which each sink has a table. Transactional sinks commit in two phases,
 /// idempotent sinks write rows under their keys, and plain sinks insert them at once.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PostgresSettings {
     /// CPU time to write one row.
     #[setting(default = Span::ZERO)]

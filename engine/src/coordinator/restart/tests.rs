@@ -6,7 +6,6 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::Generation;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::model::command::JobFailures;
-use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::{Instant, Span};
 
 use super::{FailureFacts, decide};
@@ -120,12 +119,7 @@ fn jitter_stays_in_its_range() {
 
 #[test]
 fn the_defaults_are_those_of_flink() {
-    let read = |name: &str| {
-        let mut strategy = RestartStrategy::blank();
-        let empty = TreeNode::table(Vec::new());
-        strategy.read(&TreeNode::table(Vec::from([TreeEntry::new(name, empty)]))).unwrap();
-        strategy
-    };
+    let read = |name| RestartStrategy::named(name).unwrap();
     assert_eq!(
         read("fixed-delay"),
         RestartStrategy::FixedDelay { attempts: 1, delay: Span::secs(1) }

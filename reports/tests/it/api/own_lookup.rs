@@ -1,5 +1,6 @@
 //! A user's look-up in a user's simulated system, with the public API only.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass::connector::*;
 use stormglass::prelude::*;
@@ -46,7 +47,7 @@ impl AsyncLookup for Client {
 }
 
 /// The settings of a service of the kind "exchange". It has none.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct Settings {}
 
 impl Connector for Settings {

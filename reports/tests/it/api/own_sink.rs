@@ -1,5 +1,6 @@
 //! The sink of the guide, with and without mistakes.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass::connector::*;
 use stormglass::format::scenario::Scenario;
@@ -13,7 +14,7 @@ use key_value::{Request, Store, Writer};
 const SCENARIO: &str = "tests/it/api/own_sink/key-value.toml";
 const GUIDE: &str = include_str!("../../../guide/write-a-sink.md");
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 enum Mistake {
     RepeatedCommit,
     IncompleteSnapshot,
@@ -22,7 +23,7 @@ enum Mistake {
     Forgetting,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct Mistaken {
     mistake: Mistake,
 }

@@ -1,10 +1,11 @@
 //! A source of one's own: a mailbox that deletes the records that a checkpoint has covered.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass::connector::*;
 use stormglass::prelude::*;
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 enum Mistake {
     Nothing,
     /// The mailbox deletes a record as soon as the task asks for the next one.
@@ -13,7 +14,7 @@ enum Mistake {
     RepeatsStored,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct MailboxSettings {
     mistake: Mistake,
 }

@@ -6,8 +6,9 @@
 
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode,
+    SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeForm, TreeKey, TreeNode, settings,
 };
 use stormglass_sim::units::Share;
 
@@ -34,7 +35,8 @@ pub struct Alternative {
 }
 
 /// A choice that each seed makes.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 struct Written {
     /// Name of the choice in reports.
     name: String,
@@ -42,19 +44,14 @@ struct Written {
     one_of: Vec<TreeNode>,
 }
 
-impl SettingsValue for DrawSpec {
-    fn blank() -> DrawSpec {
-        DrawSpec { name: String::new(), one_of: Vec::new() }
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        let mut written = Written::blank();
-        written.read(from)?;
+impl TreeForm for DrawSpec {
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
+        let written = Written::read(from)?;
         let one_of =
             written.one_of.iter().map(Alternative::from_table).collect::<Result<_, _>>()?;
-        *self = DrawSpec { name: written.name, one_of };
-        Ok(())
+        Ok(DrawSpec { name: written.name, one_of })
     }
-    fn write(&self) -> TreeNode {
+    fn write_tree(&self) -> TreeNode {
         let alternative = |alternative: &Alternative| {
             let label =
                 TreeNode::table(Vec::from([TreeEntry::new("label", alternative.label.as_str())]));
@@ -63,10 +60,8 @@ impl SettingsValue for DrawSpec {
         let one_of = self.one_of.iter().map(alternative).collect();
         Written { name: self.name.clone(), one_of }.write()
     }
-    fn schema(&self) -> Schema {
-        Written::blank().schema()
-    }
 }
+serde_as_tree!(DrawSpec, schema = Written::json_schema);
 
 impl Alternative {
     /// Returns the overridden keys, as `key.path`.
@@ -121,10 +116,8 @@ impl DrawSpec {
     /// Returns the choices of `unusual-settings`.
     pub(crate) fn unusual() -> Vec<DrawSpec> {
         let choice = |TreeEntry { key, value, .. }: &TreeEntry| {
-            let mut tables = Vec::<TreeNode>::new();
-            let one_of = tables
-                .read(value)
-                .and_then(|()| tables.iter().map(Alternative::from_table).collect());
+            let one_of = Vec::<TreeNode>::read(value)
+                .and_then(|tables| tables.iter().map(Alternative::from_table).collect());
             DrawSpec { name: key.clone(), one_of: one_of.expect("a test reads all of them") }
         };
         parse_shipped(include_str!("unusual.toml")).entries().iter().map(choice).collect()

@@ -3,9 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_cluster::cluster::control::RestartStrategy;
-use stormglass_cluster::cluster::control::Scheduler;
-use stormglass_sim::settings::Settings;
+use stormglass_cluster::cluster::control::{RestartStrategy, Scheduler};
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Names, Share, Size};
 
@@ -37,7 +36,8 @@ pub enum Failover {
 /// Machines, processes and failure detection. Besides the machines of the workers there is one
 /// for each coordinator, store, table node and client, one for the broker and one for the
 /// receiver.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct ClusterSettings {
     /// Selects the defaults of the other keys of this table.
     #[setting(default = Profile::Catalog)]
@@ -147,7 +147,8 @@ pub struct ClusterSettings {
 }
 
 /// Deviation of simulated recovery times from those of a real cluster.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CalibrationFacts {
     /// Environment in which the real recovery times were measured.
     pub measured: String,
@@ -158,7 +159,8 @@ pub struct CalibrationFacts {
 }
 
 /// Clients that query keyed state from outside of the topology.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QuerySettings {
     /// Number of clients. Each has a machine of its own and one query at a time.
     #[setting(default = 1)]
@@ -174,7 +176,8 @@ pub struct QuerySettings {
 }
 
 /// The links between machines.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NetworkSettings {
     /// One-way latency of a packet, without queueing: a duration or a range.
     #[setting(default = Between { min: Span::micros(200), max: Span::millis(1) })]
@@ -208,7 +211,8 @@ pub struct NetworkSettings {
 }
 
 /// The disk of each machine.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DiskSettings {
     /// Duration of each operation.
     #[setting(default = Span::micros(100))]
@@ -222,7 +226,8 @@ pub struct DiskSettings {
 }
 
 /// The phases of a run: warm-up, fault window and recovery.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Phases {
     /// The fault window: faults are injected while this part of the input arrives.
     #[setting(default = Between { min: Share::percent(20), max: Share::percent(80) })]
@@ -236,7 +241,8 @@ pub struct Phases {
 
 /// Limits on the work of the machine that runs the simulation. A run that reaches one ends and
 /// is not judged.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LimitSettings {
     /// Maximum number of events: messages, timers and tuples. If absent, 10 million, plus 1,000
     /// per record, 4 per byte of input, and an allowance for the planned virtual time.
@@ -262,7 +268,7 @@ impl Profile {
     pub(super) fn restart_strategy(self) -> Option<RestartStrategy> {
         match self {
             Profile::Catalog | Profile::Storm => None,
-            Profile::Flink => RestartStrategy::blank_of("exponential-delay"),
+            Profile::Flink => RestartStrategy::named("exponential-delay"),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The settings of the control plane: Raft, clocks, failure detector, scheduler.
 
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Names, Share, Size};
 
@@ -17,7 +17,8 @@ pub enum DetectorKind {
 
 /// Raft, by which the coordinators replicate the metadata. The defaults suit link latencies and
 /// disk syncs of a few milliseconds.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConsensusSettings {
     /// Time without a message from a leader after which a follower starts an election. Chosen at
     /// random from this range each time.
@@ -48,7 +49,8 @@ pub struct ConsensusSettings {
 }
 
 /// The clocks of the machines.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClockSettings {
     /// Maximum rate error of a machine's clocks, faster or slower than true time; drawn for
     /// each machine.

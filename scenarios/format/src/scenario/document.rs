@@ -9,6 +9,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_multilang::{Programs, PythonFile};
@@ -89,7 +90,7 @@ impl Document {
                 .map_err(locate)?;
         }
         if let Some(entry) = take_entry(&mut tree, "base") {
-            ScenarioBase::blank().read(&entry.value).map_err(locate)?;
+            ScenarioBase::read(&entry.value).map_err(locate)?;
             let written = std::mem::replace(&mut tree, parse_shipped(include_str!("swarm.toml")));
             merge(&mut tree, &written, "").map_err(locate)?;
         }
@@ -150,7 +151,8 @@ fn with_implied_keys(
     let recovery = written.get("recovery").and_then(|entry| entry.value.as_text());
     let has_barriers = recovery.is_none_or(|name| name == "checkpoints");
     let mut tree = script.implied_keys(has_barriers, written.find("topology.flink-options"));
-    let mut topics = take_entry(&mut tree, "topics").map_or(TreeNode::blank(), |entry| entry.value);
+    let mut topics =
+        take_entry(&mut tree, "topics").map_or(TreeNode::default(), |entry| entry.value);
     let given = take_entry(&mut written, "topics");
     let mut named = BTreeMap::new();
     for entry in given.iter().flat_map(|topics| topics.value.entries()) {
@@ -536,8 +538,7 @@ impl ParsedFile {
             name.and_then(flink_version).map_err(|why| self.diagnostic(value.error(why, "")))
         });
         let function = |TreeEntry { key, value, .. }: &TreeEntry| {
-            let mut spec = FunctionSpec::blank();
-            spec.read(value)?;
+            let spec = FunctionSpec::read(value)?;
             let result = parse_type(&spec.returns)
                 .map_err(|error| value.error(error.message, error.help))?;
             let code = files
@@ -815,4 +816,14 @@ pub(super) fn exactly_one<'n>(
             Err(SettingsError::new(second.key_span.clone(), message, if_several[1]))
         }
     }
+}
+
+/// Returns the schema of a table that has the keys of `Table`, and one variant of `Variants`.
+pub(super) fn with_variants<Table: JsonSchema, Variants: JsonSchema>(
+    generator: &mut SchemaGenerator,
+) -> Schema {
+    let mut schema = Table::json_schema(generator);
+    let variants = Variants::json_schema(generator).remove("oneOf").expect("it is an enum");
+    schema.insert("oneOf".into(), variants);
+    schema
 }

@@ -1,12 +1,13 @@
 //! Faults as written in a scenario: action, target, trigger and repetitions.
 
+use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    self, KeySchema, Schema, Settings, SettingsError, SettingsValue, TreeEntry, TreeNode,
+    SettingsError, SettingsValue, TreeEntry, TreeForm, TreeNode, read_beside, settings,
 };
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Share};
 
-use super::document::exactly_one;
+use super::document::{exactly_one, with_variants};
 use super::{ActionKind, ActionSpec, EventTriggerSpec, Target, Time};
 use crate::json;
 
@@ -100,7 +101,8 @@ impl TriggerSpec {
 }
 
 /// A fault: `at` or `on` sets the trigger, and one of the other keys sets the action.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 struct Written {
     /// Time of the fault: "30s", "20%..40%" of the input's duration, or "storm" for any time in the
     /// fault window.
@@ -129,14 +131,9 @@ fn default_times(is_periodic: bool) -> Between<u32> {
     Between::just(if is_periodic { u32::MAX } else { 1 })
 }
 
-impl SettingsValue for FaultSpec {
-    fn blank() -> FaultSpec {
-        FaultSpec::once(Time::Storm, ActionSpec::blank_of(ActionKind::Crash), Target::blank())
-    }
-
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        let mut written = Written::default();
-        let found = settings::read_others(&mut written.fields(), ActionKind::NAMES, from)?;
+impl TreeForm for FaultSpec {
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
+        let (written, found) = read_beside::<Written>(from, ActionKind::NAMES)?;
         let when = match (written.at, written.on) {
             (Some(at), None) => TriggerSpec::At(at),
             (None, Some(on)) => TriggerSpec::On(on),
@@ -156,11 +153,10 @@ impl SettingsValue for FaultSpec {
         let (action, target) = ActionSpec::read_with_target(entry)?;
         let Written { times, every, poisson, chance, .. } = written;
         let times = times.unwrap_or(default_times(every.is_some() || poisson.is_some()));
-        *self = FaultSpec { when, action, target, times, every, poisson, chance };
-        Ok(())
+        Ok(FaultSpec { when, action, target, times, every, poisson, chance })
     }
 
-    fn write(&self) -> TreeNode {
+    fn write_tree(&self) -> TreeNode {
         let (at, on) = match self.when.clone() {
             TriggerSpec::At(at) => (Some(at), None),
             TriggerSpec::On(on) => (None, Some(on)),
@@ -171,11 +167,5 @@ impl SettingsValue for FaultSpec {
         let written = Written { at, on, times, every, poisson, chance };
         written.write().concat(self.action.write_with_target(&self.target))
     }
-
-    fn schema(&self) -> Schema {
-        let action = |kind: &ActionKind| {
-            KeySchema::table(kind.name(), kind.entry().doc, ActionSpec::schema_with_target(*kind))
-        };
-        Written::default().schema().with_keys(ActionKind::ALL.iter().map(action).collect())
-    }
 }
+serde_as_tree!(FaultSpec, schema = with_variants::<Written, ActionSpec>);

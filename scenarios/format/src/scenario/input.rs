@@ -1,8 +1,10 @@
 //! Settings of the input: a log of records that arrive at a rate.
 
+use serde::{Deserialize, Serialize};
 use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    self, Field, Schema, Settings, SettingsError, SettingsValue, TreeNode,
+    SettingsError, SettingsValue, TreeEntry, TreeForm, TreeNode, read_beside, settings,
 };
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Names, Rate, Share};
@@ -16,38 +18,60 @@ pub(super) mod topic;
 /// Maximum number of generated records. A run holds all of them in memory.
 pub const MAX_RECORDS: u64 = 50_000_000;
 
-/// Settings of an input topic. By default records arrive evenly: record `i`, counted from 0,
-/// arrives at `(i + 1) / rate` in partition `i mod partitions`. Each seed draws its own values from
-/// ranges.
+/// The input: records that arrive evenly, round-robin over the partitions. Give `csv`, `jsonl`,
+/// `words`, `generator` or `topic`.
+#[settings]
 #[derive(Clone, Debug, PartialEq)]
+#[serde(remote = "Self")]
 pub struct InputSettings {
-    /// Number of partitions of the log.
+    /// Number of partitions of the input log.
+    #[setting(default = DEFAULT_PARTITIONS)]
     pub partitions: u16,
-    /// Arrival rate in virtual time.
+    /// Rate at which records arrive in virtual time.
     pub rate: Rate,
-    /// Origin of the records.
+    /// Origin of the records. Its key is that of its variant.
+    #[setting(skip, default = InputSource::words(1, 1, 0.0))]
     pub source: InputSource,
-    /// Recurring periods with a higher rate.
+    /// Bursts: the rate rises for a while, again and again. If absent, the rate is constant.
+    #[setting(default)]
     pub burst: Option<Burst>,
-    /// Share of records in which one character is replaced by U+FFFD, so that they cannot be
-    /// parsed.
+    /// Share of records in which one character is damaged, so that they cannot be parsed. If
+    /// absent, none.
+    #[setting(default)]
     pub poison: Option<Between<Share>>,
-    /// Share of records that their producer publishes again within a second, because an
-    /// acknowledgement was lost.
+    /// Share of records that their producer publishes again within a second. If absent, none.
+    #[setting(default)]
     pub repeats: Option<Between<Share>>,
-    /// Time for which the broker keeps a record; forever if absent.
+    /// How long the broker keeps a record. If absent, forever. Only `input` can set it, for all
+    /// topics of the broker.
+    #[setting(default)]
     pub retention: Option<Between<Span>>,
-    /// Relative weights of the partitions, repeated cyclically; equal if empty.
+    /// Relative numbers of records for the partitions in turn, such as [4, 1, 0]; with 0 a
+    /// partition stays empty. If empty, all partitions get as many.
+    #[setting(default)]
     pub shares: Vec<u32>,
-    /// Time after which no more records arrive; unlimited if absent.
+    /// Records arrive for this long; the others are left out. If absent, all arrive. Without a
+    /// source, all records are one word, which suits `topology.vertices`.
+    #[setting(default, key = "for")]
     pub lasting: Option<Span>,
-    /// Whether the input is unbounded, so that spouts never see an end.
+    /// Whether more could follow the last record. Spouts then never learn of an end, and windows
+    /// that event time has not closed stay open. Only `input` can set it, for all topics.
+    #[setting(default)]
     pub endless: bool,
-    /// System that stores the records until a spout reads them.
+    /// Where the records lie until a spout reads them: in a "topic" of the broker, in "local-files"
+    /// on every worker's machine, in "stored-files" in the replicated store, in a "queue" of each
+    /// spout, in "growing-files" to which writers append, in the log of a "database" whose changes
+    /// they are; or nowhere, with "spout", which makes them itself. A local or stored file holds
+    /// 1,000 records of a partition and can be read when the last one has arrived. If absent,
+    /// "topic"; other topics then lie where `input` does.
+    #[setting(default)]
     pub medium: Option<Medium>,
-    /// Named service that stores the records, in place of a medium.
+    /// Named service in which the records lie, in place of a `medium`.
+    #[setting(default)]
     pub service: Option<String>,
 }
+
+const DEFAULT_PARTITIONS: u16 = 4;
 
 /// System that stores records until a spout reads them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -94,7 +118,8 @@ impl Medium {
 }
 
 /// Source of the input records.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub enum InputSource {
     /// The rows of a CSV file without its header line.
     Csv {
@@ -193,7 +218,8 @@ pub enum InputSource {
 }
 
 /// Recurring periods with a higher input rate.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Burst {
     /// Factor by which the rate rises.
     pub times: Between<u32>,
@@ -229,7 +255,7 @@ impl InputSettings {
     /// Creates an even input with the given rate.
     pub const fn new(rate: Rate, source: InputSource) -> InputSettings {
         InputSettings {
-            partitions: 4,
+            partitions: DEFAULT_PARTITIONS,
             rate,
             source,
             burst: None,
@@ -243,79 +269,31 @@ impl InputSettings {
             service: None,
         }
     }
-
-    /// Returns all keys except the source. A `topic` source also omits [`ARRIVAL_KEYS`], because
-    /// another scenario produces its records.
-    fn fields(&mut self) -> Vec<Field<'_>> {
-        let is_topic = matches!(self.source, InputSource::Topic { .. });
-        let burst =
-            "Bursts: the rate rises for a while, again and again. If absent, the rate is constant.";
-        let poison = "Share of records in which one character is damaged, so that they cannot be \
-            parsed. If absent, none.";
-        let repeats = "Share of records that their producer publishes again within a second. If \
-            absent, none.";
-        let retention = "How long the broker keeps a record. If absent, forever. Only `input` \
-            can set it, for all topics of the broker.";
-        let shares = "Relative numbers of records for the partitions in turn, such as [4, 1, 0]; \
-            with 0 a partition stays empty. If empty, all partitions get as many.";
-        let lasting = "Records arrive for this long; the others are left out. If absent, all \
-            arrive. Without a source, all records are one word, which suits `topology.vertices`.";
-        let endless = "Whether more could follow the last record. Spouts then never learn of an \
-            end, and windows that event time has not closed stay open. Only `input` can set it, \
-            for all topics.";
-        let medium = "Where the records lie until a spout reads them: in a \"topic\" of the \
-            broker, in \"local-files\" on every worker's machine, in \"stored-files\" in the \
-            replicated store, in a \"queue\" of each spout, in \"growing-files\" to which writers \
-            append, in the log of a \"database\" whose changes they are; or nowhere, with \
-            \"spout\", which makes them itself. A local or stored file holds 1,000 records of a \
-            partition and can be read when the last one has arrived. If absent, \
-            \"topic\"; other topics then lie where `input` does.";
-        let service = "Named service in which the records lie, in place of a `medium`.";
-        let rate = "Rate at which records arrive in virtual time.";
-        let mut fields = Vec::from([
-            Field::new(
-                "partitions",
-                "Number of partitions of the input log.",
-                &mut self.partitions,
-            ),
-            Field::required("rate", rate, &mut self.rate),
-            Field::new("burst", burst, &mut self.burst),
-            Field::new("poison", poison, &mut self.poison),
-            Field::new("repeats", repeats, &mut self.repeats),
-            Field::new("retention", retention, &mut self.retention),
-            Field::new("shares", shares, &mut self.shares),
-            Field::new("for", lasting, &mut self.lasting),
-            Field::new("endless", endless, &mut self.endless),
-            Field::new("medium", medium, &mut self.medium),
-            Field::new("service", service, &mut self.service),
-        ]);
-        fields.retain(|field| !(is_topic && ARRIVAL_KEYS.contains(&field.key)));
-        fields
-    }
 }
 
 /// Keys that only apply to records that are generated or read from a file.
 const ARRIVAL_KEYS: [&str; 6] = ["rate", "burst", "poison", "repeats", "shares", "for"];
 
-impl SettingsValue for InputSettings {
-    fn blank() -> InputSettings {
-        InputSettings::new(Rate::per_second(1), InputSource::blank())
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        *self = InputSettings::blank();
-        if let Some(topic) = from.get("topic") {
+/// An input without its source.
+#[derive(Serialize, Deserialize)]
+struct DeclaredKeys(#[serde(with = "InputSettings")] InputSettings);
+
+impl TreeForm for InputSettings {
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
+        let mut from = from.clone();
+        if from.get("topic").is_some() {
             if let Some(entry) = ARRIVAL_KEYS.iter().find_map(|key| from.get(key)) {
                 let message = format!("`{}` does not go with `topic`", entry.key);
                 let help = "remove it: records arrive when the other scenario publishes them";
                 return Err(SettingsError::new(entry.key_span.clone(), message, help));
             }
-            self.source = InputSource::under(topic)?;
+            from = from.with_defaults(&TreeNode::table(vec![TreeEntry::new("rate", "1/s")]));
         }
-        let found = settings::read_others(&mut self.fields(), InputSource::NAMES, from)?;
-        self.source = match found.as_slice() {
-            [entry] => InputSource::under(entry)?,
-            [] if let Some(lasting) = self.lasting => InputSource::words(
-                libm::ceil(self.rate.as_per_second() * lasting.as_secs_f64()).max(1.0) as u64,
+        let (DeclaredKeys(input), found) = read_beside(&from, InputSource::NAMES)?;
+        let source = match found.as_slice() {
+            [entry] => InputSource::read_variant(entry)?,
+            [] if let Some(lasting) = input.lasting => InputSource::words(
+                libm::ceil(input.rate.as_per_second() * lasting.as_secs_f64()).max(1.0) as u64,
                 1,
                 0.0,
             ),
@@ -334,22 +312,15 @@ impl SettingsValue for InputSettings {
                 ));
             }
         };
-        Ok(())
+        Ok(InputSettings { source, ..input })
     }
-    fn write(&self) -> TreeNode {
-        let mut copy = self.clone();
-        let mut fields = copy.fields();
+    fn write_tree(&self) -> TreeNode {
+        let is_topic = matches!(self.source, InputSource::Topic { .. });
+        let mut entries = DeclaredKeys(self.clone()).write().entries().to_vec();
+        entries.retain(|entry| !(is_topic && ARRIVAL_KEYS.contains(&&*entry.key)));
         // In another topic, `endless = false` would contradict an endless `input`.
-        fields.retain(|field| field.key != "endless" || self.endless);
-        settings::write_table(fields).concat(self.source.write())
-    }
-    fn schema(&self) -> Schema {
-        let doc = "The input: records that arrive evenly, round-robin over the partitions. Give \
-            `csv`, `jsonl`, `words`, `generator` or `topic`.";
-        let mut blank = Self::blank();
-        let mut fields = blank.fields();
-        // A `topic` source has no `rate`, so no key is required.
-        fields.iter_mut().for_each(|field| field.required = false);
-        settings::describe(doc, fields).with_keys(InputSource::known())
+        entries.retain(|entry| entry.key != "endless" || self.endless);
+        TreeNode::table(entries).concat(self.source.write())
     }
 }
+serde_as_tree!(InputSettings);

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    self, Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode,
+    SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeForm, TreeNode, read_beside,
+    settings,
 };
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Share};
 
-use super::document::exactly_one;
+use super::document::{exactly_one, with_variants};
 use super::topology::TopologySettings;
 use super::{Role, Target, Time};
 use crate::json;
@@ -25,7 +27,8 @@ pub struct OperationSpec {
 
 /// A request of an operator to the cluster. It is retried until it succeeds or its `patience`
 /// expires.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Operation {
     /// Runs the topology with another number of workers or executors (Storm's `rebalance`).
     Rebalance {
@@ -57,7 +60,8 @@ pub enum Operation {
         #[setting(default)]
         name: Option<String>,
         /// New value of `topology.settings`.
-        #[setting(default = TopologySettings::blank())]
+        #[setting(default)]
+        #[serde(skip_serializing_if = "TopologySettings::is_absent")]
         settings: TopologySettings,
         /// New value of `topology.sql`.
         #[setting(default)]
@@ -92,7 +96,8 @@ pub enum Operation {
 }
 
 /// An operation while the job runs: `at` sets the time, and one of the other keys sets the request.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 struct Written {
     /// Time of the request: "30s", "20%..40%" of the input's duration, or "storm" for any time in
     /// the fault window.
@@ -103,13 +108,9 @@ struct Written {
     patience: Option<Span>,
 }
 
-impl SettingsValue for OperationSpec {
-    fn blank() -> OperationSpec {
-        OperationSpec { at: Time::Storm, operation: Operation::blank(), patience: None }
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        let mut written = Written::blank();
-        let found = settings::read_others(&mut written.fields(), Operation::NAMES, from)?;
+impl TreeForm for OperationSpec {
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
+        let (Written { at, patience }, found) = read_beside(from, Operation::NAMES)?;
         let none = [
             "the operation has no request",
             "add a request, such as `rebalance = { workers = 8 }`",
@@ -122,17 +123,13 @@ impl SettingsValue for OperationSpec {
             let message = format!("expected tasks by component, found {}", tasks.describe());
             return Err(tasks.error(message, "write, for example, `parallelism = { count = 3 }`"));
         }
-        let Written { at, patience } = written;
-        *self = OperationSpec { at, operation: Operation::under(request)?, patience };
-        Ok(())
+        Ok(OperationSpec { at, operation: Operation::read_variant(request)?, patience })
     }
-    fn write(&self) -> TreeNode {
+    fn write_tree(&self) -> TreeNode {
         Written { at: self.at, patience: self.patience }.write().concat(self.operation.write())
     }
-    fn schema(&self) -> Schema {
-        Written::blank().schema().with_keys(Operation::known())
-    }
 }
+serde_as_tree!(OperationSpec, schema = with_variants::<Written, Operation>);
 
 impl OperationSpec {
     /// Returns the key of the operation's random stream. Its format must never change.

@@ -1,7 +1,7 @@
 //! Recovery mechanisms, processing guarantees and checkpoint barriers.
 
 use stormglass_cluster::cluster::Recovery;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
@@ -124,7 +124,8 @@ pub enum Alignment {
 }
 
 /// Barriers of checkpoints.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BarrierSettings {
     /// Guarantee of a checkpoint: "exactly-once", or "at-least-once", with which no channel
     /// waits for the barriers of others (Flink's `CheckpointingMode`).

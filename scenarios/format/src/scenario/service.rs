@@ -1,7 +1,8 @@
 //! Services: the external systems that a scenario names.
 
+use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    self, Field, Schema, SettingsError, SettingsTree, SettingsValue, TreeNode,
+    SettingsError, SettingsTree, SettingsValue, TreeForm, TreeNode, read_beside, settings,
 };
 
 use super::TopologySettings;
@@ -17,33 +18,29 @@ pub struct ServiceSpec {
     pub settings: TopologySettings,
 }
 
-impl ServiceSpec {
-    fn fields(&mut self) -> Vec<Field<'_>> {
-        let nodes = "Number of processes, each on a machine of its own.";
-        vec![
-            Field::required("kind", "Kind of the system, such as \"postgres\".", &mut self.kind),
-            Field::new("nodes", nodes, &mut self.nodes),
-        ]
-    }
+/// A simulated external system. Its other keys depend on its kind.
+#[settings]
+struct Written {
+    /// Kind of the system, such as "postgres".
+    kind: String,
+    /// Number of processes, each on a machine of its own.
+    #[setting(default = 1)]
+    nodes: u16,
 }
 
-impl SettingsValue for ServiceSpec {
-    fn blank() -> Self {
-        ServiceSpec { kind: String::new(), nodes: 1, settings: TopologySettings::blank() }
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
+impl TreeForm for ServiceSpec {
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
         let keys = from.entries().iter().map(|entry| entry.key.as_str());
-        let others: Vec<&str> = keys.filter(|key| !["kind", "nodes"].contains(key)).collect();
-        let entries = settings::read_others(&mut self.fields(), &others, from)?;
+        let others: Vec<&str> = keys.filter(|key| !Written::KEYS.contains(key)).collect();
+        let (Written { kind, nodes }, entries) = read_beside(from, &others)?;
         let tree = SettingsTree::Table(entries.into_iter().cloned().collect());
-        self.settings = TopologySettings(TreeNode { tree, span: from.span.clone() });
-        Ok(())
+        let settings = TopologySettings(TreeNode { tree, span: from.span.clone() });
+        Ok(ServiceSpec { kind, nodes, settings })
     }
-    fn write(&self) -> TreeNode {
-        settings::write_table(self.clone().fields()).concat(self.settings.write())
-    }
-    fn schema(&self) -> Schema {
-        let doc = "A simulated external system. Its other keys depend on its kind.";
-        settings::describe(doc, ServiceSpec::blank().fields())
+    fn write_tree(&self) -> TreeNode {
+        Written { kind: self.kind.clone(), nodes: self.nodes }
+            .write()
+            .concat(self.settings.0.clone())
     }
 }
+serde_as_tree!(ServiceSpec, schema = Written::json_schema);

@@ -1,6 +1,6 @@
 //! State backends, and the settings of keyed state.
 
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::units::{Names, Size};
 
 /// Storage of keyed state in addition to the heap.
@@ -23,7 +23,8 @@ pub enum StateBackend {
 /// from the local disk, if that has the state of the checkpoint. With `remote`, a task starts
 /// without its state, and asks the stores for the rows that it needs; a checkpoint contains
 /// only what has changed.
-#[derive(Clone, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KeyedStateSettings {
     /// State backend: "memory", "file", "log", "embedded" or "remote".
     #[setting(default = StateBackend::File)]

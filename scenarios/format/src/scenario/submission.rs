@@ -1,12 +1,13 @@
 //! Additional topologies that are submitted to the running cluster.
 
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 
 use super::{OperationSpec, Time};
 
 /// A topology that is submitted to the running cluster. Its workers share the machines with
 /// those of all other topologies.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct SubmissionSpec {
     /// The scenario that defines the topology, its input and its settings: a shipped one, or a
     /// `.toml` file relative to this scenario. Its machines, links, operations and faults are

@@ -154,8 +154,7 @@ fn everything_can_be_written() {
     )
     .unwrap();
     insta::assert_snapshot!(json::to_pretty(&scenario));
-    let mut again = Scenario::blank();
-    again.read(&scenario.write()).unwrap();
+    let again = Scenario::read(&scenario.write()).unwrap();
     assert_eq!(again, scenario, "what is written can be read");
 }
 

@@ -171,3 +171,4 @@ impl Text for Threshold {
         format!("{} {}", self.metric, self.bound())
     }
 }
+stormglass_sim::serde_as_text!(Threshold);

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::topology::Delivery;
+use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode,
+    SettingsError, SettingsTree, TreeEntry, TreeForm, TreeNode, settings,
 };
 use stormglass_sim::time::Span;
 
@@ -15,13 +16,15 @@ pub(super) mod component;
 pub(super) mod vertex;
 
 /// The topology to run, and its parallelism.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct TopologyChoice {
     /// Name of the topology: "word-count", "flight-delays", or one of your own. With `sql` or
     /// `vertices`, any name.
     pub name: String,
     /// Settings that the topology defines itself.
-    #[setting(default = TopologySettings::blank())]
+    #[setting(default)]
+    #[serde(skip_serializing_if = "TopologySettings::is_absent")]
     pub settings: TopologySettings,
     /// Number of tasks by component. Other components keep the number that the topology sets.
     #[setting(default)]
@@ -82,7 +85,7 @@ pub struct TopologyChoice {
 
 /// Unparsed settings of a registered topology, as a table that the registry reads. Equality ignores
 /// source locations and the order of keys.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct TopologySettings(pub TreeNode);
 
 impl PartialEq for TopologySettings {
@@ -102,23 +105,19 @@ fn is_same(one: &TreeNode, other: &TreeNode) -> bool {
 }
 impl Eq for TopologySettings {}
 
-impl SettingsValue for TopologySettings {
-    fn blank() -> Self {
-        TopologySettings(TreeNode::blank())
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        let SettingsTree::Table(_) = from.tree else {
-            return Err(from.error(format!("expected a table, found {}", from.describe()), ""));
-        };
-        self.0.read(from)
-    }
-    fn write(&self) -> TreeNode {
-        self.0.clone()
-    }
-    fn schema(&self) -> Schema {
-        Schema::Any
-    }
-    fn is_absent(&self) -> bool {
+impl TopologySettings {
+    /// Whether no key is set.
+    pub fn is_absent(&self) -> bool {
         self.0.entries().is_empty()
     }
 }
+
+impl TreeForm for TopologySettings {
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
+        from.as_table().map(|_| TopologySettings(from.clone()))
+    }
+    fn write_tree(&self) -> TreeNode {
+        self.0.clone()
+    }
+}
+serde_as_tree!(TopologySettings, schema = TreeNode::json_schema);

@@ -2,11 +2,12 @@
 
 use std::fmt::Debug;
 
+use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Drift, Share, SignedSpan, Size, Text};
 
 /// A quantity that can be drawn from a range.
-pub trait Quantum: Text + Copy + Ord + Debug {
+pub trait Quantum: Text + SettingsValue + Copy + Ord + Debug {
     /// Encodes the value as a `u64`, preserving order.
     fn word(self) -> u64;
     /// Decodes a value from the result of [`Quantum::word`].
@@ -31,7 +32,7 @@ pub fn rounded(n: u64, digits: u32) -> u64 {
 /// Form of quantities: ranges ([`Stated`]) or values ([`Drawn`]).
 pub trait Form: Clone + Debug + PartialEq + Eq {
     /// A quantity in this form.
-    type Of<T: Quantum>: Text + Clone + Debug + PartialEq + Eq;
+    type Of<T: Quantum>: Text + SettingsValue + Clone + Debug + PartialEq + Eq;
 }
 
 /// Form in which quantities are ranges, as in scenarios.

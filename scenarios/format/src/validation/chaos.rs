@@ -61,7 +61,7 @@ type KeyedSpan = (&'static str, Span);
 /// any.
 fn durations(generator: &Generator) -> (Vec<KeyedSpan>, Option<KeyedSpan>) {
     match generator {
-        Generator::Steady { mean } => {
+        Generator::Steady(mean) => {
             (mean.iter().map(|(kind, mean)| (kind.name(), *mean)).collect(), None)
         }
         Generator::Attrition { live, down, .. } => {

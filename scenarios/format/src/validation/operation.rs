@@ -1,7 +1,5 @@
 //! Checks operations, and that their order is the same in every seed.
 
-use stormglass_sim::settings::SettingsValue;
-
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Operation, OperationSpec, RecoveryMechanism, Role, Scenario, Target, Time};
 

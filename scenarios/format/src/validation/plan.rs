@@ -1,11 +1,11 @@
 //! Validates a fault plan against its scenario, by the rules for the scenario's own faults and
 //! operations.
 
-use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::{Between, Text};
 
-use crate::plan::{Plan, PlannedFault, Trigger};
+use crate::plan::{Plan, PlannedFault};
 use crate::problem::{Diagnostic, InvalidValue};
 use crate::scenario::{FaultSpec, OperationSpec, Scenario, Target, Time};
 
@@ -58,17 +58,11 @@ impl Plan {
 
 /// Converts a planned fault to the form used in scenarios. Errors are `(message, help)`.
 fn fault_spec(fault: &PlannedFault) -> Result<FaultSpec, (String, String)> {
-    let (key, when) = match &fault.trigger {
-        Trigger::At(at) => ("at", at.write()),
-        Trigger::On(on) => ("on", on.write()),
-    };
-    let when = TreeNode::table(Vec::from([TreeEntry::new(key, when)]));
-    let mut spec = FaultSpec::blank();
     // Prefer the resolved target, which is more specific than the planned one.
     let resolved_target = fault.resolved.as_ref().map(|resolved| Target::parse(&resolved.target));
     let struck = resolved_target.transpose().map_err(|error| (error.message, error.help))?;
     let target = struck.as_ref().unwrap_or(&fault.target);
-    let read = spec.read(&when.concat(fault.action.write_with_target(target)));
-    read.map_err(|mistake| (mistake.message, mistake.help))?;
-    Ok(spec)
+    let spec =
+        FaultSpec::read(&fault.trigger.write().concat(fault.action.write_with_target(target)));
+    spec.map_err(|mistake| (mistake.message, mistake.help))
 }

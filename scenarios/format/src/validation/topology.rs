@@ -5,7 +5,7 @@ use std::sync::Arc;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::{ComponentKind, Delivery, Grouping, Input, Topology};
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_sim::settings::{SettingsError, SettingsValue, suggest};
+use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::units::Size;
 use stormglass_sql::{Script, SqlPlan};
 use stormglass_sql_reference::with_reference;

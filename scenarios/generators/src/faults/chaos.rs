@@ -45,7 +45,7 @@ pub(super) fn add(
     }
     let fault_window = FaultWindow::new(scenario, duration);
     let mut faults = match &spec.generator {
-        Generator::Steady { mean } => steady::faults(&fault_window, rng, mean),
+        Generator::Steady(mean) => steady::faults(&fault_window, rng, mean),
         Generator::Attrition { who, kill, leave, down, live, backoff } => {
             let limits = correlated::AttritionLimits { role: *who, min_up: *leave, down: *down };
             correlated::attrition(&fault_window, rng, &limits, kill, *live, *backoff)

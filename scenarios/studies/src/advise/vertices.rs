@@ -71,7 +71,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
             tasks,
             cpu: component.cpu.scale(1, scale),
             snapshot_cpu: component.snapshot_cpu,
-            ..Vertex::blank()
+            ..Vertex::default()
         };
         let mut sent = 0.0;
         for input in component.inputs.iter().filter(|input| !topology.is_watermark_input(input)) {

@@ -17,7 +17,7 @@ use stormglass_runner::case_header::CaseHeader;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{
-    Schema, Settings, SettingsError, SettingsTree, SettingsValue, TreeNode,
+    SettingsError, SettingsTree, SettingsValue, TreeForm, TreeNode, settings,
 };
 use stormglass_topologies::Registry;
 
@@ -32,7 +32,8 @@ const UPSTREAM_DIGEST: &str = "upstream:";
 mod tests;
 
 /// One run as a file.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings(no_schema)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct Case {
     #[setting(skip)]
     pub header: CaseHeader,
@@ -195,23 +196,15 @@ impl Deref for Lines {
     }
 }
 
-impl SettingsValue for Lines {
-    fn blank() -> Lines {
-        Lines(String::new())
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        if from.as_text().is_some() {
-            return self.0.read(from);
+impl TreeForm for Lines {
+    fn read_tree(from: &TreeNode) -> Result<Lines, SettingsError> {
+        match from.as_text() {
+            Some(_) => String::read(from).map(Lines),
+            None => Vec::<String>::read(from).map(|lines| Lines(lines.join("\n"))),
         }
-        let mut lines: Vec<String> = Vec::new();
-        lines.read(from)?;
-        self.0 = lines.join("\n");
-        Ok(())
     }
-    fn write(&self) -> TreeNode {
+    fn write_tree(&self) -> TreeNode {
         self.0.split('\n').map(String::from).collect::<Vec<_>>().write()
     }
-    fn schema(&self) -> Schema {
-        Vec::<String>::new().schema()
-    }
 }
+stormglass_sim::serde_as_tree!(Lines);

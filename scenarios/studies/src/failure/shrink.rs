@@ -23,7 +23,6 @@ use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
-use stormglass_format::json;
 use stormglass_format::plan::{Fork, Plan};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
@@ -33,7 +32,7 @@ pub use stormglass_runner::search::ShrinkBudget;
 use stormglass_runner::search::{Search, ShrinkProgress};
 use stormglass_runner::signature::Signature;
 use stormglass_runner::trial::Failure;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
@@ -57,7 +56,8 @@ mod text;
 use text::ScenarioKeys;
 
 /// Size of a run.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings(no_schema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PlanSize {
     /// Number of faults in the plan.
     pub faults: u64,
@@ -76,7 +76,8 @@ pub struct PlanSize {
 }
 
 /// Result of shrinking a case.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings(no_schema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Shrinkage {
     /// Number of candidates that were run.
     pub runs: u64,
@@ -87,8 +88,6 @@ pub struct Shrinkage {
     /// Whether the budget ran out before the case was minimal.
     pub ended_early: bool,
 }
-
-json::in_rows!(Shrinkage);
 
 /// A shrunk case and its run.
 #[derive(Clone, Debug)]

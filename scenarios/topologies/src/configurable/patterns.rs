@@ -1,5 +1,6 @@
 //! Patterns that a scenario lists stage by stage, and their matches by enumeration.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
 use stormglass_sim::time::Span;
@@ -10,7 +11,7 @@ use super::definitions::Event;
 const WITHIN: i64 = 700;
 
 /// A stage of a pattern.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
 pub(super) struct PatternStage {
     /// The stage takes events whose value, divided by 3, does not leave this remainder.
@@ -27,7 +28,7 @@ pub(super) struct PatternStage {
     greedy: bool,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 enum Succession {
     Next,

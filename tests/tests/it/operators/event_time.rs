@@ -157,7 +157,7 @@ fn aligned_sources_wait_for_each_other() {
 /// order or as a count.
 fn by_second(aggregate: &'static dyn Aggregate) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("by-second");
-    let settings = PageViews { delay: Span::millis(300), ..PageViews::blank() };
+    let settings = PageViews { delay: Span::millis(300), ..PageViews::default() };
     settings.add_spout(&mut builder);
     let second =
         Window::tumbling(Span::secs(1)).aggregate(&["page"], "time", ("visitor", aggregate));

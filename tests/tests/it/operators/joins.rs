@@ -43,7 +43,7 @@ impl Bolt for DropTime {
 /// Builds a topology that detects each visitor's last visit.
 fn last_visits(with_time: bool) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("last-visits");
-    let settings = PageViews { delay: Span::millis(300), visitors: 2_000, ..PageViews::blank() };
+    let settings = PageViews { delay: Span::millis(300), visitors: 2_000, ..PageViews::default() };
     settings.add_spout(&mut builder);
     let last = Pattern::begin("visit", |_| true).not_followed_by("another", |_| true);
     let last = last.within(Span::secs(3)).sorted().detect(&["visitor"], "time", &["page"]);

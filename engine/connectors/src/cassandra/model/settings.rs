@@ -3,7 +3,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
@@ -22,7 +22,8 @@ pub enum TimestampSource {
 }
 
 /// The distributed table. Names and rules are Cassandra's.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TableSettings {
     /// Number of replicas that must acknowledge a write: "one", "quorum", "local-quorum" (in the
     /// zone of the node that receives the request) or "all".

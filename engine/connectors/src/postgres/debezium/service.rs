@@ -31,7 +31,7 @@ use stormglass_cluster::services::durable_value::DurableValue;
 use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::replies::Replies;
 use stormglass_sim::node::{ConnId, Event, Lane};
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 
@@ -48,7 +48,8 @@ const FETCH_CPU: Span = Span::micros(5);
 const COMMIT_TIMER: u64 = 1;
 
 /// A PostgreSQL database whose changes Debezium publishes.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct DebeziumSettings {
     /// The idempotent sink that keeps a copy of the tables. At the end of a run, the copy must
     /// equal the tables. If absent, no copy is checked.

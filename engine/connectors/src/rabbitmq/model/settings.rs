@@ -1,6 +1,6 @@
 //! Settings of a queue.
 
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Names, Size};
 
@@ -29,7 +29,8 @@ pub enum QueueOverflow {
 }
 
 /// A queue of messages that are acknowledged one by one. Names and rules are RabbitMQ's.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Settings)]
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct QueueSettings {
     /// Type of the queue. "classic": a requeued message returns to its old position. "quorum": it
     /// goes to the front, or to the back if a consumer returned it and there is no

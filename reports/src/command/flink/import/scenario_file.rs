@@ -7,7 +7,7 @@ use stormglass_sim::settings::SettingsValue;
 use crate::page::wrap;
 
 pub(super) fn text(twin: &Twin) -> String {
-    let default_strategy = RestartStrategy::blank_of("exponential-delay").map(|own| own.write());
+    let default_strategy = RestartStrategy::named("exponential-delay").map(|own| own.write());
     let mut tables = vec![("", String::new())];
     for TwinSetting { path, value, origin, is_assumed } in &twin.settings {
         let (table, key) = path.rsplit_once('.').unwrap_or(("", path));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass::connector::*;
 use stormglass::prelude::*;
@@ -111,7 +112,7 @@ impl SinkCommitter for Writer {
 }
 
 /// The settings of a service of the kind "key-value". It has none.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct KeyValue {}
 
 impl Connector for KeyValue {

@@ -5,15 +5,18 @@
 //! generated from that entry. A new action also needs an arm in two exhaustive matches: the faults
 //! of `sim` that it injects, and the ranges that random generators use.
 
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde_json::{Map, json};
 use stormglass_cluster::probes::Site;
 use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
-use stormglass_sim::settings::{self, Schema, SettingsError, SettingsValue, Slot, TreeNode};
+use stormglass_sim::serde_as_tree;
+use stormglass_sim::settings::{self, SettingsError, SettingsValue, TreeEntry, TreeForm, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Drift, Names, Share, SignedSpan, Size, Text};
 
 use self::field::{ActionField, Each, Lasting, LinkEnd, Maybe, Plain, Symmetric};
 use crate::scenario::Target;
-use crate::units::{Drawn, Form, Pick, PickMin, Stated};
+use crate::units::{Drawn, Form, Pick, PickMin, Quantum, Stated};
 
 mod field;
 pub(crate) mod table;
@@ -136,17 +139,7 @@ macro_rules! is_some {
     };
 }
 
-/// Expands to the default of a field, or to a blank value if it has none.
-macro_rules! or_blank {
-    () => {
-        SettingsValue::blank()
-    };
-    ($default:expr) => {
-        $default
-    };
-}
-
-/// Expands to the default target, or to `None` if a target is required.
+/// Expands to a default, or to `None` if there is none.
 macro_rules! usual {
     () => {
         None
@@ -237,12 +230,16 @@ macro_rules! define {
         }
 
         impl ActionSpec {
-            /// Creates an action with default values.
-            pub(crate) fn blank_of(kind: ActionKind) -> ActionSpec {
+            /// Returns the schemas of the action's keys, without the target.
+            fn key_schemas(kind: ActionKind, generator: &mut SchemaGenerator) -> Vec<Schema> {
                 match kind {
-                    $(ActionKind::$variant => Action::$variant {
-                        $($field: or_blank!($($default)?),)*
-                    },)+
+                    $(ActionKind::$variant => vec![$({
+                        type Value = <$kind as ActionField>::Of<Stated>;
+                        let default: Option<Value> = usual!($($default)?);
+                        let mut schema = generator.subschema_for::<Value>();
+                        schema.insert("default".into(), json!(default));
+                        schema
+                    }),*],)+
                 }
             }
             /// The default target.
@@ -255,29 +252,39 @@ macro_rules! define {
         }
 
         impl<F: Form> Action<F> {
-            /// Returns the action's keys, without the target.
-            fn fields(&mut self) -> Vec<settings::Field<'_>> {
-                match self {
-                    $(Action::$variant { $($field),* } => Vec::from([
-                        $(settings::Field {
-                            key: $key,
-                            doc: concat!($($field_doc),*).trim_ascii(),
-                            required: !(<$kind as ActionField>::OPTIONAL || is_some!($($default)?)),
-                            slot: Slot::Value($field),
-                        },)*
-                    ]),)+
-                }
-            }
-            /// Returns the keys that plans omit because they have their default values.
-            fn silent(&self) -> Vec<&'static str> {
-                match self {
-                    $(Action::$variant { $($field),* } => {
-                        let silent: &[(&'static str, bool)] =
-                            &[$(($key, is_silent!($kind, $field $(, $default)?)),)*];
-                        let silent = silent.iter().filter(|(_, silent)| *silent);
-                        silent.map(|(key, _)| *key).collect()
+            /// Reads the entries that are keys of the action. Returns `None` if one is missing.
+            /// `pick` converts the defaults.
+            fn from_entries(
+                kind: ActionKind,
+                entries: &[TreeEntry],
+                pick: &mut impl Pick<Stated, F>,
+            ) -> Result<Option<Self>, SettingsError> {
+                let find = |key| entries.iter().find(|entry| entry.key == key);
+                Ok(match kind {
+                    $(ActionKind::$variant => {
+                        $(let $field = match (find($key), usual!($($default)?)) {
+                            (Some(entry), _) => Some(SettingsValue::read(&entry.value)?),
+                            (None, Some(value)) => Some(
+                                <$kind as ActionField>::map::<Stated, F>($key, &value, None, pick),
+                            ),
+                            (None, None) => <$kind as ActionField>::absent::<F>(),
+                        };)*
+                        $(let Some($field) = $field else { return Ok(None) };)*
+                        Some(Action::$variant { $($field),* })
                     })+
-                }
+                })
+            }
+            /// Returns the action's keys and values, without defaults that plans omit.
+            fn to_table(&self) -> TreeNode {
+                let entries: Vec<Option<TreeEntry>> = match self {
+                    $(Action::$variant { $($field),* } => vec![$({
+                        let is_absent =
+                            <$kind as ActionField>::absent::<F>().as_ref() == Some($field);
+                        let is_written = !is_absent && !is_silent!($kind, $field $(, $default)?);
+                        is_written.then(|| TreeEntry::new($key, $field.write()))
+                    }),*],)+
+                };
+                TreeNode::table(entries.into_iter().flatten().collect())
             }
             pub const fn kind(&self) -> ActionKind {
                 match self {
@@ -347,77 +354,99 @@ table::actions!(define);
 /// An action as written in a scenario, with ranges as quantities.
 pub type ActionSpec = Action<Stated>;
 
+/// Conversion that keeps each range.
+struct KeepRange;
+
+impl Pick<Stated, Stated> for KeepRange {
+    fn pick<T: Quantum>(&mut self, _: &'static str, from: &Between<T>) -> Between<T> {
+        *from
+    }
+}
+
 impl ActionSpec {
     /// Reads an action and its target from a scenario.
-    pub(crate) fn read_with_target(
-        entry: &settings::TreeEntry,
-    ) -> Result<(ActionSpec, Target), SettingsError> {
+    pub(crate) fn read_with_target(entry: &TreeEntry) -> Result<(Self, Target), SettingsError> {
         let kind = ActionKind::parse(&entry.key).map_err(|_| entry.unknown(ActionKind::NAMES))?;
-        let mut action = ActionSpec::blank_of(kind);
-        let mut target: Option<Target> = None;
-        settings::read_table(&mut action.fields_with_target(kind, &mut target), &entry.value)?;
+        let (keys, table) = (kind.entry().keys, &entry.value);
+        let target = table.find(keys[0].name).map(Target::read).transpose()?;
+        let action =
+            Action::from_table(kind, keys, table, &mut KeepRange).map_err(|mut error| {
+                if Target::read(table).is_ok() {
+                    error.suggested_key = format!("{kind}.{}", keys[0].name);
+                }
+                error
+            })?;
         let target = target.or_else(|| action.usual_target()).expect("its key is required");
         Ok((action, target))
     }
-    /// Returns the schema of an action in scenarios, including the target.
-    pub(crate) fn schema_with_target(kind: ActionKind) -> Schema {
-        let (mut action, mut target) = (ActionSpec::blank_of(kind), None);
-        settings::describe("", action.fields_with_target(kind, &mut target))
+}
+
+/// Describes the form used in scenarios, with the target.
+impl JsonSchema for ActionSpec {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Action".into()
     }
-    fn fields_with_target<'a>(
-        &'a mut self,
-        kind: ActionKind,
-        target: &'a mut Option<Target>,
-    ) -> Vec<settings::Field<'a>> {
-        let who = &kind.entry().keys[0];
-        let who = settings::Field {
-            key: who.name,
-            doc: who.doc,
-            required: !who.optional,
-            slot: Slot::Value(target),
-        };
-        std::iter::once(who).chain(self.fields()).collect()
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let variants = ActionKind::ALL.iter().map(|kind| {
+            let ActionEntry { doc, keys, .. } = kind.entry();
+            let target = generator.subschema_for::<Target>();
+            let schemas = std::iter::once(target).chain(Self::key_schemas(*kind, generator));
+            let properties = keys.iter().zip(schemas).map(|(key, mut schema)| {
+                schema.insert("description".into(), key.doc.into());
+                (key.name.to_string(), schema.to_value())
+            });
+            let required = keys.iter().filter(|key| !key.optional).map(|key| key.name);
+            json!({ "properties": { kind.name(): {
+                "type": "object", "description": doc,
+                "properties": Map::from_iter(properties), "required": Vec::from_iter(required),
+            }}})
+        });
+        json_schema!({ "oneOf": Vec::from_iter(variants) })
     }
 }
 
 impl<F: Form> Action<F> {
-    /// Returns the action's keys and values, without defaults that plans omit.
-    fn to_table(&self) -> TreeNode {
-        let (omitted, mut copy) = (self.silent(), self.clone());
-        let mut fields = copy.fields();
-        fields.retain(|field| !omitted.contains(&field.key));
-        settings::write_table(fields)
+    /// Reads the action from a table that may have `keys`.
+    fn from_table(
+        kind: ActionKind,
+        keys: &[ActionKey],
+        table: &TreeNode,
+        pick: &mut impl Pick<Stated, F>,
+    ) -> Result<Self, SettingsError> {
+        let (entries, names) = (table.as_table()?, Vec::from_iter(keys.iter().map(|key| key.name)));
+        if let Some(unknown) = entries.iter().find(|entry| !names.contains(&&*entry.key)) {
+            return Err(unknown.unknown(&names));
+        }
+        let action = Self::from_entries(kind, entries, pick)?;
+        match keys.iter().find(|key| !key.optional && table.get(key.name).is_none()) {
+            Some(key) => Err(SettingsError::missing_key(table.span.clone(), key.name)),
+            None => Ok(action.expect("no key is missing")),
+        }
     }
     /// Writes the action with its target, in the form used in scenarios.
     pub(crate) fn write_with_target(&self, target: &Target) -> TreeNode {
-        let who = settings::TreeEntry::new(self.kind().entry().keys[0].name, target.write());
+        let who = TreeEntry::new(self.kind().entry().keys[0].name, target.write());
         let table = TreeNode::table(Vec::from([who])).concat(self.to_table());
-        TreeNode::table(Vec::from([settings::TreeEntry::new(self.name(), table)]))
+        TreeNode::table(Vec::from([TreeEntry::new(self.name(), table)]))
     }
     /// Writes the action as a table under its name, without the target.
     pub fn write_without_target(&self) -> TreeNode {
-        TreeNode::table(Vec::from([settings::TreeEntry::new(self.name(), self.to_table())]))
+        TreeNode::table(Vec::from([TreeEntry::new(self.name(), self.to_table())]))
     }
 }
 
 /// Reads and writes the form used in plans.
-impl SettingsValue for Action<Drawn> {
-    fn blank() -> Self {
-        ActionSpec::blank_of(ActionKind::ALL[0]).map(None, &mut PickMin)
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
+impl TreeForm for Action<Drawn> {
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
         let entry = settings::only(from, ActionKind::NAMES)?;
         let kind = ActionKind::parse(&entry.key).map_err(|_| entry.unknown(ActionKind::NAMES))?;
-        *self = ActionSpec::blank_of(kind).map(None, &mut PickMin);
-        settings::read_table(&mut self.fields(), &entry.value)
+        Action::from_table(kind, &kind.entry().keys[1..], &entry.value, &mut PickMin)
     }
-    fn write(&self) -> TreeNode {
+    fn write_tree(&self) -> TreeNode {
         self.write_without_target()
     }
-    fn schema(&self) -> Schema {
-        Schema::Any
-    }
 }
+serde_as_tree!(Action<Drawn>);
 
 impl<F: Form> Action<F> {
     /// Returns the name used in scenarios and plans.

@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    self, Field, Schema, Settings, SettingsError, SettingsValue, TreeNode,
+    SettingsError, SettingsValue, TreeForm, TreeNode, read_beside, settings,
 };
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Share};
 
-use crate::scenario::document::exactly_one;
+use crate::scenario::document::{exactly_one, with_variants};
 use crate::scenario::{ActionKind, Role};
 
 /// A `[[chaos]]` entry of a scenario.
@@ -23,15 +24,13 @@ pub struct ChaosSpec {
 }
 
 /// A generator of random faults.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub enum Generator {
     /// Each kind of fault is an independent Poisson process, and hits any process to which it
-    /// applies.
-    Steady {
-        /// Mean time between two faults by kind, such as { crash = "20s", isolate = "1min" }.
-        #[setting(key = "")]
-        mean: BTreeMap<ActionKind, Span>,
-    },
+    /// applies. The value is the mean time between two faults by kind, such as
+    /// { crash = "20s", isolate = "1min" }.
+    Steady(BTreeMap<ActionKind, Span>),
     /// Machines of a role lose power one after the other, some of them while others are still
     /// down (FoundationDB's machine attrition).
     Attrition {
@@ -122,35 +121,28 @@ pub enum Generator {
     Aimed {},
 }
 
-/// Returns the keys other than the generator.
-fn fields(chance: &mut Share) -> Vec<Field<'_>> {
-    Vec::from([Field::new("chance", "Share of seeds that have the generator.", chance)])
+/// A generator of random faults: one key besides `chance`.
+#[settings]
+struct Written {
+    /// Share of seeds that have the generator.
+    #[setting(default = ChaosSpec::CERTAIN)]
+    chance: Share,
 }
 
-impl SettingsValue for ChaosSpec {
-    fn blank() -> ChaosSpec {
-        ChaosSpec::always(Generator::blank())
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        let mut chance = ChaosSpec::CERTAIN;
-        let found = settings::read_others(&mut fields(&mut chance), Generator::NAMES, from)?;
+impl TreeForm for ChaosSpec {
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
+        let (Written { chance }, found) = read_beside(from, Generator::NAMES)?;
         let help = format!("generators are {}", Generator::NAMES.join(", "));
         let ambiguous = ["generators", "write one `[[chaos]]` for each generator"];
         let entry =
             exactly_one(&found, from, ["this `[[chaos]]` has no generator", &help], ambiguous)?;
-        let generator = Generator::under(entry)?;
-        *self = ChaosSpec { generator, chance };
-        Ok(())
+        Ok(ChaosSpec { generator: Generator::read_variant(entry)?, chance })
     }
-    fn write(&self) -> TreeNode {
-        let mut chance = self.chance;
-        settings::write_table(fields(&mut chance)).concat(self.generator.write())
-    }
-    fn schema(&self) -> Schema {
-        let doc = "A generator of random faults: one key besides `chance`.";
-        settings::describe(doc, fields(&mut self.chance.clone())).with_keys(Generator::known())
+    fn write_tree(&self) -> TreeNode {
+        Written { chance: self.chance }.write().concat(self.generator.write())
     }
 }
+serde_as_tree!(ChaosSpec, schema = with_variants::<Written, Generator>);
 
 impl ChaosSpec {
     /// Chance of a generator that every seed uses.

@@ -257,6 +257,7 @@ impl Text for Target {
         self.to_string()
     }
 }
+stormglass_sim::serde_as_text!(Target);
 
 /// Whether a name is made of lowercase letters, digits and hyphens, and begins with a letter.
 fn is_service_name(name: &str) -> bool {

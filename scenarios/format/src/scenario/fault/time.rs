@@ -76,3 +76,4 @@ impl Text for Time {
         }
     }
 }
+stormglass_sim::serde_as_text!(Time);

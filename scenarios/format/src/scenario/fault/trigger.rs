@@ -15,7 +15,11 @@
 
 use std::fmt;
 
-use stormglass_sim::settings::{self, Field, Schema, SettingsError, SettingsValue, TreeNode};
+use schemars::json_schema;
+use stormglass_sim::serde_as_tree;
+use stormglass_sim::settings::{
+    SettingsError, SettingsTree, SettingsValue, TreeForm, TreeNode, settings,
+};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Share, Text};
 
@@ -218,77 +222,59 @@ impl fmt::Display for PlannedEventTrigger {
     }
 }
 
-/// The keys of a trigger that differ from its fields.
-struct TriggerKeys<F: Form> {
+/// What a fault waits for: it strikes when an observation that meets every condition has been made
+/// `nth` times. Needs `event` or `phase`.
+#[settings]
+struct Written<Number, Since, After> {
+    /// The kind of observation that is counted.
+    #[setting(default)]
     event: Option<EventKind>,
+    /// The phase whose beginnings are counted.
+    #[setting(default)]
     phase: Option<Phase>,
-    nth: Option<F::Of<u32>>,
+    /// Which occurrence, counting from 1: a number or a range such as "3..9". Default 1 if there is
+    /// any other condition.
+    #[setting(default)]
+    nth: Option<Number>,
+    /// Counts once per checkpoint or generation, when this share of the tasks has had the event:
+    /// "50%".
+    #[setting(default)]
     share: Option<Share>,
+    /// Counts once per checkpoint or generation, when all but this number of tasks have had the
+    /// event.
+    #[setting(default)]
     left: Option<u16>,
-    during: OneOrMore<Phase>,
+    /// Only for this checkpoint: its number, or a range of which the seed draws one.
+    #[setting(default)]
+    checkpoint: Option<Number>,
+    /// Only for this generation: its number, or a range of which the seed draws one.
+    #[setting(default)]
+    generation: Option<Number>,
+    /// Only for tasks of this component.
+    #[setting(default, key = "of")]
+    component: Option<String>,
+    /// Only observations of this process: a role, a member, "leader", "worker-of:count", ...
+    #[setting(default, key = "by")]
+    reporter: Option<Target>,
+    /// Only while each protocol of which phases are named is in one of them: a phase or a list of
+    /// phases.
+    #[setting(default, key = "while")]
+    during: Option<PhaseList>,
+    /// Counting starts at this time: "30s", "20%..40%" of the input's duration, or "storm" for any
+    /// time at which faults are injected.
+    #[setting(default)]
+    since: Option<Since>,
+    /// Counting starts when this trigger has fired.
+    #[setting(default)]
+    after: Option<Box<After>>,
 }
 
-impl<F: Form> TriggerKeys<F> {
-    fn none() -> Self {
-        let (event, phase, nth, share, left) = (None, None, None, None, None);
-        TriggerKeys { event, phase, nth, share, left, during: OneOrMore(Vec::new()) }
-    }
-}
+type WrittenTrigger<F, T> = Written<<F as Form>::Of<u32>, T, EventTrigger<F, T>>;
 
 impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
-    const DOC: &str = "What a fault waits for: it strikes when an observation that meets every \
-        condition has been made `nth` times. Needs `event` or `phase`.";
-
-    fn keys(&self) -> TriggerKeys<F> {
-        let (event, phase) = match self.event {
-            TriggerEvent::Observed(kind) => (Some(kind), None),
-            TriggerEvent::Entered(phase) => (None, Some(phase)),
-        };
-        let (share, left) = match self.tasks {
-            Some(TaskThreshold::Share(share)) => (Some(share), None),
-            Some(TaskThreshold::AllBut(left)) => (None, Some(left)),
-            None => (None, None),
-        };
-        let (nth, during) = (Some(self.nth.clone()), OneOrMore(self.during.clone()));
-        TriggerKeys { event, phase, nth, share, left, during }
-    }
-
-    fn fields<'a>(&'a mut self, keys: &'a mut TriggerKeys<F>) -> Vec<Field<'a>> {
-        let nth = "Which occurrence, counting from 1: a number or a range such as \"3..9\". \
-            Default 1 if there is any other condition.";
-        let share = "Counts once per checkpoint or generation, when this share of the tasks has \
-            had the event: \"50%\".";
-        let left = "Counts once per checkpoint or generation, when all but this number of tasks \
-            have had the event.";
-        let checkpoint =
-            "Only for this checkpoint: its number, or a range of which the seed draws one.";
-        let generation =
-            "Only for this generation: its number, or a range of which the seed draws one.";
-        let by = "Only observations of this process: a role, a member, \"leader\", \
-            \"worker-of:count\", ...";
-        let during = "Only while each protocol of which phases are named is in one of them: a \
-            phase or a list of phases.";
-        let since = "Counting starts at this time: \"30s\", \"20%..40%\" of the input's duration, \
-            or \"storm\" for any time at which faults are injected.";
-        Vec::from([
-            Field::new("event", "The kind of observation that is counted.", &mut keys.event),
-            Field::new("phase", "The phase whose beginnings are counted.", &mut keys.phase),
-            Field::new("nth", nth, &mut keys.nth),
-            Field::new("share", share, &mut keys.share),
-            Field::new("left", left, &mut keys.left),
-            Field::new("checkpoint", checkpoint, &mut self.checkpoint),
-            Field::new("generation", generation, &mut self.generation),
-            Field::new("of", "Only for tasks of this component.", &mut self.component),
-            Field::new("by", by, &mut self.reporter),
-            Field::new("while", during, &mut keys.during),
-            Field::new("since", since, &mut self.since),
-            Field::new("after", "Counting starts when this trigger has fired.", &mut self.after),
-        ])
-    }
-
-    /// Sets the fields that are derived from `keys`, and validates the trigger.
-    fn apply_keys(&mut self, keys: TriggerKeys<F>) -> Result<(), InvalidValue> {
-        self.event = match (keys.event, keys.phase) {
+    /// Creates a trigger from its keys, and validates it.
+    fn from_keys(keys: WrittenTrigger<F, T>) -> Result<Self, InvalidValue> {
+        let event = match (keys.event, keys.phase) {
             (Some(kind), None) => TriggerEvent::Observed(kind),
             (None, Some(phase)) => TriggerEvent::Entered(phase),
             (Some(_), Some(_)) => {
@@ -301,7 +287,7 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
                 return invalid("", message, "add one, such as `event = \"cut\"`");
             }
         };
-        self.tasks = match (keys.share, keys.left) {
+        let tasks = match (keys.share, keys.left) {
             (Some(_), Some(_)) => {
                 return invalid(
                     "left",
@@ -312,82 +298,101 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
             (Some(share), None) => Some(TaskThreshold::Share(share)),
             (None, left) => left.map(TaskThreshold::AllBut),
         };
-        self.during = keys.during.0;
-        match (keys.nth, self.unconditional_event()) {
-            (Some(nth), _) => self.nth = nth,
-            (None, None) => {}
-            (None, Some(kind)) => {
-                let message = format!("the trigger does not say which `{kind}`");
-                return invalid("", message, "add `nth = 1` or another condition");
-            }
+        let Written { checkpoint, generation, component, reporter, since, after, .. } = keys;
+        let has_nth = keys.nth.is_some();
+        let nth = keys.nth.or(Text::from_number(1)).expect("numbers can be bare");
+        let during = keys.during.map_or(Vec::new(), |phases| phases.0);
+        let trigger = EventTrigger {
+            event,
+            nth,
+            tasks,
+            checkpoint,
+            generation,
+            component,
+            reporter,
+            during,
+            since,
+            after,
+        };
+        if let Some(kind) = trigger.unconditional_event().filter(|_| !has_nth) {
+            let message = format!("the trigger does not say which `{kind}`");
+            return invalid("", message, "add `nth = 1` or another condition");
         }
-        self.check_conditions()
+        trigger.check_conditions().map(|()| trigger)
     }
 }
 
-impl<F: Form, T: Text + Clone + PartialEq> SettingsValue for EventTrigger<F, T> {
-    fn blank() -> Self {
-        let nth = F::Of::<u32>::from_number(1).expect("numbers can be bare");
-        EventTrigger::new(TriggerEvent::Observed(EventKind::ALL[0]), nth)
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        *self = EventTrigger::blank();
-        let mut keys = TriggerKeys::none();
-        settings::read_table(&mut self.fields(&mut keys), from)?;
-        self.apply_keys(keys).map_err(|InvalidValue { path, message, help }| {
+impl<F: Form, T: Text + SettingsValue + Clone + PartialEq> TreeForm for EventTrigger<F, T>
+where
+    Self: SettingsValue,
+{
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
+        Self::from_keys(Written::read(from)?).map_err(|InvalidValue { path, message, help }| {
             from.get(&path).map_or(from, |entry| &entry.value).error(message, help)
         })
     }
-    fn write(&self) -> TreeNode {
-        settings::write_table(self.clone().fields(&mut self.keys()))
-    }
-    fn schema(&self) -> Schema {
-        settings::describe(Self::DOC, Self::blank().fields(&mut TriggerKeys::none()))
-    }
-}
-
-/// A nested trigger, as in `after`.
-impl<F: Form, T: Text + Clone + PartialEq> SettingsValue for Box<EventTrigger<F, T>> {
-    fn blank() -> Self {
-        Box::new(EventTrigger::blank())
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        self.as_mut().read(from)
-    }
-    fn write(&self) -> TreeNode {
-        self.as_ref().write()
-    }
-    fn schema(&self) -> Schema {
-        Schema::Recursive
-    }
-}
-
-/// One value, or a list of them.
-struct OneOrMore<T>(Vec<T>);
-
-impl<T: SettingsValue> SettingsValue for OneOrMore<T> {
-    fn blank() -> Self {
-        OneOrMore(Vec::new())
-    }
-    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
-        if matches!(from.tree, settings::SettingsTree::List(_)) {
-            return self.0.read(from);
+    fn write_tree(&self) -> TreeNode {
+        let (event, phase) = match self.event {
+            TriggerEvent::Observed(kind) => (Some(kind), None),
+            TriggerEvent::Entered(phase) => (None, Some(phase)),
+        };
+        let (share, left) = match self.tasks {
+            Some(TaskThreshold::Share(share)) => (Some(share), None),
+            Some(TaskThreshold::AllBut(left)) => (None, Some(left)),
+            None => (None, None),
+        };
+        let EventTrigger {
+            nth,
+            checkpoint,
+            generation,
+            component,
+            reporter,
+            during,
+            since,
+            after,
+            ..
+        } = self.clone();
+        let (nth, during) = (Some(nth), (!during.is_empty()).then_some(PhaseList(during)));
+        Written {
+            event,
+            phase,
+            nth,
+            share,
+            left,
+            checkpoint,
+            generation,
+            component,
+            reporter,
+            during,
+            since,
+            after,
         }
-        let mut single = T::blank();
-        single.read(from)?;
-        self.0 = Vec::from([single]);
-        Ok(())
+        .write()
     }
-    fn write(&self) -> TreeNode {
+}
+serde_as_tree!(EventTriggerSpec, schema = WrittenTrigger::<Stated, Time>::json_schema);
+serde_as_tree!(PlannedEventTrigger);
+
+/// One phase, or a list of them.
+struct PhaseList(Vec<Phase>);
+
+impl TreeForm for PhaseList {
+    fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
+        match from.tree {
+            SettingsTree::List(_) => Vec::read(from).map(PhaseList),
+            _ => Phase::read(from).map(|phase| PhaseList(vec![phase])),
+        }
+    }
+    fn write_tree(&self) -> TreeNode {
         self.0.write()
     }
-    fn schema(&self) -> Schema {
-        Schema::Either(Vec::from([T::blank().schema(), self.0.schema()]))
-    }
-    fn is_absent(&self) -> bool {
-        self.0.is_empty()
-    }
 }
+serde_as_tree!(
+    PhaseList,
+    schema = |generator| json_schema!({
+        "anyOf": [generator.subschema_for::<Phase>(), generator.subschema_for::<Vec<Phase>>()],
+    })
+);
 
 impl Phase {
     /// Returns the subject fields that an entry into this phase can have.

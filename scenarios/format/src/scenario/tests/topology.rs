@@ -1,5 +1,6 @@
 //! Tests of topologies that define their own settings.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_topologies::words::{Count, Words};
@@ -7,7 +8,7 @@ use stormglass_topologies::words::{Count, Words};
 use super::*;
 
 /// How wide the counting is.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 struct Width {
     /// Number of tasks that count.
     counters: u16,
@@ -35,8 +36,7 @@ fn tasks(name: &str, settings: &str) -> Result<u16, String> {
          [input]\nrate = '1/s'\ncsv.file = 'a'"
     );
     let scenario = Scenario::parse(&text, "own.toml").unwrap();
-    let mut again = Scenario::blank();
-    again.read(&scenario.write()).unwrap();
+    let again = Scenario::read(&scenario.write()).unwrap();
     assert_eq!(again, scenario, "what is written can be read");
     let topology = scenario.topology(&Registry::default().with_settings("wide", wide));
     topology.map(|topology| topology.tasks()).map_err(|problem| problem.to_string())

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::topology::stream::DEFAULT_STREAM;
-use stormglass_sim::settings::{Settings, SettingsValue};
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
@@ -11,7 +11,8 @@ use super::TopologySettings;
 
 /// A component of `topology.components`. A spout reads the topic with its name, or else `input`. A
 /// stream that nothing reads goes to the sink NAME-out, or NAME-STREAM.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct ComponentSpec {
     /// A "bolt" or a "spout" that speaks Storm's multilang protocol; a "kafka-spout", which emits
     /// topic, partition, offset, key and value; or a "sink".
@@ -39,7 +40,8 @@ pub struct ComponentSpec {
     #[setting(default)]
     pub env: BTreeMap<String, String>,
     /// Settings that override `topology.storm.conf`.
-    #[setting(default = TopologySettings::blank())]
+    #[setting(default)]
+    #[serde(skip_serializing_if = "TopologySettings::is_absent")]
     pub conf: TopologySettings,
 }
 
@@ -66,7 +68,8 @@ impl ComponentRole {
 }
 
 /// A subscription to a stream.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct ComponentInput {
     /// The emitting component.
     pub from: String,
@@ -116,13 +119,15 @@ pub enum RowDamage {
 }
 
 /// Settings of all programs of a topology.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct StormSettings {
     /// Working directory of spouts and bolts, relative to the scenario.
     #[setting(default = String::new())]
     pub folder: String,
     /// Settings that the children receive. "topology.tick.tuple.freq.secs" also makes ticks.
-    #[setting(default = TopologySettings::blank())]
+    #[setting(default)]
+    #[serde(skip_serializing_if = "TopologySettings::is_absent")]
     pub conf: TopologySettings,
     /// Real time in which a child must finish a turn.
     #[setting(default = Span::secs(10))]
@@ -140,7 +145,8 @@ pub struct StormSettings {
 }
 
 /// A function of a script that is written in Python.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct FunctionSpec {
     /// The Python file, relative to the scenario.
     pub file: String,

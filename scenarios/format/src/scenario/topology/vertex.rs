@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::topology::Delivery;
-use stormglass_sim::settings::Settings;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Names, Size};
 
 /// A component that takes time, emits records and holds state, but computes nothing. One without
 /// inputs is a source: it reads the topic with its name, or else `input`.
-#[derive(Clone, PartialEq, Debug, Settings)]
+#[settings]
+#[derive(Clone, PartialEq, Debug)]
 pub struct Vertex {
     /// Number of tasks.
     #[setting(default = 1)]

@@ -22,6 +22,10 @@ pub trait ActionField {
     /// Text that precedes the value in descriptions, if the field is optional.
     const PREFIX: &'static str = "";
 
+    /// Returns the value of an omitted field without a default, if there is one.
+    fn absent<F: Form>() -> Option<Self::Of<F>> {
+        None
+    }
     /// Converts a value to another form. `to` replaces a receiving end.
     fn map<F: Form, G: Form>(
         key: &'static str,
@@ -136,6 +140,9 @@ impl<K: ActionField> ActionField for Maybe<K> {
     const EXAMPLE: &'static str = K::EXAMPLE;
     const OPTIONAL: bool = true;
 
+    fn absent<F: Form>() -> Option<Option<K::Of<F>>> {
+        Some(None)
+    }
     fn map<F: Form, G: Form>(
         key: &'static str,
         from: &Option<K::Of<F>>,
@@ -158,7 +165,7 @@ impl<K: ActionField> ActionField for Maybe<K> {
     }
 }
 
-impl<T: Text + DescribeValue + Copy + Debug + Eq> ActionField for Plain<T> {
+impl<T: Text + SettingsValue + DescribeValue + Copy + Debug + Eq> ActionField for Plain<T> {
     type Of<F: Form> = T;
     const EXAMPLE: &'static str = T::EXAMPLE;
 

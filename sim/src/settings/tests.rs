@@ -1,11 +1,13 @@
-use std::collections::BTreeMap;
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString};
+use alloc::vec;
 
 use serde::Deserialize;
-use stormglass_sim::settings::Schema;
-use stormglass_sim::time::Span;
-use stormglass_sim::units::{Rate, Size};
 
 use super::*;
+use crate::time::Span;
+use crate::units::{Rate, Size};
 
 #[derive(Default, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
@@ -45,7 +47,7 @@ struct Flattened {
 /// its text.
 fn tree(value: &serde_json::Value) -> TreeNode {
     use serde_json::Value::*;
-    let entry = |(key, value): (&std::string::String, _)| TreeEntry {
+    let entry = |(key, value): (&alloc::string::String, _)| TreeEntry {
         key_span: 0..key.len(),
         ..TreeEntry::new(key, tree(value))
     };
@@ -61,7 +63,7 @@ fn tree(value: &serde_json::Value) -> TreeNode {
 }
 
 fn job(json: &str) -> Result<Job, SettingsError> {
-    read(&tree(&serde_json::from_str(json).unwrap()))
+    read_strictly(&tree(&serde_json::from_str(json).unwrap()))
 }
 
 #[test]
@@ -95,7 +97,7 @@ fn errors_have_a_position_and_a_remedy() {
         (r#"{"modes": ["delayed"]}"#, "'delayed'", "the key `by` is missing", ""),
         (r#"{"modes": [{"eager": {"x": 1}}]}"#, "x", "unknown key `x`", "there are no keys here"),
         (r#"{"buffer": "1KB"}"#, "'1KB'", "`KB` is not a unit of size", "did you mean `kB`?"),
-        (r#"{"time-out": 5}"#, "5", "expected a duration such as \"2s\", found the number 5", ""),
+        (r#"{"time-out": 5}"#, "5", "`5` is not a duration", "write a duration such as \"2s\""),
         (
             r#"{"offset": 200}"#,
             "200",
@@ -110,24 +112,27 @@ fn errors_have_a_position_and_a_remedy() {
     }
 }
 
+/// The example of the module's documentation.
 #[test]
-fn the_schema_describes_nested_and_recursive_types() {
-    let Schema::Table(_, keys) = schema::<Job>() else { panic!("a struct is a table") };
-    let key = |name| keys.iter().find(|key| key.key == name).unwrap();
-    assert_eq!(key("time-out").schema, Span::ZERO.schema());
-    assert_eq!(key("pair").default.as_ref().unwrap().to_string(), "[0, false]");
-    assert!(matches!(key("modes").schema, Schema::List(_)));
-    assert!(matches!(&key("next").schema, Schema::Table(_, inner) if inner.len() == keys.len()));
-}
-
-#[test]
-fn shipped_settings_are_read_as_they_are_documented() {
-    let registry = crate::Registry::default();
-    // The components of `generated` have no default.
-    for name in registry.names().filter(|name| *name != "generated") {
-        let Some(Schema::Table(_, keys)) = registry.settings(name) else { continue };
-        let defaults = keys.into_iter().map(|key| TreeEntry::new(key.key, key.default.unwrap()));
-        let result = registry.make(name, &TreeNode::table(defaults.collect())).unwrap();
-        assert_eq!(result.err(), None, "{name}");
+fn flatten_loses_the_position_and_the_suggestion() {
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    enum Generator {
+        Burst { mean: Span },
     }
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Chance {
+        chance: crate::units::Share,
+    }
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Chaos {
+        chance: crate::units::Share,
+        #[serde(flatten)]
+        generator: Generator,
+    }
+    let chaos = tree(&serde_json::json!({ "chance": "5%", "brust": { "mean": "1s" } }));
+    let flattened = chaos.error("no variant of enum Generator found in flattened data", "");
+    assert_eq!(Chaos::read(&chaos).unwrap_err(), flattened);
+    let beside = SettingsError::new(0..5, "unknown key `brust`", "did you mean `burst`?");
+    assert_eq!(read_beside::<Chance>(&chaos, &["burst"]).unwrap_err(), beside);
 }
