@@ -26,17 +26,11 @@
 //!
 //! - [`cli`]: arguments, exit codes, and the handling of internal errors.
 //! - [`command`]: one module per command, which turns arguments into a page of text.
-//! - [`files`]: scenario, plan and case files; [`pinned`]: cases kept as regression tests;
-//!   [`version`]: the program version recorded in a case.
-//! - [`summary`]: the summary of a run; [`failure`]: the explanation of a failure; [`timeline`]: a
-//!   run event by event; `script_notes`: how a SQL script was run.
+//! - [`files`]: scenario, plan and case files; [`pinned`]: cases kept as regression tests.
+//! - [`summary`]: the report of a run, with its failure, timeline and sparklines.
 //! - [`prelude`]: imports for a crate with its own topologies, and [`connector`] for its own
 //!   connectors; [`testing`]: simulations in that crate's tests.
-//! - [`rows`]: the output of sinks, as tables and JSON lines; `lives`: the lives of records.
-//! - [`spark`]: sparklines of metrics over time.
-//! - [`text`]: sentences about verdicts.
-//! - [`words`]: numbers, durations and observations formatted for people; [`facts`]: observations
-//!   formatted for programs.
+//! - [`text`]: verdicts, rows, observations and the lives of records, for people and for programs.
 //! - [`html`]: pages for a browser; [`export`]: a run in the formats of other programs.
 //! - [`figure`]: results of sweeps as plots, tables and pages; [`plot`]: plots as SVG and PNG.
 //!

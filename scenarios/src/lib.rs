@@ -1,4 +1,4 @@
-//! Runs of a simulated cluster and their verdicts: checkers, oracles, campaigns and shrinking.
+//! One run of a simulated cluster: its driver, its checkers and its outcome.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -23,19 +23,17 @@
 //! * **Checkers share no code with the engine**, but the traits, the values and the user's bolts.
 //!
 //! **Invariant:** it never prints and never reads the machine's clock or files; the caller hands
-//! in a loader. Threads live in [`campaign`] alone.
+//! in a loader.
 //!
 //! # Modules
 //!
-//! Scenario files and the types of fault plans are in `stormglass-format`. The [`catalog`] has
-//! the shipped scenarios.
+//! * The [`catalog`] has the shipped scenarios.
+//! * [`run`] builds the cluster and drives it. `observer` passes each observation to the
+//!   [`checkers`], the [`metrics`] and `protocol_state`. The checkers ask the oracles of
+//!   [`stormglass_reference`], and report the findings of [`stormglass_verdict`].
+//! * [`outcome`] is the result of a run, and a [`trace`] the way of each record through it.
 //!
-//! * One run: [`run`] builds the cluster and drives it. `observer` passes each observation to the
-//!   [`checkers`], the [`metrics`] and `protocol_state`. The [`oracle`] computes expected results.
-//!   [`outcome`] is the result of a run, and a [`trace`] the way of each record through it.
-//!   `spared` has the tasks that outlive a restart.
-//! * Many runs: a [`campaign`] tries seeds, and [`studies`] measure settings and planted bugs.
-//! * A broken run: [`failure`] saves, shrinks and explains it.
+//! Campaigns, shrinking and sweeps are in `stormglass-studies`.
 
 pub mod catalog;
 pub mod checkers;

@@ -1,7 +1,7 @@
 //! Properties of recovery times and restarts, checked on generated jobs. Each property is measured
 //! from observations or command output, independently of the code that computes the numbers.
 //!
-//! `RECOVERY_JOBS=200 INTERVAL_JOBS=20 cargo test -p stormglass-tests --test it recovery_properties
+//! `RECOVERY_JOBS=200 INTERVAL_JOBS=20 cargo test -p stormglass-tests --test it recovery::properties
 //! -- --nocapture` tries more jobs; `1000..1200` tries other ones.
 
 use std::collections::{BTreeMap, BTreeSet};
