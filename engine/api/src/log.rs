@@ -309,7 +309,8 @@ mod tests {
                 Vec::from_iter(log.read(from..to).flat_map(|values| values.to_vec())),
                 expected
             );
-            assert_eq!(log.size(from, to), expected.iter().map(|record| 16 + record.size()).sum());
+            let sizes = expected.iter().map(|record| 16 + record.size());
+            assert_eq!(log.size(from, to), sizes.sum::<u64>());
             assert_eq!(log.end_at(Instant(from)), count.min(3 * from + 3));
         }
     }

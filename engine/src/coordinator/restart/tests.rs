@@ -131,6 +131,6 @@ fn the_defaults_are_those_of_flink() {
 
 #[test]
 fn without_failures_the_history_takes_no_bytes() {
-    assert_eq!(JobFailures::default().encode(), []);
+    assert!(JobFailures::default().encode().is_empty());
     assert_eq!(JobFailures::decode(&[]), Some(JobFailures::default()));
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use stormglass_format::plan::{Fork, Trigger};
 use stormglass_format::scenario::{EventKind, EventTrigger, Role, Scenario, TriggerEvent};
 use stormglass_runner::signature::Signature;
-use stormglass_runner::signature::Signature;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::Why;
 use stormglass_scenarios::run::Setup;

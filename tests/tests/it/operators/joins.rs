@@ -6,7 +6,6 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_scenarios::outcome::Verdict;
-use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with};
 use stormglass_topologies::Registry;

@@ -68,7 +68,7 @@ fn a_batch_is_bounded_and_never_empty_for_nothing() {
     let size = entry(1, 1).size();
     let batch = |from, limit| {
         let (batch, bytes) = log.batch(Index(from), limit);
-        assert_eq!(bytes, batch.iter().map(Entry::size).sum());
+        assert_eq!(bytes, batch.iter().map(Entry::size).sum::<u64>());
         (batch.first().map(|entry| entry.index.0), batch.len())
     };
     assert_eq!(batch(1, u64::MAX), (Some(1), 10));

@@ -65,9 +65,9 @@ fn a_transaction_is_read_when_it_and_all_before_have_ended() {
     topics.append(&partition(), &batch(Some(("b", b, 0)), "k", None), NOW).expect("offset 1");
     topics.end_transaction(&"b".into(), b, Marker::Commit).expect("it is open");
     topics.write_markers(NOW);
-    assert_eq!(read(&topics, Isolation::ReadCommitted), []);
+    assert!(read(&topics, Isolation::ReadCommitted).is_empty());
     topics.end_transaction(&"a".into(), a, Marker::Abort).expect("it is open");
-    assert_eq!(read(&topics, Isolation::ReadCommitted), [], "the marker is not written yet");
+    assert!(read(&topics, Isolation::ReadCommitted).is_empty(), "the marker is not written yet");
     topics.write_markers(NOW);
     assert_eq!(read(&topics, Isolation::ReadCommitted), [1]);
     assert_eq!(read(&topics, Isolation::ReadUncommitted), [0, 1], "markers took offsets 2 and 3");
