@@ -1,7 +1,7 @@
 //! Checkers: each reads observations and reports broken invariants.
 //!
-//! [`checker`] has the interface, [`finding`] the invariants and the ways to break them, and
-//! [`pending`] the work that a run has not finished. Each checker is a file that states what it
+//! [`checker`] has the interface, `finding` the invariants and the ways to break them, and
+//! `pending` the work that a run has not finished. Each checker is a file that states what it
 //! verifies and what it does not. They are grouped by what they check:
 //!
 //! * [`recovery`]: no record is lost or counted twice, under each recovery mechanism.

@@ -1,5 +1,5 @@
 //! Handles Ctrl-C and SIGTERM for commands that have partial results. The first signal asks the
-//! command to finish early. The process exits after [`GRACE_PERIOD`] at the latest, or on a second
+//! command to finish early. The process exits after `GRACE_PERIOD` at the latest, or on a second
 //! signal. All other commands exit at once, by the signal's default action.
 
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -169,7 +169,7 @@ fn what_the_guide_lists_is_there() {
         let parts: Vec<&str> = cell.split('`').collect();
         for pair in parts.chunks_exact(2) {
             let is_there = match pair[0].ends_with("test ") {
-                true => root().join(format!("tests/tests/it/{}.rs", pair[1])).is_file(),
+                true => root().join(format!("tests/tests/it/{}.rs", pair[1].replace("::", "/"))).is_file(),
                 false => catalog::list().iter().any(|entry| entry.name == pair[1]),
             };
             assert!(is_there, "{cell}");

@@ -111,7 +111,7 @@ impl GroupingRouter {
     }
 
     /// Returns the targets of the next tuple that `from` emits. Only for groupings for which
-    /// [`needs_router`] is true.
+    /// `needs_router` is true.
     pub fn route(&mut self, outlet: &Outlet, from: TaskId, values: &[Value]) -> ExpectedTargets {
         match (self, &outlet.grouping) {
             (_, Grouping::Range { field, boundaries }) => {

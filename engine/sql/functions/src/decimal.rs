@@ -92,7 +92,7 @@ pub fn to_text(units: i128, scale: u8) -> String {
     format!("{sign}{whole}{point}{fraction}")
 }
 
-/// Like [`parse_wide`], for a number that fits into 128 bits.
+/// Like `parse_wide`, for a number that fits into 128 bits.
 pub fn parse(text: &str) -> Option<(i128, u8)> {
     let (units, scale) = parse_wide(text)?;
     let units = rescale(units, scale, scale.max(0))?;

@@ -104,7 +104,7 @@ pub struct SqlBolt {
     /// upstream interval join emits older rows.
     pub delay: i64,
     pub steps: Chain,
-    /// See [`OperatorContext::with_buffer`].
+    /// See `OperatorContext::with_buffer`.
     pub buffer: Vec<Value>,
     pub fields: Arc<[String]>,
 }

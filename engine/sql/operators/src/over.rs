@@ -27,7 +27,7 @@ const WAITING: ValueState = ValueState::new(0, "pending");
 /// State of a partition: row count, number of distinct times, accumulators of an unbounded frame,
 /// and the last emitted time. For each row that is still needed follow its time and its values.
 const PARTITION: ValueState = ValueState::new(1, "seen");
-/// Number of values in [`PARTITION`] before the rows.
+/// Number of values in `PARTITION` before the rows.
 pub const HEADER: usize = 4;
 
 /// Fills in the results of `ROW_NUMBER`, `RANK`, `DENSE_RANK` and `LAG` for one row. `rows` and

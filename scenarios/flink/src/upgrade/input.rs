@@ -67,7 +67,7 @@ impl UpgradeInput {
     /// window of generated rows.
     ///
     /// # Errors
-    /// As [`Script::generate`].
+    /// As `stormglass_generated_rows::generate`.
     pub fn generate(
         [old, new]: [&Script; 2],
         given: &BTreeMap<String, Vec<Record>>,

@@ -32,7 +32,7 @@ impl fmt::Display for BudgetExceeded {
 
 /// Checks that the cluster must still tolerate `plan` after `candidate` is added.
 ///
-/// `scenario` must be the one drawn for the plan's seed ([`Scenario::drawn`]). A target that is
+/// `scenario` must be the one drawn for the plan's seed (`DrawScenario::drawn`). A target that is
 /// resolved at run time (a leader, `it`) counts as a different process each time. A fault with an
 /// event trigger is assumed to coincide with every other fault.
 ///

@@ -15,7 +15,7 @@ use crate::late::LateRow;
 /// values.
 const ROWS: [ValueState; 2] =
     [ValueState::new(0, "left-buffer"), ValueState::new(1, "right-buffer")];
-/// Number of values in [`ROWS`] before those of each row.
+/// Number of values in `ROWS` before those of each row.
 pub const PREFIX: usize = 2;
 /// Time of each side's next cleanup timer; null if none is set.
 const CLEANUP_TIMERS: [ValueState; 2] =

@@ -1,6 +1,6 @@
 //! Passes rows through the batch evaluation without holding all of them.
 //!
-//! A [`Stage`] that has collected many rows settles those that are far behind the newest: it emits
+//! A `Stage` that has collected many rows settles those that are far behind the newest: it emits
 //! their results and forgets them. It takes no watermark from the run for that, but guesses from
 //! the disorder of its rows so far. A row that proves the guess wrong fails the evaluation, which
 //! then starts again with more caution. So settling never changes a result.
