@@ -1,7 +1,7 @@
 //! Checkers: each reads observations and reports broken invariants.
 //!
-//! [`checker`] has the interface, `finding` the invariants and the ways to break them, and
-//! `pending` the work that a run has not finished. Each checker is a file that states what it
+//! [`checker`] has the interface, and [`stormglass_verdict`] the invariants and the ways to break
+//! them. Each checker is a file that states what it
 //! verifies and what it does not. They are grouped by what they check:
 //!
 //! * [`recovery`]: no record is lost or counted twice, under each recovery mechanism.
@@ -77,7 +77,8 @@ macro_rules! checkers {
         impl Common {
             /// Invariants of each checker.
             #[cfg(test)]
-            const INVARIANTS: &[&[stormglass_verdict::finding::Invariant]] = &[$(<$checker>::INVARIANTS,)+];
+            const INVARIANTS: &[&[stormglass_verdict::finding::Invariant]] =
+                &[$(<$checker>::INVARIANTS,)+];
             /// Type name of each checker, and the frequent observations that it declares.
             #[cfg(test)]
             const READS: &[(&str, &[Frequent])] = &[$((stringify!($checker), <$checker>::READS),)+];

@@ -3,7 +3,8 @@
 //!
 //! In reading order: [`runs`] sets up runs that are short enough for a test; [`divergence`] finds
 //! where two runs diverge; [`sources`] reads the source tree; [`generated`] runs generated jobs;
-//! [`mutation`] finds small changes of the engine for the command `mutants`.
+//! [`mutation`] finds small changes of the engine for the command `mutants`; [`production`] has
+//! scenarios of production size.
 
 pub mod divergence;
 pub mod generated;

@@ -1,7 +1,7 @@
 //! `new`: creates a crate for a user's own topology or protocol.
 //!
-//! The crate is a copy of `reports/templates/topology` or `reports/templates/protocol`, under another name and with a
-//! `Cargo.toml`. A project in Python is a copy of `reports/templates/python`.
+//! The crate is a copy of a folder of `reports/templates`, under another name and with a
+//! `Cargo.toml`.
 
 use std::path::Path;
 
@@ -65,6 +65,7 @@ stormglass-api.opt-level = 1
 stormglass-cluster.opt-level = 1
 stormglass-connectors.opt-level = 1
 stormglass-engine.opt-level = 1
+stormglass-reference.opt-level = 1
 stormglass-scenarios.opt-level = 1
 "*".debug = false"#,
     contents: "a topology, a scenario with faults, and a test",

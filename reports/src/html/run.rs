@@ -45,7 +45,9 @@ pub fn page(report: &Report<'_>) -> String {
         context! {
             name => violation.invariant().name(),
             statement => violation.invariant().statement(),
-            sentence => format!("At {}: {}", words::instant(violation.at), names.finding(&violation.finding)),
+            sentence => format!(
+                "At {}: {}", words::instant(violation.at), names.finding(&violation.finding)
+            ),
             events => witnesses(report, violation),
             life => tables.life_of_violation(violation),
         }

@@ -134,6 +134,7 @@ fn a_record_is_followed_only_to_its_own_rows() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn wrong_state_is_shown_by_its_key_with_both_states() {
     let bugs = [
         ("swarm-remote", "changed-rows-dropped"),

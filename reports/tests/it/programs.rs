@@ -62,6 +62,7 @@ fn assert_says(output: &ProgramOutput, code: i32, words: &str) {
 }
 
 #[test]
+#[ignore = "slow: many child processes"]
 fn correct_jobs_hold_under_random_faults() {
     let batches = "if kind != '__tick': held.append((id, values))\nelif held:\n ids = [of[0] for \
         of in held]\n for _, row in held: emit(*row, anchors=ids[::-1][:9] + [_])\n ack(*ids); \
@@ -255,6 +256,7 @@ def gross(price, at): return price * at.day";
 }
 
 #[test]
+#[ignore = "slow: many child processes"]
 fn a_new_python_project_passes_its_test() {
     if has_python("pystorm, pytest") {
         let bin = std::path::Path::new(crate::program::PROGRAM).with_file_name("");

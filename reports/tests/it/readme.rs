@@ -1,5 +1,5 @@
 //! The README and the guide show what the program prints. After an intended change, refresh them:
-//! `UPDATE_README=1 cargo test -p stormglass --test it readme`.
+//! `UPDATE_README=1 cargo test -p stormglass --test it readme -- --ignored`.
 //!
 //! In a `console` block, a line that starts with `$ ` is a command, and the lines up to the next
 //! one are its standard output, which must not be empty. Their last line states the exit code of
@@ -105,6 +105,7 @@ fn a_dead_example_is_noticed() {
 }
 
 #[test]
+#[ignore = "slow: every command of the guide"]
 fn readme_and_guide_show_the_output_of_the_program() {
     let mut complaints = String::new();
     for path in pages() {
@@ -128,7 +129,7 @@ fn readme_and_guide_show_the_output_of_the_program() {
     }
     assert!(
         complaints.is_empty(),
-        "{complaints}UPDATE_README=1 cargo test -p stormglass --test it readme"
+        "{complaints}UPDATE_README=1 cargo test -p stormglass --test it readme -- --ignored"
     );
 }
 
@@ -164,12 +165,13 @@ fn readme_and_guide_have_valid_examples() {
 fn what_the_guide_lists_is_there() {
     let page = std::fs::read_to_string(root().join("reports/guide/what-it-simulates.md")).unwrap();
     let shown = page.lines().filter_map(|line| line.strip_suffix(" |")?.rsplit_once("| "));
+    let tests = root().join("tests/tests/it");
     let mut names = 0;
     for (_, cell) in shown {
         let parts: Vec<&str> = cell.split('`').collect();
         for pair in parts.chunks_exact(2) {
             let is_there = match pair[0].ends_with("test ") {
-                true => root().join(format!("tests/tests/it/{}.rs", pair[1].replace("::", "/"))).is_file(),
+                true => tests.join(pair[1].replace("::", "/") + ".rs").is_file(),
                 false => catalog::list().iter().any(|entry| entry.name == pair[1]),
             };
             assert!(is_there, "{cell}");

@@ -62,7 +62,12 @@ macro_rules! mechanisms {
                 }
             }
             #[inline]
-            pub(crate) fn on_snapshot_state(&mut self, at: Instant, node: NodeId, all: &[Observation]) {
+            pub(crate) fn on_snapshot_state(
+                &mut self,
+                at: Instant,
+                node: NodeId,
+                all: &[Observation],
+            ) {
                 match self {
                     $(Recovery::$setting(half) => half.on_snapshot_state(at, node, all),)+
                 }

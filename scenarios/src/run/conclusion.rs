@@ -165,8 +165,7 @@ pub(super) fn outcome(
     } else {
         outcome.check_thresholds(&scenario.thresholds);
     }
-    if matches!(&outcome.verdict, Verdict::CouldNotJudge(unjudged) if unjudged.cause != Cause::Overloaded)
-    {
+    if matches!(&outcome.verdict, Verdict::CouldNotJudge(why) if why.cause != Cause::Overloaded) {
         let limits = scenario.thresholds.iter().copied().filter(Threshold::limits_failures);
         outcome.check_thresholds(&Vec::from_iter(limits));
     }

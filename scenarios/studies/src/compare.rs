@@ -13,7 +13,8 @@
 //!
 //! let scenario = catalog::load("word-count", &["input.words.count=2000"]).unwrap();
 //! let registry = Registry::default();
-//! let all = RecoveryMechanism::ALL.iter().map(|how| Variant::recovery(&scenario, *how, &registry));
+//! let all = RecoveryMechanism::ALL.iter();
+//! let all = all.map(|how| Variant::recovery(&scenario, *how, &registry));
 //! // Those that cannot run this scenario say why.
 //! let comparison = ScenarioComparison::new(scenario.clone(), all.flatten().collect());
 //! let runs = comparison.run(&registry, &|_, file| catalog::file(file), 7).unwrap();

@@ -3,8 +3,8 @@
 //! In reading order: `matrix` says how to catch each planted bug. [`worlds`] draws runs from the
 //! general catalog, [`search`] looks for all bugs in those runs, and [`canaries`] are searches with
 //! a known result. [`hunt`] runs the scenario that reaches one bug quickly
-//! ([`catalog::bug_scenarios`](stormglass_scenarios::catalog::bug_scenarios)). [`fork`] compares a run with its
-//! own clone.
+//! ([`catalog::bug_scenarios`](stormglass_scenarios::catalog::bug_scenarios)).
+//! [`fork`] compares a run with its own clone.
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;

@@ -28,8 +28,9 @@ fn describe(component: &FluxComponent) -> Value {
         .iter()
         .map(|(name, fields)| (name, json!({ "direct": false, "fields": fields })));
     json!({
-        "class": component.class, "command": component.command, "env": component.env, "parallelism": component.parallelism,
-        "conf": component.conf, "streams": Value::from_iter(streams), "inputs": Value::from_iter(inputs),
+        "class": component.class, "command": component.command, "env": component.env,
+        "parallelism": component.parallelism, "conf": component.conf,
+        "streams": Value::from_iter(streams), "inputs": Value::from_iter(inputs),
     })
 }
 

@@ -1,6 +1,7 @@
 //! Failures are shrunk and explained, and known ones do not return.
 
 pub(crate) mod combinations;
+pub(crate) mod forks;
 pub(crate) mod lives;
 pub(crate) mod pinned;
 pub(crate) mod regressions;

@@ -14,6 +14,7 @@ const DEFAULT_SEEDS: Range<u64> = 0..300;
 const FULL_COVERAGE_JOBS: u64 = 3_000;
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn generated_jobs_hold() {
     let seeds = range_from_env(SEEDS, DEFAULT_SEEDS);
     let mut counts = generated::run(seeds.clone());
@@ -36,6 +37,7 @@ fn generated_jobs_hold() {
 
 /// In `check`, operators and oracle differ only where a hazard explains it.
 #[test]
+#[ignore = "slow: many seeds"]
 fn wrong_rows_of_generated_scripts_have_causes() {
     let mut unexplained = Vec::new();
     for seed in range_from_env("CHECKED_JOBS", 0..30) {

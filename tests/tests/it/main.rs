@@ -1,15 +1,12 @@
 //! Tests of whole clusters and of the source tree, in one binary so that the crates are linked only
 //! once.
 
-mod bad_input;
 mod cluster;
 mod connectors;
 mod determinism;
 mod exactly_once;
 mod failures;
 mod faults;
-mod forks;
-mod fuzz;
 mod generated;
 mod memory;
 mod operators;

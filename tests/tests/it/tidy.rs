@@ -271,7 +271,7 @@ fn no_rule_rejects_valid_files() {
         ("engine/src/a/tests.rs", "use stormglass_sim::world::World;"),
         ("engine/Cargo.toml", "stormglass-sim.workspace = true\n[lints]\nworkspace = true"),
         ("scenarios/src/lib.rs", "//! [`campaign`]\nmod campaign;"),
-        ("scenarios/studies/src/campaign.rs", "use stormglass_engine::a;"),
+        ("scenarios/src/campaign.rs", "use stormglass_engine::a;"),
         ("README.md", "| a table | with wide rows |\nhttps://example.invalid/network/tmpfs"),
     ];
     let well: Vec<Source> = valid.iter().map(|(path, text)| Source::new(path, text)).collect();
@@ -359,7 +359,7 @@ fn engine_crates(tree: &[Source]) -> Vec<String> {
     for source in tree.iter().filter(|source| source.is_product()) {
         let Some(path) = source.path.strip_prefix("engine/") else { continue };
         let forbidden: &[&str] = match path.split('/').next() {
-            Some("src" | "protocol" | "connectors") => {
+            Some("src" | "cluster" | "connectors") => {
                 &["stormglass_engine", "stormglass_connectors"]
             }
             _ => &["stormglass_engine", "stormglass_connectors", "stormglass_cluster"],

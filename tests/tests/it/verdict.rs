@@ -25,6 +25,8 @@ use stormglass_verdict::finding::Finding;
 
 pub(crate) mod any_order;
 pub(crate) mod assertions;
+pub(crate) mod bad_input;
+pub(crate) mod fuzz;
 pub(crate) mod limits;
 pub(crate) mod repeatable;
 pub(crate) mod reported;

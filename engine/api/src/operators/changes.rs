@@ -41,7 +41,7 @@ use crate::component::{Bolt, BoltContext, ComponentError, Outcome};
 use crate::operators::basic::{declare_stream, owned_names, project};
 use crate::operators::bugs;
 use crate::state::{ListState, ValueState};
-use crate::topology::stream::Declarer;
+use crate::topology::stream::{CHANGE_FIELD, Declarer};
 use crate::tuple::Tuple;
 use crate::value::Value;
 
@@ -68,7 +68,7 @@ pub enum RowKind {
 
 impl RowKind {
     /// Name of the field that holds the kind. It is the first field of a retract stream.
-    pub const FIELD: &str = "change";
+    pub const FIELD: &str = CHANGE_FIELD;
 
     /// Whether the change adds a row instead of retracting one.
     pub fn adds(self) -> bool {

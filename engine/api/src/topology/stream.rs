@@ -8,8 +8,10 @@ use core::ops::{Bound, RangeBounds};
 use smol_str::{SmolStr, format_smolstr};
 use stormglass_sim::time::Span;
 
-use crate::operators::changes::RowKind;
 use crate::state::cell::{Cell, Descriptor};
+
+/// Name of the first field of a retract stream.
+pub(crate) const CHANGE_FIELD: &str = "change";
 
 /// Name prefix of the streams that carry writes to another component's state.
 pub(crate) const WRITE_STREAM_PREFIX: &str = "writes-to-";
@@ -32,9 +34,9 @@ impl Fields {
         self.0.iter().position(|name| name == field)
     }
 
-    /// Whether the tuples are changes of a table: their first field holds a [`RowKind`].
+    /// Whether the tuples are changes of a table: their first field holds the kind of change.
     pub fn has_changes(&self) -> bool {
-        self.0.first().is_some_and(|name| name == RowKind::FIELD)
+        self.0.first().is_some_and(|name| name == CHANGE_FIELD)
     }
 }
 

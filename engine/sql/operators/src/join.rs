@@ -15,59 +15,11 @@ use crate::state::expiry::report_expired_entries;
 use crate::upserts::is_same_row;
 
 pub mod interval;
+mod join_type;
 pub mod lookup;
 pub mod temporal;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum JoinType {
-    Inner,
-    Left,
-    Right,
-    Full,
-    /// Left rows with a match.
-    Semi,
-    /// Left rows without a match.
-    Anti,
-}
-
-impl JoinType {
-    /// Returns the inner or outer join that keeps the unmatched rows of these sides.
-    pub fn keeping(left: bool, right: bool) -> JoinType {
-        match (left, right) {
-            (false, false) => JoinType::Inner,
-            (true, false) => JoinType::Left,
-            (false, true) => JoinType::Right,
-            (true, true) => JoinType::Full,
-        }
-    }
-
-    /// Whether left rows without a match are padded with nulls.
-    #[inline]
-    pub fn keeps_left(self) -> bool {
-        matches!(self, JoinType::Left | JoinType::Full)
-    }
-
-    /// Whether right rows without a match are padded with nulls.
-    #[inline]
-    pub fn keeps_right(self) -> bool {
-        matches!(self, JoinType::Right | JoinType::Full)
-    }
-
-    /// The same for the input with this index.
-    #[inline]
-    pub fn keeps(self, side: usize) -> bool {
-        if side == 0 { self.keeps_left() } else { self.keeps_right() }
-    }
-
-    #[inline]
-    pub fn has_right_columns(self) -> bool {
-        !matches!(self, JoinType::Semi | JoinType::Anti)
-    }
-
-    pub fn name(self) -> &'static str {
-        ["inner", "left", "right", "full", "semi", "anti"][self as usize]
-    }
-}
+pub use join_type::JoinType;
 
 /// Keys and condition of a join. Both inputs are partitioned by their keys.
 #[derive(Clone, Debug)]

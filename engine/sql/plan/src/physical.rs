@@ -14,17 +14,16 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::TableDescription;
 use stormglass_sql_functions::column::Role;
-use stormglass_sql_operators::bolt::CurrentWatermark;
 use stormglass_sql_operators::row_cache::RowCache;
 use stormglass_sql_operators::step::{Step, drops_update_before};
 use stormglass_sql_syntax::{TextRange, error_at};
 
-use self::bolts::constant_key;
-use self::explain::{PlanText, name_list};
-use self::facts::{Caveat, CaveatKind, EmittedRelation, PlannedJob, StatefulBolt, TracedOperator};
-use self::sinks::SinkInput;
+use self::explain::PlanText;
+use self::facts::{Caveat, CaveatKind, EmittedRelation, StatefulBolt, TracedOperator};
 use self::state_types::state_types;
 pub use self::upserts::upsert_columns;
+pub(crate) use self::whole_job::build_job;
+pub use self::whole_job::explain;
 use crate::job::{Insert, Job};
 use crate::relation::changelog::{ChangelogTraits, traits_after};
 use crate::relation::clock_windows::ClockWindows;
@@ -48,6 +47,7 @@ mod sinks;
 pub mod state_fields;
 mod state_types;
 mod upserts;
+mod whole_job;
 
 const NO_EVENT_TIME_HELP: &str = "join by an interval, in windows, or with FOR SYSTEM_TIME AS OF";
 
@@ -98,61 +98,6 @@ struct PhysicalPlanner<'a> {
     explanation: Option<PlanText>,
     /// Set for [`trace`].
     traced: Option<Vec<TracedOperator>>,
-}
-
-/// Builds the one topology that runs all inserts of a job.
-pub(crate) fn build_job(name: &str, job: &Job) -> Result<PlannedJob, SettingsError> {
-    let Some(first) = job.inserts.first() else {
-        return fail_at(&(0..0), "there is no INSERT and no query", "end with INSERT or SELECT");
-    };
-    let mut planner = PhysicalPlanner::new(name, job, first);
-    let mut sinks: BTreeMap<&str, Vec<(&Insert, SinkInput)>> = BTreeMap::new();
-    for insert in &job.inserts {
-        planner.insert = insert;
-        let input = planner.plan_insert()?;
-        sinks.entry(&insert.sink).or_default().push((insert, input));
-    }
-    // With event time, only the batch evaluation can account for dropped late rows.
-    let is_commutative = |(_, input): &(&Insert, SinkInput)| {
-        !input.stream.changes.has_updates
-            && input.key.is_none()
-            && input.event_time_operators.is_empty()
-    };
-    if !planner.is_order_sensitive && sinks.values().flatten().all(is_commutative) {
-        planner.topology.commutative_outputs();
-    }
-    let sinks = sinks.into_values().map(|inputs| planner.add_sink(inputs)).collect();
-    let PhysicalPlanner { topology, notes, emitters, row_caches, caveats, stateful_bolts, .. } =
-        planner;
-    Ok(PlannedJob {
-        job: job.clone(),
-        topology,
-        notes,
-        sinks,
-        emitters,
-        row_caches,
-        caveats,
-        stateful_bolts,
-    })
-}
-
-/// Returns the operator tree of each insert, and the caveats.
-pub fn explain(job: &Job) -> Result<(String, Vec<Caveat>), SettingsError> {
-    let Some(first) = job.inserts.first() else { return Ok(Default::default()) };
-    let mut planner = PhysicalPlanner::new("", job, first);
-    planner.explanation = Some(PlanText::default());
-    for insert in &job.inserts {
-        planner.insert = insert;
-        let line = planner.begin_line().unwrap_or(0);
-        let SinkInput { key, .. } = planner.plan_insert()?;
-        let key = key.map(|key| format!(": upserts by {}", name_list(&insert.relation, &key)));
-        let materializer = planner.materializer.take();
-        let materializer = materializer.map(|name| format!(", SinkMaterializer in `{name}`"));
-        let details: String = key.into_iter().chain(materializer).collect();
-        planner.end_line(line, &format!("Sink `{}`{details}", insert.sink));
-    }
-    let lines = planner.explanation.into_iter().flat_map(|text| text.lines);
-    Ok((lines.map(|line| line + "\n").collect(), planner.caveats))
 }
 
 /// Returns the operators of each insert of a valid job, inputs first, and its materializer.
@@ -343,16 +288,6 @@ impl<'a> PhysicalPlanner<'a> {
             changes.follows_watermark &= stream.changes.follows_watermark;
         }
         Ok(Stream { emitters, delay, changes: traits_after(changes, steps) })
-    }
-
-    fn plan_current_watermark(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let (child, width) = (&relation.inputs[0], relation.width());
-        let input = self.plan(child, &constant_key())?;
-        self.is_order_sensitive = true;
-        let (operator, key) = (Arc::new(CurrentWatermark), [child.width()]);
-        let name = self.add_bolt("watermark", operator, &[input.by(&key)], width, steps);
-        let changes = input.changes.with_columns_after(child.width(), width);
-        Ok(Stream::new(name, input.delay, changes, steps))
     }
 
     /// Refuses or notes windows that are assigned to the rows of a join without event time.

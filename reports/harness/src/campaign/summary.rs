@@ -89,8 +89,8 @@ impl CampaignSummary<'_> {
         (if is_hazard { "hazard" } else { word }, style, text)
     }
 
-    /// Renders the verdict, the table of scenarios, planted bugs, warnings, and the reasons why runs
-    /// were not judged.
+    /// Renders the verdict, the table of scenarios, planted bugs, warnings, and the reasons why
+    /// runs were not judged.
     pub fn text(&self, terminal: Terminal) -> String {
         let (tallies, (name, style, text)) = (&self.tallies, self.headline());
         let mut out = format!("{}: {text}\n", terminal.styled(style, name));

@@ -204,15 +204,17 @@ fn to_json(page: &AdvicePage<'_>) -> String {
             "spares": settings.scenario.cluster.spares,
             "load": peak_load(&settings.scenario),
             "steady": settings.steady.as_ref().ok(),
-            "recovery": settings.outages.map_or(json!({ "worst": settings.worst.ok() }), |all| json!(all)),
+            "recovery": settings.outages
+                .map_or(json!({ "worst": settings.worst.ok() }), |all| json!(all)),
             "no_recovery": settings.worst.err(),
             "lost_per_day": settings.lost_per_day(page.goals.mtbf),
             "meets_goals": page.goals.are_met(settings),
         })
     };
-    let tried = page.advice.tried.iter().map(
-        |trial| json!({ "change": trial.lever, "kept": trial.is_kept, "result": candidate(&trial.result) }),
-    );
+    let tried = page.advice.tried.iter().map(|trial| {
+        let result = candidate(&trial.result);
+        json!({ "change": trial.lever, "kept": trial.is_kept, "result": result })
+    });
     crate::command::to_json(&json!({
         "title": page.title(),
         "today": candidate(&page.advice.today),

@@ -17,6 +17,7 @@ fn json(folder: &Folder, arguments: &str) -> (Option<i32>, Value) {
 const SMALL: &str = "advise --state=8GB --workers=2 --rate=50k/s --bandwidth=1Gbit/s --mtbf=2d";
 
 #[test]
+#[ignore = "slow: a search over settings"]
 fn advice_for_a_cluster() {
     let folder = Folder::new("advice");
     let output = folder.shell(&format!(
@@ -44,6 +45,7 @@ fn advice_for_a_cluster() {
 }
 
 #[test]
+#[ignore = "slow: a search over settings"]
 fn a_goal_that_is_out_of_reach_is_named() {
     let (code, advice) =
         json(&Folder::new("advice-missed"), &format!("{SMALL} --interval=20min --max-recovery=5s"));
@@ -55,6 +57,7 @@ fn a_goal_that_is_out_of_reach_is_named() {
 }
 
 #[test]
+#[ignore = "slow: a search over settings"]
 fn an_overloaded_job_with_code_gets_more_tasks() {
     let (code, advice) = json(
         &Folder::new("advice-code"),

@@ -85,7 +85,8 @@ pub(super) const SINK: &[ClusterOption] = options! {
     "as it is", 3, "log-rewritten": [REWRITES],
     "slow receiver", 1: ["sink.service = '200us'"],
     "aggregating", 5: [REWRITES] => |draft| sinks(draft, "aggregating", &[]),
-    "plain", 1, "flush-not-awaited": [REWRITES] => |draft| sinks(draft, "plain", &[]),
+    "plain", 1, "flush-not-awaited": [REWRITES]
+            => |draft| sinks(draft, "plain", &[]),
     "idempotent", 1, "flush-not-awaited": [REWRITES] => |draft| sinks(draft, "idempotent", &[]),
     "kafka", 2, "commit-recovered": [REWRITES] => |draft| sinks(draft, "", &[TOPICS]),
     "database", 1, "prepared-forgotten": ["sink.database = true", REWRITES],
@@ -95,8 +96,10 @@ pub(super) const SINK: &[ClusterOption] = options! {
         ["sink.queue.remove-duplicates = <<true|false>>", REWRITES] => |draft| sinks(draft, "plain", &[]),
     "transactions in services", 6, "part-not-truncated":
         [REWRITES] => |draft| sinks(draft, "transactional", TRANSACTIONS),
-    "upserts in services", 3, "hint-counts": [REWRITES] => |draft| sinks(draft, "idempotent", UPSERTS),
-    "appends in services", 2, "published-again": [REWRITES] => |draft| sinks(draft, "plain", APPENDS),
+    "upserts in services", 3, "hint-counts":
+        [REWRITES] => |draft| sinks(draft, "idempotent", UPSERTS),
+    "appends in services", 2, "published-again":
+        [REWRITES] => |draft| sinks(draft, "plain", APPENDS),
 };
 
 const TOPICS: &str = "{ kind = 'kafka'<<|, partitions = 1|, nodes = 3>> }";

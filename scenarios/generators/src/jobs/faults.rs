@@ -117,7 +117,8 @@ pub(super) const SERVICES: &[ClusterOption] = options! {
         [] => |draft| strike(draft, "isolate = { who, for = '500ms..6s' }"),
     "old records", 1, "old-records-skipped":
         ["fault += { at = '20%..70%', rewind = { who = 'broker', records = '1..9', for = '2s' } }"],
-    "failed writes", 1, "fail-writes": [] => |draft| strike(draft, "fail-<<writes|syncs>> = { who }"),
+    "failed writes", 1, "fail-writes":
+        [] => |draft| strike(draft, "fail-<<writes|syncs>> = { who }"),
     "stalled disk", 1, "stall-disk":
         [] => |draft| strike(draft, "stall-disk = { who, for = '500ms..4s' }"),
 };

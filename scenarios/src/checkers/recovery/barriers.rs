@@ -315,8 +315,8 @@ impl BarrierChecker {
     /// Whether a task belongs to a sink whose delivery mode satisfies `accepts`.
     fn is_sink(&self, task: TaskId, accepts: impl Fn(Delivery) -> bool) -> bool {
         let component = self.dataflow.component(task);
-        component
-            .is_some_and(|component| matches!(component.kind, ComponentKind::Sink(delivery) if accepts(delivery)))
+        let kind = component.map(|component| &component.kind);
+        matches!(kind, Some(ComponentKind::Sink(delivery)) if accepts(*delivery))
     }
 
     /// Returns a transaction that a completed checkpoint covers but that is not visible. Always

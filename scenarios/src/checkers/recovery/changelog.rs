@@ -266,9 +266,10 @@ impl ChangelogChecker {
             let committed = self.committed_offsets.get(&(spout, partition)).copied().unwrap_or(0);
             Pending::Committed { partition, committed, records }
         });
-        all.find(
-            |pending| matches!(pending, Pending::Committed { committed, records, .. } if committed < records),
-        )
+        all.find(|pending| match pending {
+            Pending::Committed { committed, records, .. } => committed < records,
+            _ => false,
+        })
     }
 
     /// Reports records that never reached a component.

@@ -113,7 +113,10 @@ fn resources_are_fenced_before_a_restore() {
             (fenced, generation) != (resource, Generation(2))
         });
         let violation = expect_violation(&mini, &corrupted, Invariant::Fencing);
-        assert_found!(violation, Finding::StartedUnfenced { resource: found, .. } if found == resource);
+        assert_found!(
+            violation,
+            Finding::StartedUnfenced { resource: found, .. } if found == resource
+        );
     }
 }
 

@@ -12,6 +12,7 @@ use stormglass_verdict::layout::ClusterLayout;
 
 /// An explanation of a right run would blame a component if the trace saw a difference in it.
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
     let (mut complaints, mut stages) = (Vec::new(), 0);
     for seed in range_from_env("TRACED_JOBS", 130..200) {

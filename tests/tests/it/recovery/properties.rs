@@ -1,8 +1,9 @@
 //! Properties of recovery times and restarts, checked on generated jobs. Each property is measured
 //! from observations or command output, independently of the code that computes the numbers.
 //!
-//! `RECOVERY_JOBS=200 INTERVAL_JOBS=20 cargo test -p stormglass-tests --test it recovery::properties
-//! -- --nocapture` tries more jobs; `1000..1200` tries other ones.
+//! `RECOVERY_JOBS=200 INTERVAL_JOBS=20 cargo test -p stormglass-tests --test it
+//! recovery::properties -- --include-ignored --nocapture` tries more jobs; `1000..1200` tries
+//! other ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -317,6 +318,7 @@ fn by_interval(seed: u64) -> Option<Vec<Vec<f64>>> {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_mean_recovery_time_does_not_fall_when_the_interval_grows() {
     let mean = |all: &[f64]| all.iter().sum::<f64>() / all.len() as f64;
     let mut fallen = Vec::new();

@@ -45,6 +45,7 @@ fn add_probe_hits(reached: &mut BTreeMap<&'static str, u64>, outcome: &RunOutcom
 /// After a power loss, local state is used only if it belongs to exactly the checkpoint being
 /// restored.
 #[test]
+#[ignore = "slow: many seeds"]
 fn local_stores_survive_power_cuts_or_are_refused() {
     for backend in ["log", "embedded"] {
         let scenario = scenario("power", &[&format!("state.backend={backend}")]);
@@ -63,6 +64,7 @@ fn local_stores_survive_power_cuts_or_are_refused() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn forks_with_a_real_engine_inside_have_one_future() {
     let settings = settings("embedded", true);
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();

@@ -6,12 +6,13 @@ use stormglass_api::time::WatermarkStrategy;
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
+use stormglass_sql_operators::bolt::CurrentWatermark;
 use stormglass_sql_operators::bolt::PassThrough;
 use stormglass_sql_operators::step::chain::Chain;
 use stormglass_sql_operators::step::{Step, drops_update_before};
 use stormglass_sql_operators::table_source::TableSpout;
 
-use super::bolts::{field_names, output_fields_after};
+use super::bolts::{constant_key, field_names, output_fields_after};
 use super::{PhysicalPlanner, PlanResult, Stream, prepend};
 use crate::relation::changelog::ChangelogTraits;
 use crate::relation::determinism::unstable_columns;
@@ -32,6 +33,20 @@ pub(super) fn scans_change_events(relation: &Relation, tables: &[Table]) -> bool
 }
 
 impl PhysicalPlanner<'_> {
+    pub(super) fn plan_current_watermark(
+        &mut self,
+        relation: &Relation,
+        steps: &[Step],
+    ) -> PlanResult {
+        let (child, width) = (&relation.inputs[0], relation.width());
+        let input = self.plan(child, &constant_key())?;
+        self.is_order_sensitive = true;
+        let (operator, key) = (Arc::new(CurrentWatermark), [child.width()]);
+        let name = self.add_bolt("watermark", operator, &[input.by(&key)], width, steps);
+        let changes = input.changes.with_columns_after(child.width(), width);
+        Ok(Stream::new(name, input.delay, changes, steps))
+    }
+
     /// Plans a scan of upserts. Flink's `ChangelogNormalize` adds the old rows, unless the consumer
     /// needs only the keys of deleted rows and nothing of updated ones.
     pub(super) fn plan_normalized(&mut self, table_index: usize, steps: &[Step]) -> Stream {

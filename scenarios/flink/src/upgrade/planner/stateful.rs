@@ -272,7 +272,7 @@ impl GraphPlanner<'_> {
             flow.copies.extend(input.copies[..own].iter().map(|at| Some(flow.width + (*at)?)));
             flow.width += if is_semi && side == 1 { 0 } else { input.width };
         }
-        new.rules.extend(others.iter().map(|of| StateField::of(of, &flow.columns).meaning));
+        new.rules.extend(others.iter().map(|term| StateField::of(term, &flow.columns).meaning));
         new.rules.extend((*join_type == JoinType::Anti).then(|| "NOT EXISTS".to_string()));
         new.rules.extend(join_type.keeps_left().then(|| "LEFT JOIN".to_string()));
         new.rules.extend(join_type.keeps_right().then(|| "RIGHT JOIN".to_string()));

@@ -66,7 +66,7 @@ proptest! {
     #![proptest_config(proptest::test_runner::Config::with_cases(64))]
     #[test]
     fn every_plan_is_admitted_and_lies_in_the_storm(seed: u64, which in 0..=GENERATORS.len()) {
-        let chaos = GENERATORS.get(which).map_or(GENERATORS.concat(), |generator| generator.to_string());
+        let chaos = GENERATORS.get(which).map_or(GENERATORS.concat(), ToString::to_string);
         check(&with_chaos(&chaos), seed);
     }
 }

@@ -71,7 +71,7 @@ pub enum Among {
 
 impl Among {
     /// Returns a target for any member of the group.
-    pub(in crate::scenario) fn anyone(self) -> Target {
+    pub(crate) fn anyone(self) -> Target {
         Target::Any(self.role().unwrap_or(Role::Coordinator))
     }
     /// Returns the role of the group's members, or `None` for all machines.

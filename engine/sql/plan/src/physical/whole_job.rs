@@ -1,0 +1,66 @@
+//! Plans all inserts of a job: as a topology, or as the text of `EXPLAIN`.
+
+use std::collections::BTreeMap;
+
+use stormglass_sim::settings::SettingsError;
+
+use super::explain::{PlanText, name_list};
+use super::facts::{Caveat, PlannedJob};
+use super::sinks::SinkInput;
+use super::{PhysicalPlanner, fail_at};
+use crate::job::{Insert, Job};
+
+/// Builds the one topology that runs all inserts of a job.
+pub(crate) fn build_job(name: &str, job: &Job) -> Result<PlannedJob, SettingsError> {
+    let Some(first) = job.inserts.first() else {
+        return fail_at(&(0..0), "there is no INSERT and no query", "end with INSERT or SELECT");
+    };
+    let mut planner = PhysicalPlanner::new(name, job, first);
+    let mut sinks: BTreeMap<&str, Vec<(&Insert, SinkInput)>> = BTreeMap::new();
+    for insert in &job.inserts {
+        planner.insert = insert;
+        let input = planner.plan_insert()?;
+        sinks.entry(&insert.sink).or_default().push((insert, input));
+    }
+    // With event time, only the batch evaluation can account for dropped late rows.
+    let is_commutative = |(_, input): &(&Insert, SinkInput)| {
+        !input.stream.changes.has_updates
+            && input.key.is_none()
+            && input.event_time_operators.is_empty()
+    };
+    if !planner.is_order_sensitive && sinks.values().flatten().all(is_commutative) {
+        planner.topology.commutative_outputs();
+    }
+    let sinks = sinks.into_values().map(|inputs| planner.add_sink(inputs)).collect();
+    let PhysicalPlanner { topology, notes, emitters, row_caches, caveats, stateful_bolts, .. } =
+        planner;
+    Ok(PlannedJob {
+        job: job.clone(),
+        topology,
+        notes,
+        sinks,
+        emitters,
+        row_caches,
+        caveats,
+        stateful_bolts,
+    })
+}
+
+/// Returns the operator tree of each insert, and the caveats.
+pub fn explain(job: &Job) -> Result<(String, Vec<Caveat>), SettingsError> {
+    let Some(first) = job.inserts.first() else { return Ok(Default::default()) };
+    let mut planner = PhysicalPlanner::new("", job, first);
+    planner.explanation = Some(PlanText::default());
+    for insert in &job.inserts {
+        planner.insert = insert;
+        let line = planner.begin_line().unwrap_or(0);
+        let SinkInput { key, .. } = planner.plan_insert()?;
+        let key = key.map(|key| format!(": upserts by {}", name_list(&insert.relation, &key)));
+        let materializer = planner.materializer.take();
+        let materializer = materializer.map(|name| format!(", SinkMaterializer in `{name}`"));
+        let details: String = key.into_iter().chain(materializer).collect();
+        planner.end_line(line, &format!("Sink `{}`{details}", insert.sink));
+    }
+    let lines = planner.explanation.into_iter().flat_map(|text| text.lines);
+    Ok((lines.map(|line| line + "\n").collect(), planner.caveats))
+}

@@ -1,0 +1,144 @@
+//! Plans a query from its clauses: `WITH`, `SELECT`, `ORDER BY` and `LIMIT`.
+
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::sort::Order;
+use stormglass_sql_syntax::{Query, QueryBody, Select, SortKey, error_at};
+
+use super::aggregation::is_aggregation;
+use super::selection::resolve_order;
+use super::subqueries::split_correlation;
+use super::{Planner, SelectBlock, Subquery, check_comparable, rename_columns, to_order};
+use crate::binder::Scope;
+use crate::relation::{Operator, Relation};
+
+impl Planner<'_> {
+    /// Plans an uncorrelated query.
+    pub(crate) fn plan_query(&self, query: &Query) -> Result<Relation, SettingsError> {
+        let subquery = self.plan_subquery(query, None)?;
+        Ok(subquery.relation.truncate(subquery.width))
+    }
+
+    /// Plans a query that may refer to columns of the outer query.
+    pub(super) fn plan_subquery(
+        &self,
+        query: &Query,
+        outer: Option<&Scope>,
+    ) -> Result<Subquery, SettingsError> {
+        let mut views = self.views.clone();
+        for (name, columns, cte) in &query.with {
+            let inner = Planner { views: &views, ..*self };
+            let relation = rename_columns(inner.plan_query(cte)?, columns)?;
+            views.insert(name.name.clone(), relation);
+        }
+        let inner = Planner { views: &views, ..*self };
+        let mut subquery = match &query.body {
+            QueryBody::Select(select) => inner.plan_select(select, &query.order, outer)?,
+            other => resolve_order(inner.plan_body(other)?, &query.order)?,
+        };
+        if !query.order.is_empty() || query.limit.is_some() || query.offset > 0 {
+            subquery = inner.plan_sort(query, subquery)?;
+        }
+        super::size::check_size(&subquery.relation, &query.location)?;
+        Ok(subquery)
+    }
+
+    /// Plans `ORDER BY`, `LIMIT` and `OFFSET`.
+    pub(super) fn plan_sort(
+        &self,
+        query: &Query,
+        subquery: Subquery,
+    ) -> Result<Subquery, SettingsError> {
+        // In a correlated subquery, order and limit apply per outer row.
+        let mut partition_keys = Vec::new();
+        for condition in &subquery.on {
+            let Some((_, inner_key)) =
+                split_correlation(condition).filter(|_| query.limit.is_some())
+            else {
+                let help = "compare columns with `=`, and add LIMIT";
+                let message = "a query that depends on the one around cannot be sorted so";
+                return Err(error_at(&query.location, message, help));
+            };
+            partition_keys.push(inner_key.clone());
+        }
+        let width = if subquery.on.is_empty() { subquery.width } else { subquery.relation.width() };
+        let (mut relation, partition) = subquery.relation.with_keys(partition_keys);
+        let order = subquery.order.iter().zip(&query.order);
+        let order: Vec<Order> = order.map(|(at, by)| to_order(&relation, *at, by)).collect();
+        let is_time = |by: &Order| relation.columns[by.column].role == Role::Rowtime;
+        let by_event_time = order.first().is_some_and(|by| is_time(by) && !by.descending);
+        if query.limit.is_none() && !(self.is_bounded || by_event_time && query.offset == 0) {
+            let location = query.order.first().map_or(&query.location, |by| &by.expr.location);
+            let help = match query.offset {
+                0 => "add LIMIT, or sort by event time first, ascending",
+                _ => "OFFSET needs a LIMIT",
+            };
+            return Err(error_at(
+                location,
+                "a stream without end cannot be sorted like this",
+                help,
+            ));
+        }
+        let operator = match (query.limit, i64::from(query.offset)) {
+            (None, 0) => Operator::Sort(order),
+            (limit, offset) => {
+                // A top-N does not wait for the watermark.
+                let times =
+                    relation.columns.iter_mut().filter(|column| column.role == Role::Rowtime);
+                times.for_each(|column| column.role = Role::Plain);
+                let to = limit.map_or(i64::MAX, |limit| offset + i64::from(limit));
+                Operator::Rank {
+                    partition,
+                    order,
+                    from: offset + 1,
+                    to,
+                    needs_row_number: true,
+                    unread: Vec::new(),
+                }
+            }
+        };
+        let mut columns = relation.columns.clone();
+        if matches!(operator, Operator::Rank { .. }) {
+            columns.push(Column::new("", SqlType::BigInt));
+        }
+        Ok(Subquery {
+            relation: Relation { operator, inputs: vec![relation], columns }.truncate(width),
+            is_single_row: subquery.is_single_row || query.limit.is_some_and(|limit| limit <= 1),
+            empty: subquery.empty.filter(|_| query.offset == 0 && query.limit != Some(0)),
+            ..subquery
+        })
+    }
+
+    pub(super) fn plan_select(
+        &self,
+        select: &Select,
+        order: &[SortKey],
+        outer: Option<&Scope>,
+    ) -> Result<Subquery, SettingsError> {
+        self.check_hints(select)?;
+        let (relation, scope) = self.plan_from(select)?;
+        let block = SelectBlock { select, order, scope: &scope, outer };
+        let (relation, on) = self.plan_where(&block, relation)?;
+        let subquery = match is_aggregation(&block) {
+            true => self.plan_aggregation(&block, relation, &on)?,
+            false => self.plan_projection(&block, relation, on)?,
+        };
+        if !select.distinct {
+            return Ok(subquery);
+        }
+        if !subquery.on.is_empty() {
+            let message = "DISTINCT is not supported where a query depends on the one around";
+            return Err(error_at(&select.location, message, "use GROUP BY"));
+        }
+        if let Some((_, by)) =
+            subquery.order.iter().zip(order).find(|(at, _)| **at >= subquery.width)
+        {
+            let message = "with DISTINCT, rows can be sorted only by what is selected";
+            return Err(error_at(&by.expr.location, message, "select it, too"));
+        }
+        let relation = subquery.relation.truncate(subquery.width);
+        check_comparable(&relation, &select.location)?;
+        Ok(Subquery { relation: relation.distinct(), ..subquery })
+    }
+}
