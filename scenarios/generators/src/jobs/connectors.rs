@@ -93,7 +93,8 @@ pub(super) const SINK: &[ClusterOption] = options! {
     "distributed table", 1, "hint-stamped-anew":
         ["cluster.table-nodes = <<3|5>>"] => |draft| sinks(draft, "idempotent", &[]),
     "queue", 1, "published-again":
-        ["sink.queue.remove-duplicates = <<true|false>>", REWRITES] => |draft| sinks(draft, "plain", &[]),
+        ["sink.queue.remove-duplicates = <<true|false>>", REWRITES]
+            => |draft| sinks(draft, "plain", &[]),
     "transactions in services", 6, "part-not-truncated":
         [REWRITES] => |draft| sinks(draft, "transactional", TRANSACTIONS),
     "upserts in services", 3, "hint-counts":
