@@ -6,7 +6,7 @@
 //! its faults with the resolved times and processes.
 //!
 //! ```
-//! use crate::compare::{ScenarioComparison, Variant};
+//! use stormglass_studies::compare::{ScenarioComparison, Variant};
 //! use stormglass_format::scenario::RecoveryMechanism;
 //! use stormglass_scenarios::catalog;
 //! use stormglass_topologies::Registry;

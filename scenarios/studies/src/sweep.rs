@@ -2,10 +2,10 @@
 //! formulas.
 //!
 //! ```
-//! use crate::campaign::Next;
-//! use crate::sweep::facts::Measure;
-//! use crate::sweep::grid::{Grid, GridAxis};
-//! use crate::sweep::{Sweep, SweepResults};
+//! use stormglass_studies::campaign::Next;
+//! use stormglass_studies::sweep::facts::Measure;
+//! use stormglass_studies::sweep::grid::{Grid, GridAxis};
+//! use stormglass_studies::sweep::{Sweep, SweepResults};
 //! use stormglass_scenarios::catalog;
 //! use stormglass_topologies::Registry;
 //!

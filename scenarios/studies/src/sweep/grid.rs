@@ -4,7 +4,7 @@
 //! list, or a range with a count and linear (`lin`) or logarithmic (`log`) spacing.
 //!
 //! ```
-//! use crate::sweep::grid::GridAxis;
+//! use stormglass_studies::sweep::grid::GridAxis;
 //!
 //! let interval = GridAxis::parse("checkpoint.interval=500ms..60s:log3").unwrap();
 //! let labels: Vec<&str> = interval.points.iter().map(|point| point.label.as_str()).collect();
