@@ -74,7 +74,7 @@ pub struct Explanation {
     /// Number of the statement, from 1.
     pub statement: usize,
     pub text: String,
-    /// Those of the explained plan.
+    /// Caveats of the explained plan.
     pub caveats: Vec<Caveat>,
 }
 

@@ -27,7 +27,7 @@ use crate::relation::{Operator, Relation, clear_time_roles};
 
 /// The keys by which a query groups its rows.
 struct GroupKeys {
-    /// Those of `GROUP BY`, followed by those that correlate the query with the one around.
+    /// Keys of `GROUP BY`, followed by those that correlate the query with the outer one.
     exprs: Vec<Expression>,
     /// Number of keys of `GROUP BY`.
     written: usize,

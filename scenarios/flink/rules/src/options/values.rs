@@ -139,7 +139,7 @@ impl ValueType {
         })
     }
 
-    /// Returns the value with which a run goes on.
+    /// Returns the value that a run uses, cut to the limit of the simulation.
     pub(super) fn cut(self, value: &OptionValue) -> OptionValue {
         match (self, value) {
             (ValueType::Whole { cut_to, .. }, OptionValue::Whole(number)) => {

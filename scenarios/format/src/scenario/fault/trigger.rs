@@ -222,7 +222,7 @@ impl fmt::Display for PlannedEventTrigger {
     }
 }
 
-/// What a fault waits for: it strikes when an observation that meets every condition has been made
+/// The trigger of a fault: it strikes when an observation that meets every condition has been made
 /// `nth` times. Needs `event` or `phase`.
 #[settings]
 struct Written<Number, Since, After> {
