@@ -25,7 +25,7 @@ use stormglass_cluster::raft::Term;
 use stormglass_cluster::services::link::Link;
 use stormglass_cluster::store_client::Stores;
 use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
-use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::Span;
 
 use crate::coordinator::rebalance::LoadCounter;
@@ -657,7 +657,7 @@ impl Worker {
         let mut previous_tasks =
             if self.cluster.recovery.keeps_tasks() { tasks } else { Vec::new() };
         let cluster = self.cluster.clone();
-        new.sort_by_key(|task| cluster.regions.of(*task));
+        new.cold_sort_by_key(|task| cluster.regions.of(*task));
         for tasks in new.chunk_by(|a, b| cluster.regions.of(*a) == cluster.regions.of(*b)) {
             self.deploy_region(tasks, &deployment, &mut previous_tasks, cx);
         }

@@ -112,12 +112,12 @@ pub(crate) struct Metrics {
     checkpoints: CheckpointFacts,
     last_trigger: Instant,
     /// Number of checkpoint aborts since the last completed checkpoint, by reason.
-    aborted: BTreeMap<AbortReason, u64>,
+    aborted: SortedMap<AbortReason, u64>,
     /// Number of suspicions since the last completed checkpoint, by reason.
-    suspected: BTreeMap<Suspicion, u64>,
+    suspected: SortedMap<Suspicion, u64>,
     published: Vec<u64>,
     /// Number of messages that workers refused, by defect.
-    pub(crate) refused: BTreeMap<&'static str, u64>,
+    pub(crate) refused: SortedMap<&'static str, u64>,
     /// Start of the fault phase.
     faults_start: Instant,
     /// Number of samples of each lag value before the fault phase.
@@ -171,10 +171,10 @@ impl Metrics {
             checkpoint_time: Histogram::default(),
             checkpoints: CheckpointFacts::default(),
             last_trigger: Instant::ZERO,
-            aborted: BTreeMap::new(),
-            suspected: BTreeMap::new(),
+            aborted: SortedMap::new(),
+            suspected: SortedMap::new(),
             published: vec![0; topology.components().len()],
-            refused: BTreeMap::new(),
+            refused: SortedMap::new(),
             faults_start: fault_phase.min,
             lag_samples: SortedMap::new(),
             normal_lag: None,

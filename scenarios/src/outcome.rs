@@ -16,6 +16,7 @@ use stormglass_multilang::ChildJournal;
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 use stormglass_sim::watch::Stamp;
@@ -125,8 +126,8 @@ pub struct RunOutcome {
     #[serde(skip)]
     pub rows: Vec<SinkRows>,
     /// Number of messages that workers refused, by defect.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub refused: BTreeMap<&'static str, u64>,
+    #[serde(skip_serializing_if = "SortedMap::is_empty")]
+    pub refused: SortedMap<&'static str, u64>,
     /// The plan with the resolved time and target of each fault. A saved case is built from it.
     pub plan: Plan,
     /// Hits of each probe, in their fixed order.
@@ -472,7 +473,7 @@ pub struct CheckpointFacts {
     pub restored: u64,
     /// Number of aborted checkpoints, by reason.
     #[serde(serialize_with = "aborted")]
-    pub aborted: BTreeMap<AbortReason, u64>,
+    pub aborted: SortedMap<AbortReason, u64>,
     /// Time from trigger to completion.
     pub duration: Quantiles,
     /// Logical size of the last completed checkpoint, in bytes.
@@ -826,7 +827,7 @@ fn planned<S: Serializer>(fault: &PlannedFault, serializer: S) -> Result<S::Ok, 
     Planned { kind: fault.kind(), what: fault.action.words() }.serialize(serializer)
 }
 fn aborted<S: Serializer>(
-    counts: &BTreeMap<AbortReason, u64>,
+    counts: &SortedMap<AbortReason, u64>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     serializer.collect_map(counts.iter().map(|(reason, times)| (abort_name(*reason), times)))

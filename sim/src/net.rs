@@ -4,13 +4,13 @@
 //! the links in use and not with the square of the machines. Datagrams and connections both travel
 //! over links; `conn` holds the state of connections.
 
-use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::draw::rng::{Draws, Purpose, RngRoot};
 use crate::fault::ArmedId;
 use crate::node::MachineId;
+use crate::sorted::SortedMap;
 use crate::time::{Instant, Span};
 
 pub(crate) mod card;
@@ -155,7 +155,7 @@ pub(crate) struct Net {
     pub(crate) links: Vec<Link>,
     /// By link: the faults that have cut it since it last worked. Each blocked packet is a hit for
     /// all of them.
-    cut_by: BTreeMap<u32, Vec<ArmedId>>,
+    cut_by: SortedMap<u32, Vec<ArmedId>>,
     /// Open-addressing hash table of (machine pair, index into `links`). Never iterated.
     index: Vec<(u32, u32)>,
     /// Number of active cuts over all links. With `healed_at`, lets most packets skip the check of
@@ -166,7 +166,7 @@ pub(crate) struct Net {
     impairments: Vec<ActiveImpairment>,
     /// Time at which the queue of a link drains, for links with a current or recent bandwidth
     /// limit.
-    queue_ends: BTreeMap<u32, Instant>,
+    queue_ends: SortedMap<u32, Instant>,
     /// Packets that depart at or after this time are neither impaired nor corrupted, and take the
     /// fast path.
     pub(crate) impaired_until: Instant,
@@ -193,12 +193,12 @@ impl Net {
             spec,
             zones: Vec::new(),
             links: Vec::new(),
-            cut_by: BTreeMap::new(),
+            cut_by: SortedMap::new(),
             index: vec![EMPTY; 16],
             cuts: 0,
             healed_at: Instant::ZERO,
             impairments: Vec::new(),
-            queue_ends: BTreeMap::new(),
+            queue_ends: SortedMap::new(),
             impaired_until,
             corrupted: CorruptionStats::default(),
         }

@@ -4,16 +4,19 @@
 //! Unlike a `BTreeMap`, which allocates a node per eleven entries, a sorted vector is one
 //! allocation, so the many small maps of a world are cheap to clone at a fork. Lookups take
 //! O(log n). Inserting takes O(1) after the last key and O(n) elsewhere, and removing takes O(n).
-//! Use a B-tree for data that grows with the input.
+//! Use a B-tree for data that grows with the input, and only there: it compiles to much more code
+//! for each type. So does the sort of a slice; see [`ColdSort`].
 
 use alloc::vec::Vec;
+use core::borrow::Borrow;
 use core::cmp::Ordering;
+use core::fmt;
 
 /// Number of entries at the end of a map that a lookup tries first.
 const NEWEST: usize = 32;
 
 /// An ordered map for few entries, or for keys that arrive in ascending order.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct SortedMap<K, V> {
     /// Invariant: keys ascend, each occurs once.
     entries: Vec<(K, V)>,
@@ -80,28 +83,40 @@ impl<K, V> SortedMap<K, V> {
 
 impl<K: Ord, V> SortedMap<K, V> {
     /// Returns the index of a key, or its insertion point.
-    fn find(&self, key: &K) -> Result<usize, usize> {
+    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<usize, usize>
+    where
+        K: Borrow<Q>,
+    {
         // Most keys are inserted in ascending order, and the last key is looked up most often.
-        match self.entries.last().map(|(last, _)| last.cmp(key)) {
+        match self.entries.last().map(|(last, _)| last.borrow().cmp(key)) {
             Some(Ordering::Greater) => {}
             Some(Ordering::Equal) => return Ok(self.entries.len() - 1),
             Some(Ordering::Less) | None => return Err(self.entries.len()),
         }
         // In a map that grows during a run, most lookups are for recent keys.
         let newest = self.entries.len().saturating_sub(NEWEST);
-        if newest > 0 && self.entries[newest].0 <= *key {
-            let at = self.entries[newest..].binary_search_by(|(k, _)| k.cmp(key));
+        if newest > 0 && self.entries[newest].0.borrow() <= key {
+            let at = self.entries[newest..].binary_search_by(|(k, _)| k.borrow().cmp(key));
             return at.map(|at| newest + at).map_err(|at| newest + at);
         }
-        self.entries.binary_search_by(|(k, _)| k.cmp(key))
+        self.entries.binary_search_by(|(k, _)| k.borrow().cmp(key))
     }
-    pub fn get(&self, key: &K) -> Option<&V> {
+    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
         self.find(key).ok().map(|at| &self.entries[at].1)
     }
-    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+    pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
         self.find(key).ok().map(|at| &mut self.entries[at].1)
     }
-    pub fn contains_key(&self, key: &K) -> bool {
+    pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
+    where
+        K: Borrow<Q>,
+    {
         self.find(key).is_ok()
     }
     /// Sets the value of a key and returns the previous one.
@@ -115,7 +130,10 @@ impl<K: Ord, V> SortedMap<K, V> {
         }
     }
     /// Removes a key and returns its value.
-    pub fn remove(&mut self, key: &K) -> Option<V> {
+    pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+    {
         self.find(key).ok().map(|at| self.entries.remove(at).1)
     }
     pub fn entry(&mut self, key: K) -> MapEntry<'_, K, V> {
@@ -179,6 +197,18 @@ impl<K, V> IntoIterator for SortedMap<K, V> {
 
     fn into_iter(self) -> Self::IntoIter {
         self.entries.into_iter()
+    }
+}
+
+impl<K: serde::Serialize, V: serde::Serialize> serde::Serialize for SortedMap<K, V> {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.iter())
+    }
+}
+
+impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for SortedMap<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
     }
 }
 
@@ -254,12 +284,61 @@ impl<T> IntoIterator for SortedSet<T> {
     }
 }
 
+impl<T: Ord> Extend<T> for SortedSet<T> {
+    fn extend<I: IntoIterator<Item = T>>(&mut self, elements: I) {
+        for element in elements {
+            self.insert(element);
+        }
+    }
+}
+
 impl<T: Ord> FromIterator<T> for SortedSet<T> {
     fn from_iter<I: IntoIterator<Item = T>>(elements: I) -> Self {
         let mut set = SortedSet::new();
-        for element in elements {
-            set.insert(element);
-        }
+        set.extend(elements);
         set
     }
+}
+
+/// Stable sorts for code that does not run for each tuple. They share one compiled copy of the
+/// standard library's sort, at the price of an allocation and of an indirect call per comparison.
+pub trait ColdSort<T> {
+    fn cold_sort_by(&mut self, compare: impl Fn(&T, &T) -> Ordering);
+
+    fn cold_sort_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
+        self.cold_sort_by(|a, b| key(a).cmp(&key(b)));
+    }
+
+    fn cold_sort(&mut self)
+    where
+        T: Ord,
+    {
+        self.cold_sort_by(T::cmp);
+    }
+}
+
+impl<T> ColdSort<T> for [T] {
+    fn cold_sort_by(&mut self, compare: impl Fn(&T, &T) -> Ordering) {
+        let mut targets = sorted_positions(self.len(), &|a, b| compare(&self[a], &self[b]));
+        for at in 0..self.len() {
+            // Each swap moves one element to its final position.
+            while targets[at] != at {
+                let target = targets[at];
+                self.swap(at, target);
+                targets.swap(at, target);
+            }
+        }
+    }
+}
+
+/// Returns for each index the position of its element after a stable sort.
+#[inline(never)]
+fn sorted_positions(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..len).collect();
+    order.sort_by(|a, b| compare(*a, *b));
+    let mut positions = alloc::vec![0; len];
+    for (position, index) in order.into_iter().enumerate() {
+        positions[index] = position;
+    }
+    positions
 }

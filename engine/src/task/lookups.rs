@@ -2,7 +2,7 @@
 //! [`lookup`](stormglass_cluster::connector::lookup).
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -17,6 +17,7 @@ use stormglass_cluster::connector::lookup::{
     AsyncLookup, LookupContext, LookupSetup, PendingLookup, SentLookups,
 };
 use stormglass_cluster::message::Data;
+use stormglass_sim::sorted::SortedMap;
 
 use super::inputs::Inputs;
 use super::links::Env;
@@ -35,7 +36,7 @@ pub(crate) struct TaskLookups {
     /// Sequence number of the next queued batch to inspect.
     next_batch: u64,
     /// Id of the look-up of each tuple, by sequence number of its queued batch.
-    batches: BTreeMap<u64, Vec<Option<u32>>>,
+    batches: SortedMap<u64, Vec<Option<u32>>>,
     /// Look-ups that wait for capacity.
     unsent: VecDeque<PendingLookup>,
     sent: SentLookups,
@@ -64,7 +65,7 @@ impl TaskLookups {
             is_one_queue: cluster.recovery.commit_interval().is_some(),
             last_id: 0,
             next_batch: 0,
-            batches: BTreeMap::new(),
+            batches: SortedMap::new(),
             unsent: VecDeque::new(),
             sent: SentLookups::default(),
             current: Vec::new(),

@@ -19,6 +19,7 @@ use stormglass_api::log::{InputLog, PartitionLog, RecordRange};
 use stormglass_api::time::{BEGINNING, END, TimeDomain, Timer};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
 use stormglass_api::value::{Value, fingerprint, push_row};
+use stormglass_sim::sorted::ColdSort;
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::{Finding, OutputRow, StateRow, UserText};
 use stormglass_verdict::report::Findings;
@@ -290,7 +291,7 @@ impl ReorderedEvaluator {
     /// Runs all records in event-time order.
     fn by_event_time(mut self, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
         let mut watermarks = watermarks.clone();
-        watermarks.iter_mut().for_each(|times| times.sort_unstable());
+        watermarks.iter_mut().for_each(|times| times.cold_sort());
         self.is_relevant.fill(true);
         self.watermarks = Some(Arc::new(watermarks));
         self.run_by_event_time(log);
@@ -384,7 +385,7 @@ impl ReorderedEvaluator {
                     }
                 }
             } else {
-                self.inboxes[usize::from(component.id.0)].sort_by_key(|tuple| tuple.time);
+                self.inboxes[usize::from(component.id.0)].cold_sort_by_key(|tuple| tuple.time);
                 self.run_component(component, &[], None);
             }
         }

@@ -1,12 +1,11 @@
 //! Event time in the input partitions, and the partitions that hold back watermarks.
 
-use std::collections::BTreeMap;
-
 use stormglass_api::ids::{ComponentId, Partition, TaskId};
 use stormglass_api::time::BEGINNING;
 use stormglass_api::time::progress::PartitionTime;
 use stormglass_api::topology::Component;
 use stormglass_reference::dataflow::Dataflow;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 /// A partition, as one spout reads it.
@@ -16,10 +15,10 @@ pub(crate) type SpoutPartition = (ComponentId, Partition);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventTimes {
     last_sample: Instant,
-    sources: BTreeMap<SpoutPartition, SourceTime>,
+    sources: SortedMap<SpoutPartition, SourceTime>,
     /// By bolt: the longest watermark stall, the partition that caused it, and that partition's
     /// highest event time.
-    pub(crate) longest_stalls: BTreeMap<ComponentId, (Span, SpoutPartition, Option<i64>)>,
+    pub(crate) longest_stalls: SortedMap<ComponentId, (Span, SpoutPartition, Option<i64>)>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -4,6 +4,7 @@
 //! restarts and the intervals in which the run was late. Overlapping intervals form one recovery.
 
 use stormglass_format::scenario::UnknownRecovery;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::{Instant, Span};
 
 use super::timeliness::{Overdue, OverdueKind, Timeliness};
@@ -76,7 +77,7 @@ impl FaultHistory<'_> {
     ) -> Vec<RecoveryFacts> {
         let restarts = self.restarts.iter().map(Evidence::Restart);
         let mut all = Vec::from_iter(restarts.chain(delays.map(Evidence::Delay)));
-        all.sort_by_key(Evidence::time);
+        all.cold_sort_by_key(Evidence::time);
         let mut periods = Vec::new();
         for evidence in all {
             let period = match evidence {
@@ -216,7 +217,7 @@ impl ActiveFault {
 
 /// Sorts periods and merges those that overlap.
 fn merge(periods: &mut Vec<Period>) {
-    periods.sort_by_key(|period| period.began);
+    periods.cold_sort_by_key(|period| period.began);
     periods.dedup_by(|next, period| {
         let overlaps = next.began <= period.end;
         if overlaps {

@@ -11,6 +11,7 @@ use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::RecoveryMechanism;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
@@ -139,7 +140,7 @@ impl RestartTracker {
     pub(super) fn new(run: &RunDescription) -> RestartTracker {
         let scenario = &run.scenario;
         let mut requests = run.rebalance_times.clone();
-        requests.sort_by(|a, b| b.cmp(a));
+        requests.cold_sort_by(|a, b| b.cmp(a));
         let silence = scenario.cluster.heartbeat_timeout.max(scenario.network.patience);
         RestartTracker {
             all: Vec::new(),
@@ -219,7 +220,7 @@ impl RestartTracker {
             Observation::Leads { .. } => {
                 let tasks = generations.history.last().into_iter().flat_map(|last| &last.tasks);
                 let mut workers: Vec<NodeId> = tasks.map(|(_, node)| *node).collect();
-                workers.sort_unstable();
+                workers.cold_sort();
                 workers.dedup();
                 // After several elections, keep the time of the first leader that could have
                 // detected the failure.

@@ -6,6 +6,7 @@ use stormglass_api::planted::PlantedBug;
 use stormglass_cluster::probes::Probe;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Threshold;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_verdict::finding::Violation;
 use stormglass_verdict::pending::UnfinishedRun;
 
@@ -171,7 +172,7 @@ pub(super) fn outcome(
     }
     sink_rows::add_skipped_row_checks(cluster, &mut outcome);
     outcome.add_threshold_checks(&scenario.thresholds);
-    outcome.checks.sort_by_key(|result| result.check);
+    outcome.checks.cold_sort_by_key(|result| result.check);
     outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
     programs::judge(cluster, &mut outcome);
     upgrade::report_damage(scenario, &mut outcome);

@@ -7,6 +7,7 @@ use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Resolved, Trigg
 use stormglass_format::scenario::{ActionKind, Harm, ProtocolPhases, ProtocolRole};
 use stormglass_sim::fault::{ArmedId, Fault};
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::{Instant, Span};
 
 use super::cluster::SimulatedCluster;
@@ -66,7 +67,7 @@ impl FaultInjector {
         let own = plan.faults[..own].iter().enumerate();
         let timed = own.filter_map(|(index, fault)| Some((injection_time(fault)?, index)));
         let mut timed_faults: Vec<_> = timed.collect();
-        timed_faults.sort();
+        timed_faults.cold_sort();
         FaultInjector {
             states: vec![FaultState::default(); plan.faults.len()],
             healed_at: Instant::ZERO,
@@ -358,7 +359,7 @@ impl FaultInjector {
             Some(ActiveFault { number: index + 1, at, until })
         });
         let mut active: Vec<ActiveFault> = active.collect();
-        active.sort_by_key(|fault| fault.at);
+        active.cold_sort_by_key(|fault| fault.at);
         active
     }
 

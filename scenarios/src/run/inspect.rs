@@ -14,7 +14,7 @@ use stormglass_format::plan::PlannedFault;
 use stormglass_format::scenario::{ActionKind, Medium, NetworkSettings, Role};
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::{SortedMap, ascending};
+use stormglass_sim::sorted::{ColdSort, SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::{ClusterFinding, Subject, Witness};
@@ -392,7 +392,7 @@ fn quorum_since(cluster: &SimulatedCluster, calm_since: &dyn Fn(&NodeId) -> Inst
     let majority_since = |voters: &Vec<ReplicaId>| {
         let mut since: Vec<Instant> =
             voters.iter().map(|id| calm_since(&coordinators[usize::from(id.0)])).collect();
-        since.sort_unstable();
+        since.cold_sort();
         since.get(quorum(voters.len()) - 1).copied().unwrap_or(Instant::ZERO)
     };
     let since = memberships(cluster).map(|(_, membership)| {
@@ -482,7 +482,7 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
         }
     }
     // A standby replica of a source is behind the task that reads.
-    all.sort_by_key(|time| std::cmp::Reverse((time.next, time.watermark)));
+    all.cold_sort_by_key(|time| std::cmp::Reverse((time.next, time.watermark)));
     all.dedup_by_key(|time| time.next.partition());
     all.reverse();
     let slowest = all.iter().min_by_key(|time| time.watermark)?;

@@ -12,6 +12,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::scenario::{Guarantee, Operation, RowDamage};
 use stormglass_multilang::SecondRun;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
@@ -156,7 +157,7 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     if let Err(verdict) = result {
         outcome.verdict = verdict;
     }
-    outcome.checks.sort_by_key(|result| result.check);
+    outcome.checks.cold_sort_by_key(|result| result.check);
 }
 
 fn is_stuck(outcome: &RunOutcome) -> bool {
@@ -301,7 +302,7 @@ fn find_cause<'a>(
             cause.map(|(rank, text)| (rank, component, format!("`{}` {text}", component.name))),
         );
     }
-    causes.sort_by_key(|(rank, ..)| *rank);
+    causes.cold_sort_by_key(|(rank, ..)| *rank);
     // A spout that begins again also rebuilds the memory that was lost with it.
     causes.truncate(if only_repeats { 2 } else { 1 });
     let &(_, culprit, _) = causes.first()?;

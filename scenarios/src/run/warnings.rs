@@ -1,8 +1,6 @@
 //! Warnings about a job: stalled watermarks, sinks without output, look-ups and settings without
 //! effect, columns in the wrong case, and planted bugs that break no invariant.
 
-use std::collections::BTreeSet;
-
 use stormglass_api::ids::{Partition, ServiceId};
 use stormglass_api::log::InputLog;
 use stormglass_api::operators::pattern::TIMED_OUT;
@@ -19,6 +17,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario};
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_reference::order_free;
+use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Span;
 use stormglass_sql::timestamp_text;
 use stormglass_verdict::checks::Warning;
@@ -93,7 +92,7 @@ fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
             continue;
         };
         let Some(file) = source.file().filter(|_| codec.can_ignore()) else { continue };
-        let (mut errors, mut columns) = (Vec::new(), BTreeSet::new());
+        let (mut errors, mut columns) = (Vec::new(), SortedSet::new());
         for (record, position) in records {
             errors.extend(codec.ignored_error(&record));
             columns.extend(codec.ignored_metadata(&record, position));

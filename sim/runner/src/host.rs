@@ -5,7 +5,7 @@
 
 use std::any::{Any, type_name};
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::{self, Debug, Display};
 use std::panic::Location;
 use std::rc::Rc;
@@ -14,6 +14,7 @@ use stormglass_sim::node::{
     CloseReason, ConnId, Context, DiskError, DiskOp, DiskReply, DiskTicket, Lane, NodeId, TimerId,
     WriteError,
 };
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::disk::DiskHandle;
@@ -103,7 +104,7 @@ struct HostState {
     /// Reports that wait for the work before them: with their lane, delay and event.
     reports: VecDeque<(Lane, Span, u64, Report)>,
     /// Bytes that have arrived, with their sender and the timer of the next read.
-    unread: BTreeMap<ConnId, (Vec<u8>, NodeId, TimerId)>,
+    unread: SortedMap<ConnId, (Vec<u8>, NodeId, TimerId)>,
     /// A stream that gets `Closed` after its last bytes, unless the handler closes it first.
     closing: Option<ConnId>,
 }

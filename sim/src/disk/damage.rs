@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use crate::disk::content::Content;
 use crate::fault::{Damage, DamageKind};
 use crate::node::FileName;
+use crate::sorted::ColdSort;
 use crate::time::Instant;
 
 /// Maximum number of damage records per machine. Further ones are dropped; repeated damage only
@@ -86,7 +87,7 @@ impl DamageLog {
 
     pub(crate) fn damage(&self) -> Vec<Damage> {
         let mut damage: Vec<_> = self.damage.iter().map(|d| d.1.clone()).collect();
-        damage.sort_by_key(|d| d.at);
+        damage.cold_sort_by_key(|d| d.at);
         damage
     }
 }

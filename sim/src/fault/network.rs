@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use crate::net::Latency;
 use crate::node::{MachineId, NodeId};
+use crate::sorted::ColdSort;
 use crate::time::Span;
 use crate::units::Names;
 
@@ -66,7 +67,7 @@ impl Links {
             Links::Pairs(pairs) => pairs.clone(),
         };
         pairs.retain(|(from, to)| from != to);
-        pairs.sort_unstable();
+        pairs.cold_sort();
         pairs.dedup();
         pairs
     }

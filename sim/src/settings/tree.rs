@@ -7,6 +7,7 @@ use core::fmt;
 use core::ops::Range;
 
 use super::suggest;
+use crate::sorted::ColdSort;
 use crate::time::Span;
 
 /// A value with its position in the source text.
@@ -161,7 +162,7 @@ impl TreeNode {
         match &mut self.tree {
             SettingsTree::List(list) => list.iter_mut().for_each(TreeNode::sort_keys),
             SettingsTree::Table(entries) => {
-                entries.sort_by(|a, b| a.key.cmp(&b.key));
+                entries.cold_sort_by(|a, b| a.key.cmp(&b.key));
                 entries.iter_mut().for_each(|entry| entry.value.sort_keys());
             }
             _ => {}

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 
-use stormglass_sim::sorted::{SortedMap, SortedSet};
+use stormglass_sim::sorted::{ColdSort, SortedMap, SortedSet};
 
 /// An operation that is applied to both the collection and its model.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +29,14 @@ fn act() -> impl Strategy<Value = (u8, Act)> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None,
         ..ProptestConfig::default() })]
+    #[test]
+    fn a_cold_sort_is_stable(mut pairs in prop::collection::vec((0..9u8, any::<u8>()), 0..100)) {
+        let mut expected = pairs.clone();
+        expected.sort_by_key(|(key, _)| *key);
+        pairs.cold_sort_by_key(|(key, _)| *key);
+        prop_assert_eq!(pairs, expected);
+    }
+
     #[test]
     fn they_agree_with_b_trees(acts in prop::collection::vec(act(), 0..100)) {
         let (mut map, mut map_model) = (SortedMap::new(), BTreeMap::new());

@@ -13,6 +13,8 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use stormglass_sim::sorted::ColdSort;
+
 use crate::ids::TaskId;
 use crate::planted::PlantedBug;
 use crate::time::bugs;
@@ -160,7 +162,7 @@ impl WatermarkValve {
             Input { first_task: from.first_task, watermark: BEGINNING, channels }
         };
         let mut inputs: Vec<Input> = timed.map(|i| input(topology.component(i.from))).collect();
-        inputs.sort_by_key(|input| input.first_task);
+        inputs.cold_sort_by_key(|input| input.first_task);
         WatermarkValve { watermark: BEGINNING, inputs }
     }
 

@@ -8,6 +8,7 @@
 
 use alloc::vec::Vec;
 
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Span;
 
 use crate::codec::{Decode, Encode};
@@ -79,7 +80,7 @@ impl SourceProgress {
                 PartitionTime { partition, highest: None, is_idle: false, has_ended: false };
             PartitionTime { has_ended: is_end(*next), ..known(partition).unwrap_or(fresh) }
         }));
-        self.partitions.sort_by_key(|progress| progress.partition);
+        self.partitions.cold_sort_by_key(|progress| progress.partition);
     }
 
     /// Moves the progress of the partitions for which `reads` is true into a new task's state. The

@@ -4,7 +4,6 @@
 //! applies the whole file again. The file is never compacted.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 use core::any::Any;
@@ -15,6 +14,7 @@ use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Delivery;
 use stormglass_sim::node::{ConnId, Event};
+use stormglass_sim::sorted::SortedMap;
 
 use super::output::{self, OutputId, SinkRecord};
 use super::{ServiceProcess, ServiceSetup};
@@ -71,7 +71,7 @@ enum Pass {
 struct ReportCounts {
     commits: u32,
     /// Newest transaction of each writer, with its number of staged records.
-    staged: BTreeMap<(TaskId, Generation), (CheckpointId, u32)>,
+    staged: SortedMap<(TaskId, Generation), (CheckpointId, u32)>,
 }
 
 fn ids(records: &[SinkRecord]) -> Vec<OutputId> {

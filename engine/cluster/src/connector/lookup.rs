@@ -11,7 +11,6 @@
 //!
 //! [`Bolt::request`]: stormglass_api::component::Bolt::request
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -24,6 +23,7 @@ use stormglass_api::ids::ComponentId;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::client::ServiceClient;
@@ -81,9 +81,9 @@ pub struct PendingLookup {
 #[doc(hidden)]
 pub struct SentLookups {
     /// Unanswered ones, each with the time of its next attempt.
-    pub pending: BTreeMap<u32, (PendingLookup, Instant)>,
+    pub pending: SortedMap<u32, (PendingLookup, Instant)>,
     /// Answers whose tuples are not executed yet.
-    pub answers: BTreeMap<u32, Option<Arc<[Value]>>>,
+    pub answers: SortedMap<u32, Option<Arc<[Value]>>>,
 }
 
 /// Access of a look-up client to its service and its task. Timers belong to the task.

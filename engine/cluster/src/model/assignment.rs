@@ -7,7 +7,7 @@ use stormglass_api::codec::Sink;
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{Attempt, Generation, TaskId};
 use stormglass_sim::node::{Lane, NodeId};
-use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::Span;
 
 /// Placement of all tasks on workers for one generation.
@@ -47,7 +47,7 @@ impl Assignment {
         let index = self.workers.iter().position(|(node, _)| *node == own).unwrap_or_default();
         let following = self.workers.iter().cycle().skip(index).take(self.workers.len());
         let mut holders: Vec<NodeId> = following.map(|(node, _)| *node).collect();
-        holders.sort_by_key(|node| *node != own && node.machine == own.machine);
+        holders.cold_sort_by_key(|node| *node != own && node.machine == own.machine);
         holders.into_iter().take(copies.into())
     }
 

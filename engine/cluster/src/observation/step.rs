@@ -9,6 +9,7 @@ use stormglass_api::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskI
 use stormglass_api::time::{BEGINNING, LateKind, TimeDomain};
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::value::Value;
+use stormglass_sim::sorted::ColdSort;
 
 /// Maximum number of values that are copied from one cell of state.
 const MAX_CELL_VALUES: usize = 48;
@@ -145,7 +146,7 @@ impl TaskStep {
     ) -> Self {
         let rows = rows.map(|rows| Vec::from_iter(rows.take(MAX_SNAPSHOT_KEYS + 1)));
         let rows = rows.filter(|rows| rows.len() <= MAX_SNAPSHOT_KEYS).map(|mut rows| {
-            rows.sort();
+            rows.cold_sort();
             rows.iter().map(|(key, row)| (key.to_vec(), copy_state(component, row, &[]))).collect()
         });
         let kind = StepKind::Snapshot { checkpoint, scope, rows };

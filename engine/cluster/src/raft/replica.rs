@@ -1,6 +1,5 @@
 //! State of a replica. The methods are in the module for each part of the protocol.
 
-use alloc::collections::BTreeMap;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -156,7 +155,7 @@ pub(super) struct IncomingSnapshot {
     pub(super) data: Vec<u8>,
     /// Chunks that have overtaken earlier ones, by offset. Without them, a network that reorders
     /// would let through about one chunk per heartbeat.
-    pub(super) ahead: BTreeMap<u64, Arc<[u8]>>,
+    pub(super) ahead: SortedMap<u64, Arc<[u8]>>,
 }
 
 pub(super) struct SnapshotChunk {

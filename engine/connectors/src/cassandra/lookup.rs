@@ -3,7 +3,6 @@
 //! A look-up sees every write that was acknowledged before it began, if the consistency levels
 //! overlap.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use stormglass_api::component::TableUpdate;
@@ -13,6 +12,7 @@ use stormglass_cluster::connector::lookup::{AsyncLookup, LookupContext, PendingL
 use stormglass_cluster::message::service::Envelope;
 use stormglass_cluster::observation::table::{TableEvent, request_number};
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 use super::driver::{self, ClockTimestamps, cell_fingerprint, decode, encode, observe};
@@ -29,7 +29,7 @@ pub(super) struct RowLookup {
     timeout: Span,
     timestamps: ClockTimestamps,
     /// Current request of each pending look-up. An increment has a second step, which reads.
-    calls: BTreeMap<u32, TableCall>,
+    calls: SortedMap<u32, TableCall>,
 }
 
 /// Returns the row of a look-up, and its number in observations.
@@ -41,7 +41,7 @@ fn identify(lookup: &PendingLookup, cx: &LookupContext) -> (RowKey, u32) {
 
 impl RowLookup {
     pub(super) fn new(timeout: Span) -> Self {
-        RowLookup { timeout, timestamps: ClockTimestamps::default(), calls: BTreeMap::new() }
+        RowLookup { timeout, timestamps: ClockTimestamps::default(), calls: SortedMap::new() }
     }
 
     /// Makes and reports the request of a step. `update` is the change that remains to be made.

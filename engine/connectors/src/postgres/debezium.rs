@@ -20,6 +20,7 @@ use alloc::vec::Vec;
 
 use smol_str::{SmolStr, format_smolstr};
 use stormglass_api::value::Value;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::units::Names;
 
 use super::model::changes::{ChangeEvent, ChangeReader, OldRow, RowChange};
@@ -306,7 +307,7 @@ fn snapshot(config: &DebeziumConfig, database: &Database) -> Vec<DebeziumEvent> 
     let tables = database.schema().tables.iter();
     let mut tables: Vec<_> =
         tables.filter_map(|(id, table)| Some((config.topic(table)?, *id, table))).collect();
-    tables.sort_by_key(|(topic, ..)| {
+    tables.cold_sort_by_key(|(topic, ..)| {
         (config.included.iter().position(|included| included == topic), topic.clone())
     });
     let transaction = database.log().entries.len();

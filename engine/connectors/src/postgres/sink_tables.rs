@@ -9,7 +9,6 @@
 //! An idempotent sink upserts rows by key (`ON CONFLICT DO UPDATE`) or deletes them, and a plain
 //! sink inserts. Each batch is one transaction, which is visible once it is durable.
 
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -24,6 +23,7 @@ use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
 use stormglass_cluster::connector::output::{OutputId, SinkRecord};
 use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
 use stormglass_cluster::message::service::MessageBody;
+use stormglass_sim::sorted::SortedMap;
 
 use crate::postgres::bugs;
 use crate::postgres::model::rows::DatabaseTransaction;
@@ -71,7 +71,7 @@ pub(crate) struct SinkDatabase {
     topology: Arc<Topology>,
     database: Database,
     /// Open transactions, and whether each is prepared.
-    open: BTreeMap<GlobalId, (DatabaseTransaction, bool)>,
+    open: SortedMap<GlobalId, (DatabaseTransaction, bool)>,
     /// Planted bug only: rows that a lagging standby has not applied yet.
     standby_lag: Vec<SinkRecord>,
 }
@@ -135,7 +135,7 @@ impl SinkDatabase {
             }
         });
         assert_eq!(created, Ok(()));
-        SinkDatabase { topology, database, open: BTreeMap::new(), standby_lag: Vec::new() }
+        SinkDatabase { topology, database, open: SortedMap::new(), standby_lag: Vec::new() }
     }
 
     /// Returns the committed row of a sink with this key fingerprint.

@@ -5,7 +5,7 @@
 //!
 //! Does not verify: the rows, which the checkers of loss and duplicates follow.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -16,6 +16,7 @@ use stormglass_api::topology::Topology;
 use stormglass_cluster::connector::ServiceChecker;
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 /// Report of the catalog: the table of the writer's sink has a new snapshot.
@@ -33,7 +34,7 @@ pub(super) struct SnapshotChecker {
     newest_completed: CheckpointId,
     /// Snapshots that were reported, with their writers. A restarted catalog repeats some.
     seen: BTreeSet<(TaskId, u32)>,
-    last_checkpoints: BTreeMap<TaskId, CheckpointId>,
+    last_checkpoints: SortedMap<TaskId, CheckpointId>,
 }
 
 impl SnapshotChecker {

@@ -9,6 +9,7 @@ use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
 use stormglass_cluster::connector::output::SinkRecord;
 use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::service::MessageBody;
+use stormglass_sim::sorted::SortedMap;
 
 use super::checker::SnapshotAdded;
 
@@ -77,7 +78,7 @@ impl MessageBody for CatalogReply {}
 pub(super) struct TableCatalog {
     files: BTreeMap<DataFile, Vec<SinkRecord>>,
     /// Snapshots of each table, oldest first.
-    tables: BTreeMap<ComponentId, Vec<TableSnapshot>>,
+    tables: SortedMap<ComponentId, Vec<TableSnapshot>>,
 }
 
 impl TableCatalog {

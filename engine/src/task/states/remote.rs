@@ -31,6 +31,7 @@ use stormglass_cluster::model::snapshot::{Increment, Snapshot};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::probes::Probe;
+use stormglass_sim::sorted::SortedMap;
 
 use crate::task::bugs;
 use crate::task::links::Env;
@@ -61,7 +62,7 @@ pub(crate) struct RemoteState {
     /// partial state needs base files for its next snapshot.
     has_base: bool,
     /// Queued batches, by sequence number.
-    batches: BTreeMap<u64, BatchKeys>,
+    batches: SortedMap<u64, BatchKeys>,
     /// Sequence number of the next batch to inspect.
     next_batch: u64,
     /// The checkpoint that the task started from, and its files.
@@ -140,7 +141,7 @@ impl RemoteState {
             eviction_sequence: 0,
             is_partial,
             has_base: origin.is_some(),
-            batches: BTreeMap::new(),
+            batches: SortedMap::new(),
             next_batch: 0,
             lookups: RowLookups::new(task, files),
             origin,

@@ -8,6 +8,7 @@ use stormglass_format::scenario::{Burst, InputSettings};
 use stormglass_format::units::Quantum;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Rate, Share};
 
@@ -267,7 +268,7 @@ pub(super) fn repeats(
                 repeats.push(ProducerRetry { at: arrival + after, offset });
             }
         }
-        repeats.sort_by_key(|repeat| (repeat.at, repeat.offset));
+        repeats.cold_sort_by_key(|repeat| (repeat.at, repeat.offset));
         all.push(repeats);
     }
     all

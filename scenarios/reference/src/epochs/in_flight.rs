@@ -4,6 +4,7 @@ use stormglass_api::ids::{Child, Root, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_sim::hash::Mixer;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_verdict::finding::{Finding, TupleId, Violation, Witness};
 use stormglass_verdict::pending::Pending;
 
@@ -215,7 +216,7 @@ impl EpochReplay<'_> {
     ) -> Box<Violation> {
         let cuts = [from, self.task].map(|task| self.history.cut_witness(task, self.checkpoint));
         events.extend(cuts.into_iter().flatten());
-        events.sort_by_key(|witness| witness.at);
+        events.cold_sort_by_key(|witness| witness.at);
         self.violation(finding, events)
     }
 }

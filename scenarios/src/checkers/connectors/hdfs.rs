@@ -10,12 +10,11 @@
 //!
 //! Does not verify: the contents of blocks, which checksums and the oracle cover.
 
-use std::collections::BTreeMap;
-
 use stormglass_api::ids::Partition;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::hdfs::GrowingFileEvent;
 use stormglass_format::scenario::Role;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;
 
@@ -24,7 +23,7 @@ use crate::checkers::checker::{Checker, RunDescription};
 /// Tracks the lease and length of each partition's folder.
 #[derive(Clone, Debug)]
 pub(crate) struct GrowingFilesChecker {
-    folders: BTreeMap<Partition, FolderState>,
+    folders: SortedMap<Partition, FolderState>,
     /// Whether readers see complete files only.
     renames: bool,
 }
@@ -43,7 +42,7 @@ impl Checker for GrowingFilesChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::SingleWriter, Invariant::FlushedData];
 
     fn new(run: &RunDescription) -> Self {
-        GrowingFilesChecker { folders: BTreeMap::new(), renames: run.scenario.files.rename }
+        GrowingFilesChecker { folders: SortedMap::new(), renames: run.scenario.files.rename }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {

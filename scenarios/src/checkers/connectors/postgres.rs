@@ -17,6 +17,7 @@ use stormglass_connectors::postgres::model::record::ChangeRecord;
 use stormglass_format::scenario::Role;
 use stormglass_reference::dataflow::last_write_wins;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::{ColdSort, SortedSet};
 use stormglass_verdict::checks::{CheckKind, Skipped};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
@@ -34,7 +35,7 @@ pub(crate) struct DatabaseViewChecker {
 #[derive(Clone, Debug)]
 struct View {
     /// Tasks of the sink that writes the copy.
-    writers: BTreeSet<u16>,
+    writers: SortedSet<u16>,
     /// The partition of each table, and the names of its columns.
     partitions: Vec<(usize, Vec<String>)>,
     /// Final contents of the tables, and whether each row is deleted.
@@ -65,7 +66,7 @@ fn copied_row(event: &str, columns: &[String]) -> Option<Vec<Value>> {
     let event: serde_json::Value = serde_json::from_str(event).ok()?;
     let row = event["after"].as_object().or(event["before"].as_object())?;
     let mut fields: Vec<_> = row.iter().collect();
-    fields.sort_by_key(|(name, _)| columns.iter().position(|column| column == *name));
+    fields.cold_sort_by_key(|(name, _)| columns.iter().position(|column| column == *name));
     let value = |(at, (_, json)): (usize, (_, &serde_json::Value))| match json.as_str() {
         _ if at > 0 && event["after"].is_null() => Value::Null,
         Some(text) => text.into(),

@@ -12,6 +12,7 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_reference::dataflow::{Dataflow, queue_broker_of};
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::{CheckedEvent, Findings};
@@ -27,7 +28,7 @@ pub(crate) struct OutputQueueChecker {
     dataflow: Arc<Dataflow>,
     services: ServiceAddresses,
     /// Sinks that publish to a queue, and whether it removes duplicates.
-    sinks: BTreeMap<ComponentId, bool>,
+    sinks: SortedMap<ComponentId, bool>,
     sink_inputs: BTreeSet<Origin>,
     /// Number of copies of each message in the queue.
     queued: BTreeMap<Origin, u32>,

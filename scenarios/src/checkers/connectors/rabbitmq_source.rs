@@ -19,6 +19,7 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
 use stormglass_reference::dataflow::{Dataflow, queue_broker_of};
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::CheckedEvent;
@@ -38,7 +39,7 @@ pub(crate) struct InputQueueChecker {
     dataflow: Arc<Dataflow>,
     services: ServiceAddresses,
     log: InputLog,
-    queues: BTreeMap<QueueId, QueueState>,
+    queues: SortedMap<QueueId, QueueState>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -57,7 +58,7 @@ impl Checker for InputQueueChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::QueueOrder, Invariant::AcknowledgedForGood];
 
     fn new(run: &RunDescription) -> Self {
-        let (topology, mut queues) = (&run.dataflow.topology, BTreeMap::new());
+        let (topology, mut queues) = (&run.dataflow.topology, SortedMap::new());
         for spout in topology.spouts() {
             let Some(broker) = queue_broker_of(topology, spout) else { continue };
             for partition in spout.partitions.clone().map(Partition) {

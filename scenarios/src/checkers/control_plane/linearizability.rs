@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use stormglass_cluster::observation::{Observation, OperationId, RegisterOp};
 use stormglass_format::scenario::Role;
 use stormglass_runner::linearizability::Linearizability;
+use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{self, Finding, Invariant, Subject, Violation, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
@@ -33,7 +34,7 @@ const MAX_LISTED: usize = 8;
 /// Records the history of all registers and checks it at the end.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinearizabilityChecker {
-    registers: BTreeMap<u16, Vec<RecordedCall>>,
+    registers: SortedMap<u16, Vec<RecordedCall>>,
     /// Register and history index of each operation.
     positions: BTreeMap<OperationId, (u16, usize)>,
     /// Logical clock: the number of invocations and replies so far.
@@ -88,7 +89,7 @@ impl Checker for LinearizabilityChecker {
 
     fn finish(&mut self, findings: &mut Findings) {
         let mut first: Option<(Instant, u16, usize)> = None;
-        for (key, calls) in &self.registers {
+        for (key, calls) in self.registers.iter() {
             let ops: Vec<Op> = calls.iter().map(|asked| asked.op).collect();
             match search(&ops, Some(0)) {
                 Linearizability::Holds => {}
@@ -163,7 +164,7 @@ fn minimize(calls: &[RecordedCall], at: usize) -> Contradiction {
     let mut reply_times: Vec<u64> = calls.iter().filter_map(|a| Some(a.op.reply?.0)).collect();
     reply_times.retain(|when| *when < to);
     reply_times.push(0);
-    reply_times.sort_unstable();
+    reply_times.cold_sort();
     // Any window that contains a contradictory window is contradictory too: use exponential search,
     // then bisection.
     let (mut good, mut step) = (reply_times.len(), 1);
@@ -211,7 +212,7 @@ fn describe(
     contradiction: &Contradiction,
 ) -> (Finding, Vec<Witness>) {
     let mut listed: Vec<&RecordedCall> = contradiction.ops.iter().map(|at| &calls[*at]).collect();
-    listed.sort_by_key(|asked| asked.op.invoked);
+    listed.cold_sort_by_key(|asked| asked.op.invoked);
     let surplus = listed.len().saturating_sub(MAX_LISTED);
     // Keep the last operations, which are closest to the contradiction.
     listed.drain(..surplus);
@@ -229,6 +230,6 @@ fn describe(
     let finding = Finding::NoOrder { register, start: contradiction.start, operations, earlier };
     let mut events: Vec<Witness> = listed.iter().map(|asked| asked.invoked).collect();
     events.extend(listed.iter().filter_map(|asked| asked.responded));
-    events.sort_by_key(|event| event.at);
+    events.cold_sort_by_key(|event| event.at);
     (finding, events)
 }

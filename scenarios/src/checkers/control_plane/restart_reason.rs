@@ -10,7 +10,7 @@
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::SortedSet;
+use stormglass_sim::sorted::{ColdSort, SortedSet};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;
@@ -40,7 +40,7 @@ impl Checker for RestartReasonChecker {
 
     fn new(run: &RunDescription) -> Self {
         let mut requests = run.rebalance_times.clone();
-        requests.sort_by(|a, b| b.cmp(a));
+        requests.cold_sort_by(|a, b| b.cmp(a));
         let is_load_based = run.scenario.cluster.scheduler == Scheduler::Load;
         let may_spread = run.scenario.cluster.spread_tasks;
         let recovery = run.scenario.recovery;

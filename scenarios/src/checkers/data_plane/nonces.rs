@@ -4,12 +4,11 @@
 //! Does not verify that messages are encrypted at all, or that corrupted ones are refused. The
 //! record checkers detect the effects of corrupted messages.
 
-use std::collections::BTreeMap;
-
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;
 
@@ -19,7 +18,7 @@ use crate::checkers::checker::{Checker, RunDescription};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NonceChecker {
     /// Last nonce, by process and incarnation. Nonces must increase.
-    last: BTreeMap<(NodeId, u32), (u64, Witness)>,
+    last: SortedMap<(NodeId, u32), (u64, Witness)>,
 }
 
 impl Checker for NonceChecker {

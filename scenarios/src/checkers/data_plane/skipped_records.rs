@@ -21,7 +21,7 @@ use stormglass_format::scenario::{Guarantee, Role, Scenario};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::order_free::{fails_alone, fails_on_input};
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText};
 use stormglass_verdict::pending::Pending;
@@ -283,7 +283,7 @@ impl PoisonInputChecker {
     /// The records on which a component returned an error, the most frequent first.
     pub(crate) fn errors(&self) -> Vec<ErrorFacts> {
         let mut all: Vec<_> = self.failures.iter().collect();
-        all.sort_by_key(|(_, (times, _))| Reverse(*times));
+        all.cold_sort_by_key(|(_, (times, _))| Reverse(*times));
         all.truncate(MAX_REPORTED_ERRORS);
         let facts = all.into_iter().map(|(&(component, root), (times, error))| ErrorFacts {
             component: self.dataflow.topology.component(component).name.to_string(),

@@ -42,6 +42,7 @@ use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::{CheckKind, Skipped};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant};
@@ -85,14 +86,14 @@ pub(crate) struct AckingChecker {
     /// With remote state: fingerprint of each committed row, by task and key.
     committed_rows: BTreeMap<(TaskId, u64), u64>,
     /// Committed offset of each spout and partition.
-    committed_offsets: BTreeMap<(ComponentId, Partition), u64>,
+    committed_offsets: SortedMap<(ComponentId, Partition), u64>,
     /// Records, by spout, that were read in this generation and have not failed.
     already_read: BTreeSet<(u16, Root)>,
     /// In shared queues: the number of deliveries of each record that have not been read yet.
     delivered: BTreeMap<(u16, Root), u32>,
     /// In consumer groups: the partitions that each task owns, with the offsets that it has read
     /// since their assignment and that have not failed.
-    assigned: BTreeMap<(TaskId, Partition), BTreeSet<u64>>,
+    assigned: SortedMap<(TaskId, Partition), BTreeSet<u64>>,
     has_dead_letters: bool,
     /// Time at which each unacknowledged record was last read.
     read_times: BTreeMap<(TaskId, Root), Instant>,
@@ -211,10 +212,10 @@ impl AckingChecker {
             committed_version: None,
             fingerprints: BTreeMap::new(),
             committed_rows: BTreeMap::new(),
-            committed_offsets: BTreeMap::new(),
+            committed_offsets: SortedMap::new(),
             already_read: BTreeSet::new(),
             delivered: BTreeMap::new(),
-            assigned: BTreeMap::new(),
+            assigned: SortedMap::new(),
             has_dead_letters: false,
             read_times: BTreeMap::new(),
             pending: vec![0; tasks],

@@ -24,6 +24,7 @@ use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_reference::changelog::ChangelogOracle;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckKind, Skipped};
 use stormglass_verdict::finding::{Finding, Invariant, SinkWrite, TupleId};
@@ -47,7 +48,7 @@ pub(crate) struct ChangelogChecker {
     /// By component.
     effects: Vec<ComponentEffects>,
     /// Committed offset of each spout and partition.
-    committed_offsets: BTreeMap<(ComponentId, Partition), u64>,
+    committed_offsets: SortedMap<(ComponentId, Partition), u64>,
     waiting_batches: u32,
     /// Whether the current transaction is a repeated report, whose outputs must not be counted
     /// again.
@@ -65,7 +66,7 @@ struct Inbox {
     /// Uncommitted tuples that some incarnation has consumed.
     consumed: VecDeque<ConsumedTuple>,
     /// By process: the input position of its incarnation, counted from the task's first tuple.
-    positions: BTreeMap<NodeId, u64>,
+    positions: SortedMap<NodeId, u64>,
     /// By position after an uncommitted tuple, and process: the recorded answers of a bolt that
     /// makes look-ups.
     answers: BTreeMap<(u64, NodeId), VecDeque<u64>>,
@@ -113,7 +114,7 @@ impl ChangelogChecker {
         ChangelogChecker {
             inboxes: vec![Inbox::default(); usize::from(dataflow.topology.tasks()) + 1],
             effects: dataflow.topology.components().iter().map(new_effects).collect(),
-            committed_offsets: BTreeMap::new(),
+            committed_offsets: SortedMap::new(),
             waiting_batches: 0,
             is_repeated_commit: false,
             oracle: ChangelogOracle::new(&dataflow, run.log.partitions.len()),

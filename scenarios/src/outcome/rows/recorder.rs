@@ -21,6 +21,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_reference::dataflow::{last_write_wins, queue_broker_of};
 use stormglass_sim::hash;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 use super::{FIRST_ROWS, SinkRows, VisibleChange};
@@ -45,7 +46,7 @@ pub(crate) struct RowRecorder {
     /// Transactions that are visible. A receiver that restarts may report them again.
     published: BTreeSet<(TransactionKey, CommitNumber)>,
     /// With changelogs: how far each task's outputs have been reported, to skip repeated reports.
-    reported: BTreeMap<TaskId, ReportPosition>,
+    reported: SortedMap<TaskId, ReportPosition>,
     /// Whether the job was stopped with a savepoint.
     pub(crate) is_stopped: bool,
 }
@@ -144,7 +145,7 @@ impl RowRecorder {
             sinks: topology.components().iter().map(sink).collect(),
             staged: BTreeMap::new(),
             published: BTreeSet::new(),
-            reported: BTreeMap::new(),
+            reported: SortedMap::new(),
             is_stopped: false,
         }
     }

@@ -10,7 +10,7 @@ use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::SortedSet;
+use stormglass_sim::sorted::{ColdSort, SortedSet};
 
 use super::loss_proofs;
 use crate::checkers::checkpoints::files::FileDefect;
@@ -38,7 +38,7 @@ impl FileInspector {
     pub(crate) fn on_completed(&mut self, cluster: &mut SimulatedCluster, faults: &FaultInjector) {
         // Keep every coordinator's entry: some may have newer replica lists.
         self.completed = cluster.metadata().flat_map(Metadata::retained).cloned().collect();
-        self.completed.sort_by_key(|completed| completed.checkpoint);
+        self.completed.cold_sort_by_key(|completed| completed.checkpoint);
         self.inspect_completed(cluster, faults);
         // Detect files that were deleted too early, before the next checkpoint subsumes this one.
         for file in self.damaged_files(cluster, faults) {

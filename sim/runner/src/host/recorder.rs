@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::fault::roster::{Roster, address};
@@ -93,9 +94,9 @@ pub(crate) struct Recorder {
     scheduled: u64,
     pub(crate) armed: Vec<ArmedFault>,
     /// The reason of the last exit of each process.
-    pub(crate) last_exits: BTreeMap<usize, String>,
+    pub(crate) last_exits: SortedMap<usize, String>,
     pub(crate) last_disk_error: Option<Reporter>,
-    loads: BTreeMap<usize, Load>,
+    loads: SortedMap<usize, Load>,
     /// Set if the load stops while faults are active.
     pub(crate) load_stops: Option<Instant>,
     /// Set once all faults have ended.

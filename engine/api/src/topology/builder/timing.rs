@@ -9,6 +9,8 @@ use alloc::{format, vec};
 
 use smol_str::SmolStr;
 
+use stormglass_sim::sorted::ColdSort;
+
 use super::{ComponentBuilder, GroupingSpec, Subscription, TopologyError};
 use crate::ids::StreamId;
 use crate::state::cell::{Cell, CellKind};
@@ -39,7 +41,7 @@ pub(super) fn wire_watermarks(
     let emitters = |component: &ComponentBuilder| -> Vec<usize> {
         let timed = component.inputs.iter().filter(|i| !component.untimed_inputs.contains(&i.from));
         let mut emitters: Vec<usize> = timed.filter_map(|i| index_of(&i.from)).collect();
-        emitters.sort_unstable();
+        emitters.cold_sort();
         emitters.dedup();
         emitters
     };

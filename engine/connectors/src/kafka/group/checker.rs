@@ -6,7 +6,7 @@
 //!
 //! Does not verify: the balance of an assignment, or how soon a silent member is removed.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -18,6 +18,7 @@ use stormglass_cluster::connector::ServiceChecker;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_sim::node::{ConnId, NodeId};
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 /// Report of a group coordinator. A member is known by its connection.
@@ -54,14 +55,14 @@ pub(crate) struct GroupChecker {
     service: ServiceId,
     commits_first: bool,
     /// Last owner of each partition, by coordinator and group.
-    owners: BTreeMap<(NodeId, ComponentId, Partition), Owner>,
+    owners: SortedMap<(NodeId, ComponentId, Partition), Owner>,
     /// First offset that was never acked, and the acked offsets after it.
-    acked: BTreeMap<(ComponentId, Partition), (u64, BTreeSet<u64>)>,
+    acked: SortedMap<(ComponentId, Partition), (u64, BTreeSet<u64>)>,
 }
 
 impl GroupChecker {
     pub(crate) fn new(topology: &Arc<Topology>, service: ServiceId) -> Self {
-        let (topology, owners, acked) = (Arc::clone(topology), BTreeMap::new(), BTreeMap::new());
+        let (topology, owners, acked) = (Arc::clone(topology), SortedMap::new(), SortedMap::new());
         GroupChecker { topology, service, commits_first: false, owners, acked }
     }
 

@@ -4,7 +4,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
-use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::units::Names;
 
 use crate::kafka::model::record::TopicPartition;
@@ -85,7 +85,7 @@ impl Assignor {
             assigned[chosen].push(partition);
         }
         for (at, partitions) in assigned.iter_mut().enumerate() {
-            partitions.sort_unstable();
+            partitions.cold_sort();
             if self == Assignor::CooperativeSticky {
                 let owner = |partition: &_| {
                     members.iter().position(|member| member.previous.contains(partition))

@@ -10,7 +10,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use smol_str::{SmolStr, format_smolstr};
-use stormglass_sim::sorted::SortedMap;
+use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::units::Names;
 
 use crate::kafka::model::assignors::{Assignor, Subscription};
@@ -251,7 +251,7 @@ impl GroupMembers {
 
     fn assign(&mut self, assignor: Assignor) {
         let mut members: Vec<&mut Member> = self.members.values_mut().collect();
-        members.sort_by_key(|member| {
+        members.cold_sort_by_key(|member| {
             (member.settings.instance.is_none(), member.settings.instance.clone())
         });
         let subscriptions = members.iter().map(|member| Subscription {

@@ -4,7 +4,7 @@
 //! fingerprints. After each entry, a consumer of the model fetches what has become readable, and
 //! the spouts of the other job get these records.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -17,6 +17,7 @@ use stormglass_cluster::cluster::joins::Isolation;
 use stormglass_cluster::cluster::joins::PublishedTopic;
 use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::model::sink_output::TextRecord;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::kafka::joined::{TopicContents, TopicCounts};
@@ -45,9 +46,9 @@ pub(crate) struct ReadTopic {
     /// By partition: the offsets and transactions of the records from the last stable offset on.
     unstable: Vec<VecDeque<(u64, TransactionalId)>>,
     /// Time of each commit in milliseconds.
-    commits: BTreeMap<TransactionalId, i64>,
+    commits: SortedMap<TransactionalId, i64>,
     /// Number of records of each transaction that timed out before its commit.
-    lost: BTreeMap<TransactionalId, u32>,
+    lost: SortedMap<TransactionalId, u32>,
     counts: TopicCounts,
 }
 
@@ -114,8 +115,8 @@ impl ReadTopic {
             late_consumer: None,
             is_sealed: false,
             unstable: vec![VecDeque::new(); settings.partitions.into()],
-            commits: BTreeMap::new(),
-            lost: BTreeMap::new(),
+            commits: SortedMap::new(),
+            lost: SortedMap::new(),
             counts: TopicCounts::default(),
         }
     }

@@ -19,6 +19,7 @@ use stormglass_cluster::host::Cx;
 use stormglass_cluster::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::probes::Probe;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Span;
 
 use super::entry::{Reporter, UpsertedRow, shared};
@@ -427,7 +428,7 @@ impl SinkTopics {
                 transaction.parts.iter().map(|(offset, part)| (*offset, part, transaction)),
             );
         }
-        batches.sort_by_key(|(offset, ..)| *offset);
+        batches.cold_sort_by_key(|(offset, ..)| *offset);
         for (_, part, transaction) in batches {
             self.write(transaction.id, None, part, topics, transaction.began_at)
                 .expect("it has just begun");

@@ -21,6 +21,7 @@ use stormglass_api::ids::Partition;
 use stormglass_api::log::PartitionLog;
 use stormglass_api::planted::PlantedBug;
 use stormglass_cluster::message::console::CaptureFault;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 
@@ -139,7 +140,7 @@ impl ChangeCapture {
             });
             assert_eq!(created, Ok(()));
         }
-        transactions.sort_by_key(|transaction| transaction.arrival);
+        transactions.cold_sort_by_key(|transaction| transaction.arrival);
         let first = transactions.get(part(transactions.len(), snapshot_at));
         let connection = Connection::Down(first.map_or(Instant::FAR, |first| first.arrival));
         let transactions = transactions.into();

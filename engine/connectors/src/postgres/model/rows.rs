@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::value::Value;
+use stormglass_sim::sorted::ColdSort;
 
 use super::table::{ColumnStorage, TableSchema};
 
@@ -56,7 +57,7 @@ impl DatabaseRow {
                 sizes[at] = TOAST_POINTER_SIZE;
             }
         }
-        toasted.sort_unstable();
+        toasted.cold_sort();
         DatabaseRow { values, toasted }
     }
 }

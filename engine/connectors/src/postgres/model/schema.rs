@@ -1,9 +1,10 @@
 //! The schema of a database: its tables and publications.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+
+use stormglass_sim::sorted::SortedMap;
 
 use super::publication::{ChangeKind, Publication, RowFilter};
 use super::table::{ReplicaIdentity, TableId, TableSchema};
@@ -11,9 +12,9 @@ use super::table::{ReplicaIdentity, TableId, TableSchema};
 /// Tables and publications. Each logged change refers to the schema at the time it was made.
 #[derive(Clone, Debug, Default)]
 pub struct DatabaseSchema {
-    pub tables: BTreeMap<TableId, TableSchema>,
+    pub tables: SortedMap<TableId, TableSchema>,
     /// Publications by name.
-    pub publications: BTreeMap<SmolStr, Publication>,
+    pub publications: SortedMap<SmolStr, Publication>,
 }
 
 /// How a table is published to a reader of several publications.
@@ -42,7 +43,7 @@ impl PublishedRelation<'_> {
 impl DatabaseSchema {
     /// Returns the id for the next table.
     pub fn next_table(&self) -> TableId {
-        TableId(self.tables.last_key_value().map_or(0, |(last, _)| last.0 + 1))
+        TableId(self.tables.iter().next_back().map_or(0, |(last, _)| last.0 + 1))
     }
 
     /// Returns a table followed by its partitioned ancestors, up to the root.

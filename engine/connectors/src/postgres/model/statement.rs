@@ -304,7 +304,7 @@ impl Statement<'_> {
             for key in &schema.tables[&changed.table].foreign_keys {
                 self.check_reference(key, &changed)?;
             }
-            for (table, table_schema) in &schema.tables {
+            for (table, table_schema) in schema.tables.iter() {
                 for key in table_schema.foreign_keys.iter().filter(|key| key.table == changed.table)
                 {
                     self.apply_action(*table, key, &changed)?;

@@ -1,6 +1,5 @@
 //! The transactions of a database.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
@@ -9,6 +8,7 @@ use smol_str::SmolStr;
 
 use stormglass_api::planted::BugSwitches;
 use stormglass_api::value::Value;
+use stormglass_sim::sorted::SortedMap;
 
 use super::log::{ChangeLog, LoggedChange, LoggedTransaction, LoggedWrite, TransactionStep};
 use super::rows::{DatabaseTransaction, Heap, RowId, StoredVersion};
@@ -78,8 +78,8 @@ struct OpenTransaction {
 pub struct Database {
     pub bugs: BugSwitches,
     schema: Arc<DatabaseSchema>,
-    heaps: BTreeMap<TableId, Heap>,
-    open: BTreeMap<DatabaseTransaction, OpenTransaction>,
+    heaps: SortedMap<TableId, Heap>,
+    open: SortedMap<DatabaseTransaction, OpenTransaction>,
     next_transaction: u64,
     next_row: u64,
     log: ChangeLog,
@@ -210,7 +210,7 @@ impl Database {
         }
         self.schema = Arc::clone(schema);
         self.heaps.retain(|id, _| schema.tables.contains_key(id));
-        for (id, table) in &schema.tables {
+        for (id, table) in schema.tables.iter() {
             self.heaps.entry(*id).or_default().set_unique_keys(&table.unique_keys);
         }
     }
@@ -330,8 +330,7 @@ impl Database {
     /// # Errors
     /// If no transaction is prepared under that name.
     pub fn finish_prepared(&mut self, name: &str, commit: bool) -> Result<(), DatabaseError> {
-        let mut all = self.open.iter();
-        let found = all.find(|(_, open)| open.prepared_name.as_deref() == Some(name));
+        let found = self.open.iter().find(|(_, open)| open.prepared_name.as_deref() == Some(name));
         let id = *found.ok_or(DatabaseError::Unknown)?.0;
         let name = SmolStr::new(name);
         if commit && !self.bugs.has(COMMIT_PREPARED_DISCARDS) {

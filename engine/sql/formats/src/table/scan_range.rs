@@ -1,16 +1,15 @@
 //! The part of a Kafka topic that a table reads: `scan.startup.*` and `scan.bounded.*`.
 
-use std::collections::BTreeMap;
-
 use stormglass_api::ids::Root;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sim::sorted::SortedMap;
 
 use super::description::{TableConnector, TableDescription};
 
 #[derive(Clone, Debug)]
 enum ScanLimit {
     /// An offset for each partition. A partition without one has no limit.
-    Offsets(BTreeMap<u16, u64>),
+    Offsets(SortedMap<u16, u64>),
     Timestamp(i64),
 }
 
@@ -20,7 +19,7 @@ enum ScanLimit {
 pub(super) struct ScanRange([Option<ScanLimit>; 2]);
 
 /// Parses `partition:0,offset:42;partition:1,offset:300`.
-fn parse_offsets(text: &str) -> Option<BTreeMap<u16, u64>> {
+fn parse_offsets(text: &str) -> Option<SortedMap<u16, u64>> {
     let pair = |text: &str| {
         let (partition, offset) = text.trim().strip_prefix("partition:")?.split_once(",offset:")?;
         Some((partition.parse().ok()?, offset.parse().ok()?))

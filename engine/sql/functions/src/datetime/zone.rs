@@ -1,11 +1,12 @@
 //! Time zones. The rules are compiled in, so they are the same on all machines.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::PoisonError;
 
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
+
+use stormglass_sim::sorted::SortedMap;
 
 /// A time zone. Times are in milliseconds since 1970.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,8 +41,8 @@ impl Zone {
     /// Returns the zone with a name such as `Europe/Berlin`, `UTC` or `GMT+08:00`.
     #[expect(clippy::disallowed_types, reason = "a cache of constants: no run can observe it")]
     pub fn find(name: &str) -> Option<Zone> {
-        static KNOWN: std::sync::Mutex<BTreeMap<String, Zone>> =
-            std::sync::Mutex::new(BTreeMap::new());
+        static KNOWN: std::sync::Mutex<SortedMap<String, Zone>> =
+            std::sync::Mutex::new(SortedMap::new());
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(zone) = known.get(name) {
             return Some(*zone);

@@ -13,6 +13,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
+use stormglass_sim::sorted::ColdSort;
 use stormglass_sql_functions::environment::TaskEnvironment;
 use stormglass_sql_functions::expression::Expression;
 
@@ -74,7 +75,7 @@ impl LookupJoin {
     pub fn with_rows(self, rows: &[Vec<Value>]) -> LookupJoin {
         let entry = |row: &Vec<Value>| Some(pack_row(&[self.key(1, row).ok()?, pack_row(row)]));
         let mut entries: Vec<Value> = rows.iter().filter_map(entry).collect();
-        entries.sort_by(|a, b| part(a, 0).cmp(part(b, 0)));
+        entries.cold_sort_by(|a, b| part(a, 0).cmp(part(b, 0)));
         LookupJoin { initial: entries.into(), ..self }
     }
 

@@ -1,9 +1,8 @@
 //! A register of the metadata, as a model for the search for a linearization.
 
-use std::collections::BTreeMap;
-
 use stormglass_cluster::observation::RegisterOp;
 use stormglass_runner::linearizability::{self, Invocation, Linearizability, Model};
+use stormglass_sim::sorted::SortedMap;
 
 /// An operation on a register. Times are logical: positions in the sequence of observations.
 #[derive(Clone, Copy, Debug)]
@@ -65,7 +64,7 @@ impl Model for Value {
         if after(op.call, value) == answer {
             return Some(vec![Vec::new()]);
         }
-        let (mut starts, mut additions) = (vec![(value, None)], BTreeMap::<u64, Vec<_>>::new());
+        let (mut starts, mut additions) = (vec![(value, None)], SortedMap::<u64, Vec<_>>::new());
         for (index, other) in unanswered.iter().enumerate() {
             match other.call {
                 RegisterOp::Set(to) => starts.push((to, Some(index))),

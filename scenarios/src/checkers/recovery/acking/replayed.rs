@@ -1,9 +1,8 @@
 //! Tracks the offsets that sources replay, if state is rebuilt from the input.
 
-use std::collections::BTreeMap;
-
 use stormglass_api::ids::{ComponentId, Partition, Root};
 use stormglass_api::log::InputLog;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 /// The offset ranges that the current generation has read, and the window that it must replay.
@@ -12,12 +11,12 @@ pub(super) struct ReplayTracker {
     log: InputLog,
     pub(super) window: Span,
     /// By spout and partition: the first offset read, and the next offset to read.
-    ranges: BTreeMap<(ComponentId, Partition), (u64, u64)>,
+    ranges: SortedMap<(ComponentId, Partition), (u64, u64)>,
 }
 
 impl ReplayTracker {
     pub(super) fn new(log: &InputLog, window: Span) -> Self {
-        ReplayTracker { log: log.clone(), window, ranges: BTreeMap::new() }
+        ReplayTracker { log: log.clone(), window, ranges: SortedMap::new() }
     }
 
     /// Clears the ranges for a new generation.

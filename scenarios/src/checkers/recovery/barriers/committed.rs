@@ -4,13 +4,12 @@
 //!
 //! Does not verify: the order of rows, or intermediate states.
 
-use std::collections::BTreeMap;
-
 use stormglass_api::ids::{ComponentId, ServiceId, TaskId};
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_cluster::observation::Observation;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::expected_outputs::SinkOutput;
+use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{Finding, Witness};
 use stormglass_verdict::report::Findings;
 
@@ -19,7 +18,7 @@ type RowDigest = (u64, u64);
 
 /// Digest of the rows that each transactional sink has committed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct CommittedRows(BTreeMap<ComponentId, RowDigest>);
+pub(super) struct CommittedRows(SortedMap<ComponentId, RowDigest>);
 
 fn add_row((rows, sum): &mut RowDigest, fingerprint: u64) {
     *rows += 1;
@@ -52,7 +51,7 @@ impl CommittedRows {
         rows: &[Witness],
         findings: &mut Findings,
     ) {
-        let mut tables: BTreeMap<ComponentId, RowDigest> = BTreeMap::new();
+        let mut tables: SortedMap<ComponentId, RowDigest> = SortedMap::new();
         for row in rows {
             let Observation::RowKept { task, print, .. } = row.observation else { continue };
             if let Some(component) = dataflow.component(task) {
@@ -61,7 +60,7 @@ impl CommittedRows {
         }
         let sinks = dataflow.topology.sinks().filter(|sink| sink.service == service);
         for sink in sinks.filter(is_transactional_sink) {
-            let digest_in = |all: &BTreeMap<ComponentId, RowDigest>| all.get(&sink.id).copied();
+            let digest_in = |all: &SortedMap<ComponentId, RowDigest>| all.get(&sink.id).copied();
             let (found, expected) =
                 (digest_in(&tables).unwrap_or_default(), digest_in(&self.0).unwrap_or_default());
             if found != expected {

@@ -27,6 +27,7 @@ use stormglass_reference::dataflow::{Dataflow, last_write_wins, queue_broker_of}
 use stormglass_reference::expected_outputs::{EpochWrites, SinkOutput, tuple_id};
 use stormglass_reference::history::History;
 use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_verdict::finding::{Finding, SinkWrite};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
@@ -63,7 +64,7 @@ pub(crate) struct DirectSinkChecker {
     /// record if that was reported.
     rolled_back: BTreeMap<(u16, Key, u64), Option<Root>>,
     /// By generation and spout: number of records that queues had removed before it began.
-    removed_before: BTreeMap<(Generation, ComponentId), usize>,
+    removed_before: SortedMap<(Generation, ComponentId), usize>,
     exactly_once: bool,
     /// Whether time alone can cause writes: by a timer in processing time, or by the watermark when
     /// a partition of an endless input becomes idle.
@@ -75,7 +76,7 @@ pub(crate) struct DirectSinkChecker {
     /// Fingerprints of the outputs that are deletions. A service need not keep them as rows.
     tombstones: BTreeSet<u64>,
     /// Services that have restarted, and not yet listed their rows.
-    restarted: BTreeSet<NodeId>,
+    restarted: SortedSet<NodeId>,
     /// Rows that a restarted receiver has reported so far.
     recovered: BTreeSet<(u16, Key)>,
     /// Number of plain-sink outputs that a restart rolled back, and that are therefore published
@@ -84,7 +85,7 @@ pub(crate) struct DirectSinkChecker {
     /// For each task that publishes to a queue: the number of messages that the queue has
     /// confirmed to the newest generation. A confirmation counts as the write, because a message
     /// may be published again, and dropped as a duplicate.
-    confirmed: BTreeMap<TaskId, u32>,
+    confirmed: SortedMap<TaskId, u32>,
     /// Number of messages in queues, minus those that completed checkpoints cover.
     extra_messages: i64,
 }
@@ -141,7 +142,9 @@ impl DirectSinkChecker {
             self.removed_before.insert((history.generation(), spout.id), count);
         }
         for at in (0..self.written.len()).filter(|at| !history.is_spared(*at)) {
-            self.confirmed.entry(TaskId(at as u16)).and_modify(|confirmed| *confirmed = 0);
+            if let Some(confirmed) = self.confirmed.get_mut(&TaskId(at as u16)) {
+                *confirmed = 0;
+            }
             for write in std::mem::take(&mut self.written[at]) {
                 self.roll_back(TaskId(at as u16), write, dataflow);
             }
