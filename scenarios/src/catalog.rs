@@ -95,7 +95,11 @@ pub fn load(name: &str, settings: &[impl Into<Override> + Clone]) -> Result<Scen
         let problem = Diagnostic::new("", format!("unknown scenario `{name}`"));
         return Err(problem.help(suggest(name, ENTRIES.iter().map(|e| e.name), "scenarios")));
     };
-    jobs::validate(Scenario::parse_with(text, &format!("{name}.toml"), settings)?)
+    let file = format!("{name}.toml");
+    match settings {
+        [] => Scenario::parse_tested(text, &file),
+        _ => jobs::validate(Scenario::parse_with(text, &file, settings)?),
+    }
 }
 
 /// Loads a shipped input file. Usable as a [`Loader`](stormglass_inputs::file::Loader).

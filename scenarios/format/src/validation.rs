@@ -87,6 +87,16 @@ impl Scenario {
         Scenario::checked(SourceText::from_tree(tree, source_name, settings)?)
     }
 
+    /// Reads a text that a test has validated. This saves the validation of each combination of
+    /// its alternatives.
+    ///
+    /// # Errors
+    /// If a key or the type of a value is wrong.
+    pub fn parse_tested(text: &str, source_name: &str) -> Result<Scenario, Diagnostic> {
+        let source = SourceText::read(text, source_name, &[] as &[&str], &SourceText::default())?;
+        Scenario::from_source(source)
+    }
+
     fn checked(source: SourceText) -> Result<Scenario, Diagnostic> {
         let scenario = Scenario::from_source(source)?;
         scenario.check_values()?;

@@ -8,6 +8,18 @@ use stormglass_topologies::flights::Flight;
 
 use super::*;
 
+/// `load` relies on this.
+#[test]
+fn every_shipped_scenario_is_valid() {
+    for entry in ENTRIES.iter().chain(BUGS).chain(FIGURES) {
+        let scenario = Scenario::parse(entry.text, entry.name).and_then(jobs::validate);
+        assert_eq!(
+            scenario.unwrap_or_else(|problem| panic!("{problem}")),
+            entry.scenario().unwrap()
+        );
+    }
+}
+
 #[test]
 fn every_shipped_scenario_can_be_planned() {
     for entry in list() {
