@@ -2,9 +2,8 @@
 //! about records. It is made only if [`RecordOptions::trace`](crate::run::RecordOptions::trace) is
 //! set, and has no effect on the run.
 //!
-//! In reading order: the types here; `recorder`, which fills them within a budget of memory;
-//! [`difference`], which finds the first step or table that differs from the oracle's; [`lineage`],
-//! which follows records forward and rows backward, through the `state_links` of each key;
+//! In reading order: the types here and in `concern`; `recorder`, which fills them within a budget;
+//! [`difference`], which finds the first step or table that differs from the oracle's;
 //! [`gauges`], the load of components over time.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,15 +19,18 @@ use stormglass_cluster::observation::step::TaskStep;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
+mod concern;
 pub mod difference;
 pub mod gauges;
-pub mod lineage;
 pub(crate) mod recorder;
-mod state_links;
 
+pub use concern::Concern;
 use difference::StepDivergence;
 use gauges::GaugeSample;
 use stormglass_verdict::expectations::TableDifference;
+
+/// Maximum number of later results that a stored tuple is followed to, unless it is in a join.
+pub const MAX_LATER_RESULTS: usize = 3;
 
 /// The trace of a finished run.
 #[derive(Clone, Debug)]
@@ -145,4 +147,11 @@ impl StepDivergence {
     ) -> Option<(&'a [Value], [&'a [Value]; 2])> {
         difference::differing_key(trace.step(self.found?)?, self.expected.as_ref()?)
     }
+}
+
+/// Whether a bolt keeps the tuples of several inputs apart, unlike an aggregate over a union.
+pub fn is_join(trace: &Trace, step: &TaskStep) -> bool {
+    let bolt = trace.topology.component_of(step.task);
+    let cells = bolt.cells.iter().filter(|cell| Some(cell.slot) != bolt.timing.timer_slot);
+    cells.count() > 1 && bolt.inputs.iter().filter(|input| !input.key.is_empty()).count() > 1
 }

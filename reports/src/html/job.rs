@@ -14,11 +14,11 @@ use stormglass_api::topology::{Component, ComponentKind, HIDDEN_FIELD, Input, To
 use stormglass_api::value::Value;
 use stormglass_scenarios::outcome::rows::SinkRows;
 use stormglass_scenarios::trace::gauges::{ComponentGauges, GaugeSample};
-use stormglass_scenarios::trace::lineage::DropReason;
 use stormglass_sim::time::Span;
 use stormglass_studies::failure::explain::lives::{
     LifeEvent, LifeFinder, Lives, TRACED_ROWS, is_about_data, wrong_tables,
 };
+use stormglass_studies::lineage::DropReason;
 use stormglass_verdict::expectations::TableDifference;
 use stormglass_verdict::finding::Violation;
 

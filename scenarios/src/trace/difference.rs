@@ -1,12 +1,13 @@
 //! Finds the first step and the first table that differ from the expected ones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep};
+use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_verdict::expectations::{Expectations, TableDifference};
 
 /// A step in which a task differs from the oracle, though all its inputs so far were right.
@@ -100,9 +101,9 @@ pub(super) fn first_divergence(
         StepKind::Snapshot { checkpoint, .. } => Some((step.task, checkpoint)),
         _ => None,
     };
-    let completed: BTreeSet<_> = expected.steps.iter().filter_map(checkpoint_of).collect();
+    let completed: SortedSet<_> = expected.steps.iter().filter_map(checkpoint_of).collect();
     // The remaining steps of each task, last first.
-    let mut queues = BTreeMap::<(TaskId, Generation), Vec<(usize, &TaskStep)>>::new();
+    let mut queues = SortedMap::<(TaskId, Generation), Vec<(usize, &TaskStep)>>::new();
     for (index, step) in found.iter().rev() {
         if checkpoint_of(step).is_none_or(|id| completed.contains(&id)) {
             queues.entry((step.task, step.generation)).or_default().push((*index, step));

@@ -17,9 +17,9 @@ use stormglass_sim::watch::Stamp;
 use stormglass_verdict::expectations::{Expectations, STEP_BUDGET, step_bytes};
 
 use super::gauges::GaugeSampler;
-use super::lineage::Concern;
-use super::state_links::{MAX_LATER_RESULTS, is_join};
-use super::{Focus, Trace, TraceEntry, TraceEvent, difference};
+use super::{
+    Concern, Focus, MAX_LATER_RESULTS, Trace, TraceEntry, TraceEvent, difference, is_join,
+};
 
 /// Number of records that are remembered for each key or window of a full trace.
 const RECENT_RECORDS: usize = 7;

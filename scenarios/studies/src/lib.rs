@@ -1,6 +1,7 @@
 //! Questions that take many runs to answer.
 //!
 //! * A [`campaign`] tries seeds. A [`failure`] is saved, shrunk and explained.
+//! * [`lineage`]: where did a record go, and where did a row come from?
 //! * [`sweep`]: how do the metrics change over a grid of settings?
 //! * [`compare`]: how do variants differ under the same faults?
 //! * [`failover`]: how long does a job need to recover from the loss of a worker?
@@ -17,5 +18,6 @@ pub mod campaign;
 pub mod compare;
 pub mod failover;
 pub mod failure;
+pub mod lineage;
 pub mod planted_bugs;
 pub mod sweep;

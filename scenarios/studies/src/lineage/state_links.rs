@@ -11,12 +11,9 @@ use stormglass_api::ids::{ComponentId, StreamId};
 use stormglass_api::time::{END, TimeDomain};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
+use stormglass_scenarios::trace::difference::shown_values;
+use stormglass_scenarios::trace::{MAX_LATER_RESULTS, Trace, is_join};
 
-use super::Trace;
-use super::difference::shown_values;
-
-/// Maximum number of later results that a stored tuple is followed to, unless it is in a join.
-pub(super) const MAX_LATER_RESULTS: usize = 3;
 /// Maximum number of later matches that a tuple in a join is followed to.
 const MAX_LATER_MATCHES: usize = 50;
 /// Maximum number of steps that are searched for the tuples or results of one step.
@@ -50,13 +47,6 @@ fn look_up<'a>(
 fn input_of(trace: &Trace, step: &TaskStep) -> Option<(ComponentId, StreamId)> {
     let StepKind::Tuple { from, stream, .. } = step.kind else { return None };
     Some((trace.topology.component_of(from).id, stream))
-}
-
-/// Whether a bolt keeps the tuples of several inputs apart, unlike an aggregate over a union.
-pub(super) fn is_join(trace: &Trace, step: &TaskStep) -> bool {
-    let bolt = trace.topology.component_of(step.task);
-    let cells = bolt.cells.iter().filter(|cell| Some(cell.slot) != bolt.timing.timer_slot);
-    cells.count() > 1 && bolt.inputs.iter().filter(|input| !input.key.is_empty()).count() > 1
 }
 
 /// Returns the number of values of one step's tuple that the tuple of another step has, too.

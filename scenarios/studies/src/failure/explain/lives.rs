@@ -5,6 +5,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use crate::lineage::{DropReason, Lineage};
 use stormglass_api::grouping::java;
 use stormglass_api::ids::{Child, ComponentId, Partition, Root, TaskId};
 use stormglass_api::value::{Value, fingerprint};
@@ -17,8 +18,7 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::{RowRecording, VisibleChange};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::trace::difference::shown_values;
-use stormglass_scenarios::trace::lineage::{Concern, DropReason, Lineage};
-use stormglass_scenarios::trace::{Focus, Trace, TraceEvent};
+use stormglass_scenarios::trace::{Concern, Focus, Trace, TraceEvent};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::expectations::TableDifference;
