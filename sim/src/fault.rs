@@ -31,7 +31,6 @@ pub enum Fault {
     /// incarnation that ends in another way does not count. Armed: each crash is a hit.
     CrashLoop {
         node: NodeId,
-        /// Number of crashes.
         times: u32,
         /// Lifetime of each incarnation, in true time.
         after: Span,
@@ -299,7 +298,6 @@ pub enum Thaw {
 pub enum MessageAction {
     /// A datagram is lost; a message of a connection is retransmitted.
     Drop,
-    /// The message is delayed by this time.
     Delay(Span),
     /// A datagram arrives twice, the copy with a latency of its own. A connection drops the copy.
     Duplicate,

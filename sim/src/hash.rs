@@ -37,7 +37,6 @@ impl Mixer {
         Mixer { a: 0x243f_6a88_85a3_08d3, b: 0x1319_8a2e_0370_7344 }
     }
 
-    /// Hashes one word.
     #[inline(always)]
     pub const fn word(&mut self, x: u64) {
         self.a = fold(self.a ^ x, K0) ^ self.b.rotate_left(17);

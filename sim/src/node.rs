@@ -65,14 +65,12 @@ pub trait Message: Clone + fmt::Debug + Send + Sync + 'static {
     }
     /// Returns the message with one bit flipped, for a network without checksums. `bit` is taken
     /// modulo the length. Returns `None`, the default, if the receiver cannot decode the result.
-    fn corrupt(&self, bit: u64) -> Option<Self> {
-        let _ = bit;
+    fn corrupt(&self, _bit: u64) -> Option<Self> {
         None
     }
     /// Returns the message with at least one byte cut off its end. `by` is taken modulo the length.
     /// Returns `None`, the default, if the message is not a byte string.
-    fn truncate(&self, by: u64) -> Option<Self> {
-        let _ = by;
+    fn truncate(&self, _by: u64) -> Option<Self> {
         None
     }
 }
@@ -166,7 +164,6 @@ pub type BugOf<P> = <<P as Process>::Protocol as Protocol>::PlantedBug;
 pub type RareEventOf<P> = <<P as Process>::Protocol as Protocol>::RareEvent;
 pub type SiteOf<P> = <<P as Process>::Protocol as Protocol>::Site;
 
-/// Reason why a connection closed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CloseReason {
     /// No process listens at the address.
@@ -200,7 +197,6 @@ pub enum Exit {
 pub enum Event<M> {
     /// The first event of every incarnation.
     Start,
-    /// A datagram arrived.
     Datagram {
         /// The sender's address; it may have died since.
         from: NodeId,
@@ -218,7 +214,6 @@ pub enum Event<M> {
     Closed { conn: ConnId, peer: NodeId, reason: CloseReason },
     /// A message that this process posted to one of its own lanes.
     Posted { message: M },
-    /// A timer fired.
     Timer {
         timer: TimerId,
         /// The value passed to [`Context::set_timer`].
@@ -273,7 +268,6 @@ pub enum DiskReply {
     Names(Vec<FileName>),
 }
 
-/// Reason why a disk operation failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskError {
     NotFound,
@@ -281,7 +275,6 @@ pub enum DiskError {
     Io,
     /// No space is left.
     Full,
-    /// A read past the end of a file.
     PastEnd,
 }
 
@@ -374,9 +367,7 @@ pub trait Context<P: Protocol> {
         None
     }
     /// Takes a lent disk back. Its operations occupy `lane`.
-    fn return_disk(&mut self, lane: Lane, disk: Box<dyn LentDisk>) {
-        let _ = (lane, disk);
-    }
+    fn return_disk(&mut self, _lane: Lane, _disk: Box<dyn LentDisk>) {}
     /// True time from the instant of the handler until its next effect.
     fn delay(&self) -> Span {
         Span::ZERO
@@ -409,9 +400,7 @@ pub trait Context<P: Protocol> {
     ///
     /// # Panics
     /// If the work exceeds a limit, see [`World::limit_work`](crate::world::World::limit_work).
-    fn charge(&mut self, part: u32, work: Work) {
-        let _ = (part, work);
-    }
+    fn charge(&mut self, _part: u32, _work: Work) {}
 
     /// Starts a child process on the same machine from a pristine image; [`Event::Exited`] reports
     /// its end. Does nothing and returns false if the port is taken.
@@ -429,14 +418,10 @@ pub trait Context<P: Protocol> {
     }
     /// Passes an accepted message to watchers that need more than observations hold. The message is
     /// not part of the run's digest.
-    fn show(&mut self, message: &P::Message) {
-        let _ = message;
-    }
+    fn show(&mut self, _message: &P::Message) {}
     /// Reports a value that does not fit into an observation, such as a text or a row. The value is
     /// not part of the run's digest, and no trigger can wait for it.
-    fn detail(&mut self, detail: &dyn core::any::Any) {
-        let _ = detail;
-    }
+    fn detail(&mut self, _detail: &dyn core::any::Any) {}
     /// Whether the watcher wants costly [details](Context::detail) about each step. The answer must
     /// not change what a process does.
     fn is_traced(&self) -> bool {
@@ -470,7 +455,6 @@ pub struct Work {
 }
 
 impl NodeId {
-    /// The process at `port` of machine `machine`.
     pub const fn new(machine: u16, port: u16) -> Self {
         NodeId { machine: MachineId(machine), port }
     }

@@ -132,18 +132,14 @@ impl fmt::Display for Span {
             n if n >= 1_000 => (1_000, "us"),
             _ => (1, "ns"),
         };
-        let (whole, rest) = (self.0 / unit, self.0 % unit);
+        let (whole, mut rest) = (self.0 / unit, self.0 % unit);
         if rest == 0 {
             return write!(f, "{whole}{name}");
         }
-        let (mut width, mut rest, mut unit) = (0, rest, unit);
+        let mut width = u64::ilog10(unit) as usize;
         while rest % 10 == 0 {
             rest /= 10;
-            unit /= 10;
-        }
-        while unit > 1 {
-            unit /= 10;
-            width += 1;
+            width -= 1;
         }
         write!(f, "{whole}.{rest:0width$}{name}")
     }

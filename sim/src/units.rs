@@ -21,7 +21,6 @@ mod signed;
 pub use signed::{Drift, SignedSpan};
 pub use stormglass_derive::Names;
 
-/// An error in parsing a quantity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnitError {
     pub message: String,
@@ -82,7 +81,6 @@ impl<T: Copy> Between<T> {
     }
 }
 impl Between<u32> {
-    /// The range of all `u32` values.
     pub const ANY: Self = Between { min: 0, max: u32::MAX };
 }
 impl<T> From<core::ops::RangeInclusive<T>> for Between<T> {
@@ -106,7 +104,6 @@ impl Rate {
     pub const fn per_second(records: u64) -> Self {
         Rate { records, per: Span::secs(1) }
     }
-    /// Returns the number of records per second.
     pub fn as_per_second(self) -> f64 {
         self.records as f64 / self.per.as_secs_f64()
     }
@@ -157,7 +154,6 @@ impl Text for Seed {
 pub struct Share(pub u32);
 
 impl Share {
-    /// `n` percent.
     pub const fn percent(n: u32) -> Self {
         Share(n * 10_000)
     }

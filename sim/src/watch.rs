@@ -63,13 +63,10 @@ pub trait Watcher<P: Process> {
         watch_each(observations, |observation| self.on_observation(at, observation))
     }
     /// Receives a message that a process has accepted and [shows](crate::node::Context::show).
-    fn on_message(&mut self, at: Stamp, message: &MessageOf<P>) {
-        let _ = (at, message);
-    }
+    fn on_message(&mut self, _at: Stamp, _message: &MessageOf<P>) {}
     /// Receives a step of input or output, except on a blocking disk. Returns whether the run
     /// pauses after the handler that belongs to the step, as with [`Watch::Yield`].
-    fn on_io(&mut self, at: Stamp, step: IoStep) -> bool {
-        let _ = (at, step);
+    fn on_io(&mut self, _at: Stamp, _step: IoStep) -> bool {
         false
     }
     /// Answers [`Context::is_traced`](crate::node::Context::is_traced).
@@ -77,9 +74,7 @@ pub trait Watcher<P: Process> {
         false
     }
     /// Receives a [detail](crate::node::Context::detail) that a process reports.
-    fn on_detail(&mut self, at: Stamp, detail: &dyn core::any::Any) {
-        let _ = (at, detail);
-    }
+    fn on_detail(&mut self, _at: Stamp, _detail: &dyn core::any::Any) {}
 }
 
 /// Calls `watch` for each observation, up to the first [`Watch::Stop`]. Returns the strongest

@@ -61,7 +61,6 @@ pub struct World<P: Process, W> {
     causal_log: Option<Box<CausalLog>>,
 }
 
-/// Result of [`World::step`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorldStep {
     /// One event was handled.
@@ -503,7 +502,6 @@ impl<P: Process, W> World<P, W> {
     pub fn lifecycle_changes(&self) -> u64 {
         self.kernel.lifecycle_changes
     }
-    /// Number of scheduled events.
     pub fn pending_events(&self) -> usize {
         self.kernel.queue.len()
     }

@@ -81,7 +81,6 @@ impl DiskHandle {
         self.call(None, format_args!("look-up of {file}"), |disk| disk.len(file))
     }
 
-    /// Reads a whole file.
     pub fn read(&self, file: &str) -> Result<Vec<u8>, DiskError> {
         let mut bytes = vec![0; self.len(file)? as usize];
         self.read_at(file, 0, &mut bytes).map(|()| bytes)

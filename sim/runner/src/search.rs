@@ -19,7 +19,6 @@ pub struct ShrinkBudget {
     pub jobs: usize,
 }
 
-/// Progress of shrinking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShrinkProgress {
     /// Number of candidates run so far.

@@ -17,7 +17,6 @@ const PAGE: usize = 4096;
 
 type Page = Arc<[u8; PAGE]>;
 
-/// The contents of one file.
 #[derive(Clone, Debug)]
 pub(crate) enum Content {
     /// A file that is written whole or appended to: a list of payloads, shared with their writers.

@@ -93,7 +93,6 @@ pub(crate) struct Losses {
     pub(crate) had_unsynced: bool,
 }
 
-/// All files of one disk.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Files {
     inodes: SortedMap<u32, Content>,

@@ -26,7 +26,6 @@ pub enum Links {
 }
 
 impl Links {
-    /// The link from one machine to another.
     pub fn one(from: MachineId, to: MachineId) -> Links {
         Links::Pairs(Vec::from([(from, to)]))
     }
@@ -170,7 +169,6 @@ impl Impairment {
 pub enum Party {
     /// All processes of a machine.
     Machine(MachineId),
-    /// One process.
     Node(NodeId),
 }
 

@@ -10,7 +10,6 @@ mod tests;
 
 const MILLION: i64 = 1_000_000;
 
-/// A machine's clocks.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
     /// Value of [`Clock::monotonic`] at the last power-on. Processes see the clock relative to it.

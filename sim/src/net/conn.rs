@@ -19,7 +19,6 @@ pub(crate) enum SegmentBody<M> {
     Open,
     /// Accepts the request.
     Grant,
-    /// Refuses the request.
     Refuse,
     Data(M),
     /// Closes this direction gracefully, like TCP's FIN.

@@ -32,7 +32,6 @@ pub enum Latency {
 }
 
 impl Latency {
-    /// Returns the minimum latency.
     pub const fn shortest(self) -> Span {
         match self {
             Latency::Uniform { min, .. }

@@ -170,7 +170,6 @@ impl de::Error for Error {
     }
 }
 
-/// Deserializer for one node.
 #[derive(Clone, Copy)]
 struct NodeReader<'a, 'p> {
     node: &'a TreeNode,

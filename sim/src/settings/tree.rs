@@ -25,9 +25,7 @@ pub enum SettingsTree {
     Text(String),
     /// An integer.
     Whole(i128),
-    /// A floating-point number.
     Real(f64),
-    /// `true` or `false`.
     Flag(bool),
     List(Vec<TreeNode>),
     /// A table. Keys are unique.
@@ -43,7 +41,6 @@ pub struct TreeEntry {
     pub value: TreeNode,
 }
 
-/// An error in reading a setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingsError {
     /// Byte range of the key or value in the source text.
@@ -180,7 +177,6 @@ impl TreeNode {
             _ => {}
         }
     }
-    /// Returns the value if it is a string.
     pub fn as_text(&self) -> Option<&str> {
         match &self.tree {
             SettingsTree::Text(text) => Some(text),
@@ -190,11 +186,7 @@ impl TreeNode {
     /// Concatenates the entries of two tables.
     #[must_use]
     pub fn concat(self, other: TreeNode) -> TreeNode {
-        let entries = [self, other].map(|node| match node.tree {
-            SettingsTree::Table(entries) => entries,
-            _ => Vec::new(),
-        });
-        TreeNode::table(entries.concat())
+        TreeNode::table([self.entries(), other.entries()].concat())
     }
     /// Builds an error at this node's position.
     pub fn error(&self, message: impl Into<String>, help: impl Into<String>) -> SettingsError {

@@ -151,3 +151,17 @@ impl<T: Text> Visitor<'_> for TextVisitor<T> {
         read(&SettingsTree::Real(number).into()).map_err(E::custom)
     }
 }
+
+/// For `#[serde(with)]`: a `u64` as a string, because JSON has no 64-bit integers.
+pub mod quoted {
+    use super::{Deserialize, Deserializer, Error, Serializer, String, format};
+
+    pub fn serialize<S: Serializer>(number: &u64, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(number)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+        let text = String::deserialize(from)?;
+        text.parse().map_err(|_| Error::custom(format!("`{text}` is no number")))
+    }
+}

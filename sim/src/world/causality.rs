@@ -11,7 +11,6 @@ use core::fmt::{Debug, Error, Write};
 use crate::node::{Event, NodeId};
 use crate::time::Instant;
 
-/// One kernel event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CausalEvent {
     /// True time.
@@ -31,7 +30,6 @@ pub struct CausalEvent {
 pub enum CausalKind {
     /// No process handled the event.
     Kernel,
-    /// The process started.
     Start,
     /// A message from another process.
     Message,

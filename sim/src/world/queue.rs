@@ -431,7 +431,6 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Opens all slots.
     fn open_all(&mut self) {
         if self.cursor == LAST_SLOT {
             return;
