@@ -269,8 +269,6 @@ fn job_arguments(command: &mut CliCommand) -> Option<(&ScriptArgs, &[String], &m
     }
 }
 
-/// Runs a command.
-///
 /// # Errors
 /// If the arguments or an input file are invalid, or an output cannot be written.
 pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {

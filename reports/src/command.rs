@@ -18,28 +18,65 @@ pub mod shrink;
 pub mod sql;
 pub mod studies;
 
+use std::fmt::Display;
 use std::path::Path;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Override, Scenario};
 use stormglass_harness::campaign::job_count;
 use stormglass_harness::output::to_json;
 pub(crate) use stormglass_harness::progress;
+use stormglass_scenarios::run::Setup;
+use stormglass_studies::failure::case::Case;
 use stormglass_studies::planted_bugs as planted;
+use stormglass_topologies::Registry;
 
 use crate::command::result::Error;
-use crate::files;
+use crate::files::{self, Files};
+use crate::shell;
 
 /// Looks up planted bugs by name and removes duplicates.
 fn bugs(names: &[String]) -> Result<Vec<PlantedBug>, Diagnostic> {
     let mut bugs = Vec::new();
-    for name in names {
-        let bug = planted::find_engine_bug(name)?;
+    for bug in planted::find_engine_bugs(names)? {
         if !bugs.contains(&bug) {
             bugs.push(bug);
         }
     }
     Ok(bugs)
+}
+
+/// Loads the scenario that an argument names, and sets up the run of a seed.
+fn load_setup(
+    name: &str,
+    settings: &[Override],
+    seed: u64,
+    registry: &Registry,
+) -> Result<Setup, Diagnostic> {
+    let (scenario, files) = files::load_scenario(name, settings)?;
+    Setup::new(&scenario.into(), registry, &|name| files.load(name), seed)
+}
+
+pub(crate) fn case_setup(case: &Case, registry: &Registry) -> Result<Setup, Diagnostic> {
+    let files = Files::of_case(case);
+    case.setup(registry, &|name| files.load(name))
+}
+
+/// Returns the argument by which a command loads this scenario again.
+fn scenario_argument<'a>(scenario: &'a Scenario, files: &Files) -> &'a str {
+    let source = scenario.origin.source();
+    source.strip_suffix(".toml").filter(|_| *files == Files::Shipped).unwrap_or(source)
+}
+
+pub(crate) fn run_arguments(
+    scenario: &str,
+    seed: u64,
+    settings: &[impl Display],
+    bugs: &[String],
+) -> Vec<String> {
+    let run = ["run", scenario, "--seed", &seed.to_string()].map(String::from).to_vec();
+    [run, shell::options("set", settings), shell::options("bug", bugs)].concat()
 }
 
 /// Creates an output folder, or checks that an existing one is empty. Called before any run starts.

@@ -7,16 +7,13 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use stormglass_cluster::observation::Observation;
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::export::{Export, Format, parse_export, shiviz};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
-use stormglass_sim::watch::Stamp;
 use stormglass_studies::failure::explain::lives;
-use stormglass_verdict::layout::ClusterLayout;
 
 use crate::cli::values;
 use crate::command::progress::VirtualTimeDisplay;
@@ -83,25 +80,25 @@ impl OutputArgs {
             setup = html::recording(setup);
         }
         let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
-        let names =
-            Names { places: ClusterLayout::new(&scenario), topology: &topology, trace: None };
+        let names = Names::new(&scenario, &topology);
         let exports = self.exports.iter();
         let mut outputs: Vec<_> = exports.map(|e| (e.format, Output::new(&e.path))).collect();
-        let (window, clock, mut buffered) =
-            (self.window(), VirtualTimeDisplay::start(), Vec::new());
+        let window = self.window();
+        let clock = VirtualTimeDisplay::start();
+        let mut buffered = Vec::new();
         let needs_observations = needs_buffer || exports_any(&[Format::Jsonl]);
         let mut outcome =
             Run::new(setup).finish_with_listener(needs_observations, |now, observations| {
                 clock.set(now);
-                let told = slice_window(observations, &window);
-                if needs_buffer {
-                    buffered.extend_from_slice(told);
-                }
-                for (_, output) in outputs.iter_mut().filter(|(format, _)| *format == Format::Jsonl)
+                for (at, observation) in
+                    observations.iter().filter(|(at, _)| window.contains(&at.time))
                 {
-                    told.iter().for_each(|(at, observation)| {
-                        output.write(jsonl::line(at, observation, &names).as_bytes())
-                    });
+                    buffered.extend(needs_buffer.then_some((*at, *observation)));
+                    for (format, output) in &mut outputs {
+                        if *format == Format::Jsonl {
+                            output.write(jsonl::line(at, observation, &names).as_bytes());
+                        }
+                    }
                 }
             });
         untraced.iter().for_each(|setup| lives::complete_trace(setup, &mut outcome));
@@ -117,13 +114,9 @@ impl OutputArgs {
                     output.write(&perfetto::trace(&input));
                 }
                 (Format::Shiviz, Some(past)) => {
-                    let events = buffered
-                        .iter()
-                        .map(|(at, observation)| (*at, names.observation(observation)));
-                    output.write(
-                        shiviz::log(past, &Vec::from_iter(events), |node| names.node(node))
-                            .as_bytes(),
-                    );
+                    let events = buffered.iter().map(|(at, event)| (*at, names.observation(event)));
+                    let log = shiviz::log(past, &Vec::from_iter(events), |node| names.node(node));
+                    output.write(log.as_bytes());
                 }
                 (Format::Jsonl | Format::Shiviz, _) => {}
             }
@@ -201,14 +194,4 @@ impl OutputArgs {
     fn window(&self) -> Range<Instant> {
         self.from.unwrap_or(Instant::ZERO)..self.until.unwrap_or(Instant::FAR)
     }
-}
-
-/// Returns the observations in a time window. The input must be sorted by time.
-fn slice_window<'a>(
-    observations: &'a [(Stamp, Observation)],
-    window: &Range<Instant>,
-) -> &'a [(Stamp, Observation)] {
-    let index_at = |time: Instant| observations.partition_point(|(at, _)| at.time < time);
-    let (from, until) = (index_at(window.start), index_at(window.end));
-    &observations[from..until.max(from)]
 }

@@ -54,16 +54,13 @@ pub struct Preset {
     pub name: String,
     /// Question that the figure answers.
     pub asks: String,
-    /// Name of the scenario to run.
     pub scenario: String,
     /// Settings that all cells share.
     #[serde(default)]
     pub set: Vec<String>,
     /// Default number of seeds per cell.
     pub seeds: u64,
-    /// Axes of the grid.
     pub vary: Vec<PresetAxis>,
-    /// Kind of plot.
     pub draw: Drawing,
 }
 
@@ -73,27 +70,16 @@ pub struct Preset {
 pub struct PresetAxis {
     /// Name shown in the figure.
     pub name: String,
-    /// `KEYS=VALUES`, as on the command line; may be empty.
+    /// `KEYS` and `VALUES`, as in `--vary`; both may be empty.
+    #[serde(default)]
+    pub keys: String,
     #[serde(default)]
     pub values: String,
     /// Unit of the numbers that `points` specify.
     pub unit: Option<Unit>,
     /// Additional points, placed after `values`.
     #[serde(default)]
-    pub points: Vec<MultiPoint>,
-}
-
-/// An axis point that changes several settings.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct MultiPoint {
-    /// Name shown in the figure.
-    pub label: String,
-    /// Position on the axis.
-    pub number: Option<f64>,
-    /// Settings, as `KEY=VALUE`.
-    #[serde(default)]
-    pub set: Vec<String>,
+    pub points: Vec<GridPoint>,
 }
 
 /// Kind of plot.
@@ -109,7 +95,6 @@ pub enum Drawing {
     Lines {
         /// Measures to plot, each in its own panel.
         measures: Vec<Measure>,
-        /// Subject of the title.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         says: Option<titles::TitleSubject>,
     },
@@ -128,14 +113,11 @@ const PRESET_FILES: &[&str] = &[
     include_str!("../figures/remote-or-local-state.toml"),
 ];
 
-/// Returns the shipped figures.
 pub fn presets() -> Vec<Preset> {
     let read = |text: &&str| toml::from_str(text).expect("a test reads all that are shipped");
     PRESET_FILES.iter().map(read).collect()
 }
 
-/// Finds a shipped figure by name.
-///
 /// # Errors
 /// If no figure has this name.
 pub fn find(name: &str) -> Result<Preset, Diagnostic> {
@@ -154,41 +136,33 @@ impl Preset {
     /// # Errors
     /// If the values of an axis are not valid.
     pub fn grid(&self, overrides: &[String]) -> Result<Grid, Diagnostic> {
-        let mut axes = self.vary.iter().map(PresetAxis::axis).collect::<Result<Vec<_>, _>>()?;
+        let axes = self.vary.iter().map(|axis| axis.axis(&axis.values));
+        let mut axes = axes.collect::<Result<Vec<_>, _>>()?;
         for text in overrides {
             let parsed = GridAxis::parse(text)?;
             let (keys, values) = text.split_once('=').unwrap_or_default();
-            let varies = |vary: &&PresetAxis| {
-                let axis_keys = vary.values.split_once('=').unwrap_or_default().0;
-                axis_keys.split('+').any(|key| keys.split('+').any(|other| other.trim() == key))
+            let varies = |axis: &PresetAxis| {
+                axis.keys.split('+').any(|key| keys.split('+').any(|other| other.trim() == key))
             };
-            let Some(index) = self.vary.iter().position(|vary| varies(&vary)) else {
-                axes[0] = parsed;
-                continue;
-            };
-            // Keep the axis's joined keys and its additional points.
-            let (keys, _) = self.vary[index].values.split_once('=').unwrap_or_default();
-            let vary =
-                PresetAxis { values: format!("{keys}={values}"), ..self.vary[index].clone() };
-            axes[index] = vary.axis()?;
+            match self.vary.iter().position(varies) {
+                Some(index) => axes[index] = self.vary[index].axis(values)?,
+                None => axes[0] = parsed,
+            }
         }
         Ok(Grid { axes })
     }
 }
 
 impl PresetAxis {
-    fn axis(&self) -> Result<GridAxis, Diagnostic> {
-        let mut axis = match self.values.as_str() {
+    /// Returns the axis with these values for its keys, followed by its additional points.
+    fn axis(&self, values: &str) -> Result<GridAxis, Diagnostic> {
+        let mut axis = match values {
             "" => GridAxis { name: String::new(), unit: Unit::Number, points: Vec::new() },
-            values => GridAxis::parse(values)?,
+            values => GridAxis::new(&self.keys, values)?,
         };
         axis.name.clone_from(&self.name);
         axis.unit = self.unit.unwrap_or(axis.unit);
-        axis.points.extend(self.points.iter().map(|stated| GridPoint {
-            label: stated.label.clone(),
-            number: stated.number,
-            settings: stated.set.clone(),
-        }));
+        axis.points.extend_from_slice(&self.points);
         Ok(axis)
     }
 }

@@ -14,17 +14,14 @@ use std::path::{Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_generators::DrawScenario;
+use stormglass_harness::case_file::SUFFIX;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::failure::regression::{self, RegressionResult};
 use stormglass_topologies::Registry;
-use stormglass_verdict::layout::ClusterLayout;
 
 use crate::files::{self, Files};
 use crate::text;
 use crate::text::words::Names;
-
-/// File name suffix of cases.
-const CASE_SUFFIX: &str = ".case.json";
 
 /// Runs every case in a folder, in name order.
 ///
@@ -78,7 +75,6 @@ pub(crate) fn run_case(case: &Case, registry: &Registry) -> Result<RegressionRes
     regression::check(case, registry, &|name| files.load(name))
 }
 
-/// Describes the result of a pinned case in one sentence.
 pub(crate) fn describe_result(
     case: &Case,
     result: &RegressionResult,
@@ -87,10 +83,7 @@ pub(crate) fn describe_result(
     let scenario = case.scenario().map(|scenario| scenario.drawn(case.plan.seed));
     let scenario = scenario.expect("it has just been run");
     let topology = scenario.topology(registry).expect("it has just been run");
-    text::describe_pinned(
-        result,
-        &Names { places: ClusterLayout::new(&scenario), topology: &topology, trace: None },
-    )
+    text::describe_pinned(result, &Names::new(&scenario, &topology))
 }
 
 fn case_paths(folder: &Path) -> Result<Vec<PathBuf>, Diagnostic> {
@@ -100,13 +93,13 @@ fn case_paths(folder: &Path) -> Result<Vec<PathBuf>, Diagnostic> {
     let mut paths = Vec::new();
     for entry in entries {
         let path = entry.map_err(|error| problem(files::describe_io_error(&error)))?.path();
-        if path.file_name().is_some_and(|name| name.to_string_lossy().ends_with(CASE_SUFFIX)) {
+        if path.file_name().is_some_and(|name| name.to_string_lossy().ends_with(SUFFIX)) {
             paths.push(path);
         }
     }
     paths.sort();
     match paths.is_empty() {
-        true => Err(problem(format!("the folder contains no case (*{CASE_SUFFIX})"))
+        true => Err(problem(format!("the folder contains no case (*{SUFFIX})"))
             .help("`stormglass pin CASE --into` this folder adds one")),
         false => Ok(paths),
     }

@@ -39,11 +39,9 @@ pub struct Plot {
 /// One pair of axes, with the layers drawn in it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Panel {
-    /// Title; may be empty.
     pub title: String,
     /// Horizontal axis. Has no ticks if its label is empty.
     pub x: Axis,
-    /// Vertical axis.
     pub y: Axis,
     /// Layers, from back to front.
     pub layers: Vec<Layer>,
@@ -107,7 +105,6 @@ pub struct SeriesStyle {
 
 /// The colour-blind-safe Okabe-Ito palette, and two greys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "colours have names")]
 pub enum Colour {
     Blue,
     Vermillion,
@@ -119,9 +116,7 @@ pub enum Colour {
     Muted,
 }
 
-/// Dash pattern of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "they say what they are")]
 pub enum Dash {
     Solid,
     Long,
@@ -129,9 +124,7 @@ pub enum Dash {
     Dots,
 }
 
-/// Shape of a point marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "they say what they are")]
 pub enum Mark {
     None,
     Circle,
@@ -140,9 +133,7 @@ pub enum Mark {
     Diamond,
 }
 
-/// Hatch pattern of an area.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "they say what they are")]
 pub enum Hatch {
     Plain,
     Rising,

@@ -11,9 +11,9 @@ use stormglass_scenarios::outcome::{
 };
 use stormglass_sim::time::Span;
 use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
-use stormglass_verdict::finding::Finding;
+use stormglass_verdict::finding::{Finding, Invariant};
 
-use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
+use crate::page::{Align, Style, Table, labelled, wrap};
 use crate::text::words::{self, count, plural};
 use crate::text::{self, rows};
 
@@ -27,7 +27,7 @@ pub mod spark;
 mod tests;
 pub mod timeline;
 
-pub use recovery::PHASES;
+pub use recovery::{PHASES, RESTART_COLUMNS};
 pub use report::Report;
 
 pub(crate) const COMPONENT_COLUMNS: [(&str, Align); 7] = [
@@ -39,13 +39,11 @@ pub(crate) const COMPONENT_COLUMNS: [(&str, Align); 7] = [
     ("waiting", Align::Right),
     ("wait", Align::Right),
 ];
-/// Maximum number of late records that are listed.
 const MAX_LATE_LISTED: usize = 3;
 /// Largest number of milliseconds that a `Span` can hold.
 const MAX_SPAN_MILLIS: u64 = u64::MAX / 1_000_000;
 
 impl Report<'_> {
-    /// Renders the full report.
     pub fn page(&self) -> String {
         let has_run = self.outcome.upgrade.as_ref().is_none_or(|upgrade| upgrade.has_started);
         let parts = [
@@ -59,8 +57,8 @@ impl Report<'_> {
             self.submitted_section(),
             self.restarts_section(),
             self.recoveries_section(),
-            self.metrics_section(),
-            self.checks_section(),
+            self.labelled_section("Throughput and latency", &self.metric_lines()),
+            self.labelled_section("Checks", &self.check_lines()),
             if has_run { rows::preview(self) } else { String::new() },
             if has_run { self.components_section() } else { String::new() },
             if has_run { spark::page(self) } else { String::new() },
@@ -73,42 +71,24 @@ impl Report<'_> {
     }
 
     fn last_output_section(&self) -> String {
-        let failure = self.outcome.program_failure().filter(|(.., output)| !output.0.is_empty());
-        failure.map_or(String::new(), |(.., output)| {
-            format!(
-                "{}  {}\n",
-                self.heading("Last output of the child"),
-                crate::page::printable(&output.0).replace('\n', "\n  ")
-            )
-        })
+        let Some((.., output)) = self.outcome.program_failure() else { return String::new() };
+        let text = crate::page::printable(&output.0).replace('\n', "\n  ");
+        words::unless_empty(&(self.heading("Last output of the child") + "  "), &text, "\n")
     }
 
     /// Returns the verdict as one sentence, with its style.
     pub fn verdict_sentence(&self) -> (Style, String) {
-        let RunOutcome { verdict, flow, .. } = self.outcome;
+        let RunOutcome { verdict, flow, warnings, upgrade, .. } = self.outcome;
+        let is_upgrade_damage = |warning| matches!(warning, &Warning::UpgradeDamage { .. });
         match verdict {
-            Verdict::Holds
-                if self
-                    .outcome
-                    .warnings
-                    .iter()
-                    .any(|warning| matches!(warning, Warning::UpgradeDamage { .. })) =>
-            {
+            Verdict::Holds if warnings.iter().any(is_upgrade_damage) => {
                 (Style::Yellow, "the upgrade leaves wrong state, which is allowed".into())
             }
             Verdict::Holds => {
-                let records = count(
-                    flow.records
-                        + self.outcome.upgrade.as_ref().map_or(0, |upgrade| upgrade.records),
-                );
-                let guarantee = self.scenario.guarantee.name();
-                let remarks: String =
-                    self.caveats().iter().map(|caveat| format!("; {caveat}")).collect();
-                let strongest = self.strongest_claim();
-                (
-                    Style::Green,
-                    format!("{guarantee}, {records} records checked, {strongest}{remarks}"),
-                )
+                let records = count(flow.records + upgrade.as_ref().map_or(0, |old| old.records));
+                let checked = format!("{}, {records} records checked", self.scenario.guarantee);
+                let remarks = words::unless_empty("; ", &self.caveats().join("; "), "");
+                (Style::Green, format!("{checked}, {}{remarks}", self.strongest_claim()))
             }
             Verdict::Broken { violations } if self.misses_thresholds() => {
                 let names = self.names();
@@ -120,11 +100,8 @@ impl Report<'_> {
                     Finding::UpgradeHarmed { .. } => Some(self.names().finding(&violation.finding)),
                     Finding::HazardOccurred { hazard, component, rows, .. } => {
                         let sink = &self.topology.component(*component).name;
-                        Some(format!(
-                            "{} leaves {} wrong in {sink}",
-                            hazard.0,
-                            plural(*rows, "row")
-                        ))
+                        let rows = plural(*rows, "row");
+                        Some(format!("{} leaves {rows} wrong in {sink}", hazard.0))
                     }
                     _ => None,
                 });
@@ -134,8 +111,8 @@ impl Report<'_> {
                 let invariants: Vec<&str> =
                     violations.iter().map(|v| v.invariant().name()).collect();
                 // A script that fails on its own rows cannot finish.
-                let is_stuck =
-                    invariants == ["progress"] && self.scenario.origin.script().is_some();
+                let is_stuck = self.scenario.origin.script().is_some()
+                    && matches!(&violations[..], [only] if only.invariant() == Invariant::Progress);
                 match self.outcome.errors.last().filter(|_| is_stuck) {
                     Some(last) => {
                         (Style::Red, format!("progress, because the job fails: {}", last.error))
@@ -244,10 +221,9 @@ impl Report<'_> {
         lines
     }
 
-    fn checks_section(&self) -> String {
-        let lines = self.check_lines();
+    fn labelled_section(&self, heading: &str, lines: &[(&str, String)]) -> String {
         let lines = lines.iter().map(|(label, text)| labelled(label, text, 2, 14, self.terminal));
-        self.heading("Checks") + &lines.collect::<String>()
+        self.heading(heading) + &lines.collect::<String>()
     }
 
     pub fn verdict_label(&self) -> &'static str {
@@ -264,16 +240,8 @@ impl Report<'_> {
         let RunOutcome { scenario, seed, .. } = self.outcome;
         let (style, sentence) = self.verdict_sentence();
         let name = self.verdict_label();
-        let text = format!("{name}: {sentence}");
-        let mut out = String::new();
-        for (number, line) in wrap(&text, self.terminal.width() - 2).iter().enumerate() {
-            let line = match number {
-                0 => self.terminal.styled(style, name) + &line[name.len()..],
-                _ => format!("  {line}"),
-            };
-            out.push_str(&line);
-            out.push('\n');
-        }
+        let text = wrap(&format!("{name}: {sentence}"), self.terminal.width() - 2).join("\n  ");
+        let out = self.terminal.styled(style, name) + &text[name.len()..] + "\n";
         let ended = words::instant(self.outcome.ended);
         let coordinators = match self.outcome.coordinators {
             1 => String::new(),
@@ -287,11 +255,10 @@ impl Report<'_> {
     /// Renders the evidence of permanent data loss, if that is why the run is not judged.
     fn loss_evidence_section(&self) -> String {
         let proofs = self.outcome.unjudged().map_or(&[][..], |unjudged| &unjudged.proofs);
-        let lines: Vec<String> = proofs.iter().map(text::describe_proof).collect();
-        match lines.is_empty() {
-            true => String::new(),
-            false => numbered_list(&self.heading("Evidence"), &lines, self.terminal),
-        }
+        let lines = proofs.iter().zip(1..).map(|(proof, number)| {
+            labelled(&format!("{number}"), &text::describe_proof(proof), 2, 3, self.terminal)
+        });
+        words::unless_empty(&self.heading("Evidence"), &String::from_iter(lines), "")
     }
 
     pub(crate) fn faults_section(&self) -> String {
@@ -301,37 +268,27 @@ impl Report<'_> {
         }
         let effective = self.outcome.effective_faults();
         let heading = format!("Faults: {effective} of {} took effect", faults.len());
-        let mut out = self.heading(&heading);
-        let mut table = Table::new(&[
-            ("#", Align::Right),
-            ("at", Align::Right),
-            ("action", Align::Left),
-            ("target", Align::Left),
-            ("records in flight", Align::Right),
-            ("effect", Align::Left),
-        ]);
+        let mut table = Table::default()
+            .numbers(&["#", "at"])
+            .texts(&["action", "target"])
+            .numbers(&["records in flight"])
+            .texts(&["effect"]);
         let mut by_time: Vec<&FaultOutcome> = faults.iter().collect();
         by_time.sort_by_key(|fault| (fault.at.is_none(), fault.at, fault.number));
         for fault in by_time {
             table.styled_row(fault_row(fault));
         }
-        out.push_str(&table.render(2, self.terminal));
-        out
+        self.table_section(&heading, &table)
     }
 
     /// Renders the operations that the cluster's operator requested.
     pub(crate) fn operations_section(&self) -> String {
         let operations = &self.outcome.plan.operations;
-        if operations.is_empty() {
-            return String::new();
-        }
-        let mut out = self.heading(&format!("Operations: {}", operations.len()));
         let mut table = Table::new(&[("at", Align::Right), ("operation", Align::Left)]);
         for PlannedOperation { at, operation, .. } in operations {
             table.row([words::instant(*at), operation.describe()]);
         }
-        out.push_str(&table.render(2, self.terminal));
-        out
+        self.table_section(&format!("Operations: {}", operations.len()), &table)
     }
 
     /// Renders the old job of an upgrade, and the effect on each state.
@@ -341,11 +298,9 @@ impl Report<'_> {
         let end = upgrade.savepoint.map_or("no savepoint".to_string(), |id| {
             format!("stopped with savepoint {id} at {}", words::instant(upgrade.at))
         });
-        let (records, late, restarts) = (
-            plural(upgrade.records, "record"),
-            count(upgrade.late),
-            plural(upgrade.restarts, "restart"),
-        );
+        let records = plural(upgrade.records, "record");
+        let late = count(upgrade.late);
+        let restarts = plural(upgrade.restarts, "restart");
         let old = format!("{}; {records}, {late} late, {restarts}; {end}", upgrade.verdict);
         let new = match upgrade.has_started {
             true => "started then; the sections below are about it",
@@ -353,35 +308,21 @@ impl Report<'_> {
         };
         let mut out = self.heading("Upgrade") + &line("old job", &old) + &line("new job", new);
         for (index, state) in upgrade.states.iter().enumerate() {
-            let colon = if state.reason.is_empty() { "" } else { ": " };
-            let text = format!(
-                "`{}` of {}: {}{colon}{}",
-                state.state,
-                state.component,
-                state.effect.name(),
-                state.reason
-            );
+            let reason = words::unless_empty(": ", &state.reason, "");
+            let effect = state.effect.name();
+            let text = format!("`{}` of {}: {effect}{reason}", state.state, state.component);
             out += &line(if index == 0 { "states" } else { "" }, &text);
         }
         out
     }
 
-    /// Renders the topologies that were submitted to the cluster.
     fn submitted_section(&self) -> String {
-        let submitted = &self.outcome.submitted;
-        if submitted.is_empty() {
-            return String::new();
-        }
-        let mut table = Table::new(&[
-            ("at", Align::Right),
-            ("topology", Align::Left),
-            ("records", Align::Right),
-            ("late", Align::Right),
-            ("restarts", Align::Right),
-            ("killed", Align::Right),
-            ("verdict", Align::Left),
-        ]);
-        for job in submitted {
+        let mut table = Table::default()
+            .numbers(&["at"])
+            .texts(&["topology"])
+            .numbers(&["records", "late", "restarts", "killed"])
+            .texts(&["verdict"]);
+        for job in &self.outcome.submitted {
             table.row([
                 words::instant(job.at),
                 job.topology.clone(),
@@ -392,13 +333,7 @@ impl Report<'_> {
                 job.verdict.clone(),
             ]);
         }
-        self.heading("Submitted topologies") + &table.render(2, self.terminal)
-    }
-
-    fn metrics_section(&self) -> String {
-        let lines = self.metric_lines();
-        let lines = lines.iter().map(|(label, text)| labelled(label, text, 2, 14, self.terminal));
-        self.heading("Throughput and latency") + &lines.collect::<String>()
+        self.table_section("Submitted topologies", &table)
     }
 
     /// Renders the load of each component, if there is a bottleneck or notable back-pressure.
@@ -436,18 +371,12 @@ impl Report<'_> {
     /// Returns labelled lines for throughput, latency, checkpoints and other metrics. An empty
     /// label continues the previous line.
     pub fn metric_lines(&self) -> Vec<(&'static str, String)> {
-        let RunOutcome { input, flow, checkpoints, .. } = self.outcome;
+        let RunOutcome { input, flow, .. } = self.outcome;
         let mut lines = Vec::new();
         let mut line = |label: &'static str, text: String| lines.push((label, text));
-        line(
-            "input",
-            format!(
-                "{} in {}, {}",
-                plural(input.records, "record"),
-                words::span(input.duration),
-                plural(input.partitions.into(), "partition")
-            ),
-        );
+        let records = plural(input.records, "record");
+        let partitions = plural(input.partitions.into(), "partition");
+        line("input", format!("{records} in {}, {partitions}", words::span(input.duration)));
         if let Some(scale) = input.scale {
             let (real, scale) =
                 (words::thousandths(flow.records_per_second_milli * scale), count(scale));
@@ -473,14 +402,8 @@ impl Report<'_> {
             ),
         );
         line("latency", format_quantiles(&flow.latency, "from arrival to visible output"));
-        line(
-            "lag",
-            format!(
-                "max {} (p99 before the faults: {})",
-                plural(flow.max_lag, "record"),
-                count(flow.calm_lag)
-            ),
-        );
+        let max_lag = plural(flow.max_lag, "record");
+        line("lag", format!("max {max_lag} (p99 before the faults: {})", count(flow.calm_lag)));
         self.add_late_records(&mut line);
         let refused = &self.outcome.refused;
         if !refused.is_empty() {
@@ -500,26 +423,7 @@ impl Report<'_> {
                 ),
             );
         }
-        let aborted: u64 = checkpoints.aborted.values().sum();
-        let reasons = checkpoints.aborted.iter();
-        let reasons = reasons.map(|(why, n)| format!("{} {}", count(*n), abort_name(*why)));
-        let reasons = reasons.collect::<Vec<_>>().join(", ");
-        let reasons = if reasons.is_empty() { reasons } else { format!(" ({reasons})") };
-        line(
-            "checkpoints",
-            format!(
-                "{} of {} completed, {} aborted{reasons}; the last one has {}",
-                count(checkpoints.completed),
-                count(checkpoints.triggered),
-                count(aborted),
-                words::bytes(checkpoints.last_bytes)
-            ),
-        );
-        line("", format_quantiles(&checkpoints.duration, "from trigger to completion"));
-        if let Some(last) = checkpoints.intervals.last() {
-            let changes = plural(checkpoints.intervals.len() as u64, "change");
-            line("", format!("interval {} after {changes}", words::span(last.interval)));
-        }
+        self.add_checkpoints(&mut line);
         if self.outcome.useful_work.ppm >= BOTTLENECK_PPM {
             line("useful work", self.useful_work());
         }
@@ -529,23 +433,40 @@ impl Report<'_> {
         }
         for (index, error) in self.outcome.errors.iter().enumerate() {
             let ErrorFacts { component, record, text, times, error } = error;
-            line(
-                if index == 0 { "errors" } else { "" },
-                format!(
-                    "{component} fails on {record} ({text:?}), {}: {error}",
-                    plural(*times, "time")
-                ),
-            );
+            let label = if index == 0 { "errors" } else { "" };
+            let times = plural(*times, "time");
+            line(label, format!("{component} fails on {record} ({text:?}), {times}: {error}"));
         }
         line("published", self.published());
         self.add_duplicates(&mut line);
         self.add_control_plane(&mut line);
-        self.add_dead_letters(&mut line);
+        if let Some(&letters) = self.outcome.published.get(DEAD_LETTERS) {
+            line(
+                "dead letters",
+                if letters == 0 { "none".into() } else { plural(letters, "record") },
+            );
+        }
         line("rare events", format_nonzero(&self.outcome.probes));
         if !self.outcome.rare_events.is_empty() {
             line("provoked", format_nonzero(&self.outcome.rare_events));
         }
         lines
+    }
+
+    fn add_checkpoints(&self, line: &mut impl FnMut(&'static str, String)) {
+        let facts = &self.outcome.checkpoints;
+        let reasons =
+            facts.aborted.iter().map(|(why, n)| format!("{} {}", count(*n), abort_name(*why)));
+        let reasons = words::unless_empty(" (", &Vec::from_iter(reasons).join(", "), ")");
+        let aborted = format!("{} aborted{reasons}", count(facts.aborted.values().sum()));
+        let completed = format!("{} of {}", count(facts.completed), count(facts.triggered));
+        let size = words::bytes(facts.last_bytes);
+        line("checkpoints", format!("{completed} completed, {aborted}; the last one has {size}"));
+        line("", format_quantiles(&facts.duration, "from trigger to completion"));
+        if let Some(last) = facts.intervals.last() {
+            let changes = plural(facts.intervals.len() as u64, "change");
+            line("", format!("interval {} after {changes}", words::span(last.interval)));
+        }
     }
 
     /// Adds the number of late records, and lists the first few.
@@ -619,13 +540,8 @@ impl Report<'_> {
             let changes = plural(leaders.changes, "change");
             line("leaders", format!("{elections}, {changes} of leader"));
             if leaders.leaderless.count > 0 {
-                line(
-                    "",
-                    format_quantiles(
-                        &leaders.leaderless,
-                        "from losing a leader to its successor's first commit",
-                    ),
-                );
+                let meaning = "from losing a leader to its successor's first commit";
+                line("", format_quantiles(&leaders.leaderless, meaning));
             }
         }
         if leaders.operations > 0 {
@@ -644,38 +560,18 @@ impl Report<'_> {
         }
     }
 
-    fn add_dead_letters(&self, line: &mut impl FnMut(&'static str, String)) {
-        if let Some(&letters) = self.outcome.published.get(DEAD_LETTERS) {
-            let text = match letters {
-                0 => "none".to_string(),
-                n => plural(n, "record"),
-            };
-            line("dead letters", text);
-        }
-    }
-
     /// Renders the digest, the seed, and the command that repeats the run.
     pub(crate) fn footer(&self) -> String {
         let mut out = labelled("digest", &self.outcome.digest.to_string(), 0, 8, self.terminal);
         out.push_str(&labelled("seed", &self.outcome.seed.to_string(), 0, 8, self.terminal));
         // The command is not wrapped, so that it can be copied.
         let label = if self.outcome.violations().is_empty() { "rerun" } else { "replay" };
-        out + &format!(
-            "{}{}\n",
-            self.terminal.styled(Style::Dim, &format!("{label:<8}")),
-            self.rerun_command
-        )
+        out + &self.terminal.styled(Style::Dim, &format!("{label:<8}")) + self.rerun_command + "\n"
     }
 }
 
 fn is_damage(warning: &Warning) -> bool {
     matches!(warning, Warning::RowsTolerated { lost, changed, .. } if lost + changed > 0)
-}
-
-fn numbered_list(heading: &str, lines: &[String], terminal: Terminal) -> String {
-    let lines = (1..).zip(lines);
-    let lines = lines.map(|(number, line)| labelled(&number.to_string(), line, 2, 3, terminal));
-    heading.to_string() + &lines.collect::<String>()
 }
 
 fn fault_row(fault: &FaultOutcome) -> [(String, Style); 6] {

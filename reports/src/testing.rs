@@ -38,6 +38,7 @@ use stormglass_studies::planted_bugs;
 use stormglass_topologies::Registry;
 
 use crate::command::result::{CommandResult, exit_status};
+use crate::command::{case_setup, run_arguments};
 use crate::export::OutputArgs;
 use crate::files::{self, Files};
 use crate::page::Terminal;
@@ -69,14 +70,12 @@ pub struct Simulation {
     cases_dir: PathBuf,
 }
 
-/// One run of a simulation.
 #[derive(Clone, Debug)]
 pub struct TestRun {
     /// Verdict and measurements.
     pub outcome: RunOutcome,
     /// The report that `stormglass run` prints, without colours.
     pub page: String,
-    /// The guarantee that the run was checked for.
     guarantee: Guarantee,
     /// Warning messages, by kind of warning.
     warnings: BTreeMap<String, String>,
@@ -193,8 +192,7 @@ impl Simulation {
     }
 
     fn replay(&self, path: &Path, case: &Case) -> Result<TestRun, Diagnostic> {
-        let files = Files::of_case(case);
-        let mut setup = case.setup(&self.registry, &|name| files.load(name))?;
+        let mut setup = case_setup(case, &self.registry)?;
         setup.record.control_events = true;
         setup.record.history = true;
         setup.record.rows = RowRecording::All;
@@ -203,15 +201,11 @@ impl Simulation {
         let html = path.with_extension("").with_extension("html");
         let outputs = OutputArgs { html: Some(html.clone()), ..OutputArgs::default() };
         let (outcome, files) = outputs.run(setup)?;
-        let report = Report {
-            scenario: &scenario,
-            topology: &topology,
-            outcome: &outcome,
-            rerun_command: &replay_command(path),
-            show_timeline: true,
-            shrunk: case.shrunk,
-            terminal: Terminal::NONE,
-        };
+        let command = replay_command(path);
+        let mut report = Report::new(&scenario, &topology, &outcome, &command);
+        report.terminal = Terminal::NONE;
+        report.show_timeline = true;
+        report.shrunk = case.shrunk;
         let page = format!("{}page    {}\n", report.page(), html.display());
         let mut result = CommandResult::new(page, exit_status(&outcome.verdict));
         outputs.finish(&report, files, &mut result);
@@ -229,26 +223,16 @@ impl Simulation {
         let load = |name: &str| self.files.load(name);
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
         (setup.record.rows, setup.record.recovery_time) = (rows, recovery_time);
-        setup.bugs = self
-            .bugs
-            .iter()
-            .map(|bug| planted_bugs::find_engine_bug(bug))
-            .collect::<Result<_, _>>()?;
+        setup.bugs = planted_bugs::find_engine_bugs(&self.bugs)?;
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let (outcome, panic) = panics::capture_panics(|| setup.run());
+        let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
         let rerun_command = match outcome.violations() {
-            [] => shell::command(&self.rerun_args(seed)),
+            [] => shell::command(&run_arguments(&self.name, seed, settings, &self.bugs)),
             _ => replay_command(&self.save_case(&scenario, &outcome)?),
         };
-        let report = Report {
-            scenario: &scenario,
-            topology: &topology,
-            outcome: &outcome,
-            rerun_command: &rerun_command,
-            show_timeline: false,
-            shrunk: None,
-            terminal: Terminal::NONE,
-        };
+        let mut report = Report::new(&scenario, &topology, &outcome, &rerun_command);
+        report.terminal = Terminal::NONE;
         let panic = panic.map_or(String::new(), |panic| format!("panic   {}\n", panic.location));
         let page = report.page() + &panic;
         let warnings = report.names().warnings(&outcome);
@@ -260,17 +244,6 @@ impl Simulation {
         let path = self.cases_dir.join(path.file_name().unwrap_or_default());
         files::write_case(&Case::new(scenario, outcome)?, &path)?;
         Ok(path)
-    }
-
-    /// Returns the command-line arguments that produce the same run.
-    fn rerun_args(&self, seed: u64) -> Vec<String> {
-        let mut words = vec!["run".to_string(), self.name.clone()];
-        words.extend(["--seed".to_string(), seed.to_string()]);
-        let settings =
-            self.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
-        words.extend(settings.iter().flat_map(|set| ["--set".to_string(), set.clone()]));
-        words.extend(self.bugs.iter().flat_map(|bug| ["--bug".to_string(), bug.clone()]));
-        words
     }
 }
 

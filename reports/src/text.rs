@@ -6,7 +6,6 @@ use stormglass_format::plan::PlannedFault;
 use stormglass_studies::failure::regression::RegressionResult;
 use stormglass_studies::planted_bugs::BugEvidence;
 use stormglass_studies::planted_bugs::fork::ForkDivergence;
-use stormglass_verdict::layout::ClusterLayout;
 
 use crate::text::words::Names;
 
@@ -25,12 +24,10 @@ pub mod words;
 pub use topic::describe_topic;
 pub use unjudged::describe_proof;
 
-/// Describes how a planted bug was detected.
 pub fn describe_detection(detection: BugEvidence<'_>) -> String {
     match detection {
         BugEvidence::Broken(violation, scenario, topology) => {
-            let names = Names { places: ClusterLayout::new(scenario), topology, trace: None };
-            names.finding(&violation.finding)
+            Names::new(scenario, topology).finding(&violation.finding)
         }
         BugEvidence::Fork(ForkDivergence { at, baseline: alone, clone, original }) => format!(
             "a run that was cloned at {} ends with digest {original}, its clone with {clone}, and \
@@ -41,7 +38,6 @@ pub fn describe_detection(detection: BugEvidence<'_>) -> String {
     }
 }
 
-/// Describes the result of a pinned case.
 pub fn describe_pinned(kept: &RegressionResult, names: &Names<'_>) -> String {
     match kept {
         RegressionResult::Passed => "passes".to_string(),

@@ -24,9 +24,6 @@ pub fn shrunk_path(case: &Path) -> PathBuf {
 }
 
 /// Writes a case, and creates its folder.
-///
-/// # Errors
-/// If it cannot be written.
 pub fn write(path: &Path, json: &str) -> Result<(), Unwritable> {
     let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
     created.map_err(|error| Unwritable::new(path, &error))?;

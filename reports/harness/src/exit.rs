@@ -7,7 +7,6 @@ use std::io::{ErrorKind, Write};
 use crate::output::Unwritable;
 use crate::text::page::Style;
 
-/// Exit status of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitStatus {
     /// All invariants hold, or the command checks none.
@@ -38,7 +37,6 @@ impl ExitStatus {
         }
     }
 
-    /// Returns the exit code of the process.
     pub const fn code(self) -> u8 {
         match self {
             ExitStatus::Holds => 0,
@@ -53,7 +51,6 @@ impl ExitStatus {
     }
 }
 
-/// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandResult {
     /// Text for standard output.
@@ -64,7 +61,6 @@ pub struct CommandResult {
 }
 
 impl CommandResult {
-    /// Creates a result without notes.
     pub fn new(text: String, exit: ExitStatus) -> CommandResult {
         CommandResult { text, exit, notes: String::new() }
     }

@@ -17,9 +17,7 @@ pub struct Export {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// One JSON object per line, for any program.
     Jsonl,
-    /// Perfetto: a trace in its native format.
     Perfetto,
     /// Prometheus: the metrics of the run at its end.
     Prometheus,

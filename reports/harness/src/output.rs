@@ -106,9 +106,6 @@ impl Output {
     }
 
     /// Calls [`Output::finish`], and reports the written file if standard error is a terminal.
-    ///
-    /// # Errors
-    /// See [`Output::finish`].
     pub fn finish_and_report(self) -> Result<(), Unwritable> {
         let path = self.path.clone();
         let bytes = self.finish()?;
@@ -145,9 +142,6 @@ pub fn to_json(value: &impl serde::Serialize) -> String {
 }
 
 /// Reads a text file that an argument names.
-///
-/// # Errors
-/// If it cannot be read.
 pub fn read(path: &Path) -> Result<String, String> {
     fs::read_to_string(path).map_err(|error| unreadable(path, &error))
 }

@@ -108,7 +108,6 @@ fn show_virtual_time(now: &AtomicU64, stop_receiver: &mpsc::Receiver<()>) {
     }
 }
 
-/// Progress display for a batch of runs.
 pub struct Progress {
     name: String,
     /// Name of the part of the batch that is running.
@@ -121,7 +120,6 @@ pub struct Progress {
     vacuous: u64,
     total: u64,
     failures: u64,
-    /// Distinct kinds of failure seen so far.
     failure_kinds: BTreeSet<String>,
 }
 

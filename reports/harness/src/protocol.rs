@@ -70,7 +70,6 @@ fn describe(CommandError { status, cause }: &CommandError) -> String {
     }
 }
 
-/// A failure after shrinking.
 struct ShrunkRun {
     /// The run, with its journal.
     outcome: ProtocolOutcome,
@@ -204,16 +203,11 @@ impl Harness {
     pub fn for_each_run(&self, seeds: Range<u64>, on_run: &mut dyn FnMut(ProtocolOutcome) -> Next) {
         or_fail(self.check_first(&seeds));
         let mut next = Next::Continue;
-        or_fail(parallel::run(
-            &|seed| self.run_seed(seed),
-            job_count(None),
-            seeds,
-            &|_| true,
-            |run| {
-                next = if next == Next::Stop { next } else { on_run(run) };
-                next
-            },
-        ));
+        let run = |seed| self.run_seed(seed);
+        or_fail(parallel::run(&run, job_count(None), seeds, &|_| true, |outcome| {
+            next = if next == Next::Stop { next } else { on_run(outcome) };
+            next
+        }));
     }
 
     fn campaign(
@@ -242,10 +236,8 @@ impl Harness {
     }
 
     fn run_seed(&self, seed: u64) -> Result<ProtocolOutcome, CommandError> {
-        Ok(self
-            .runner
-            .run(&self.case(seed))
-            .map_err(|mistake| format!("seed {seed}: {mistake}"))?)
+        let outcome = self.runner.run(&self.case(seed));
+        Ok(outcome.map_err(|mistake| format!("seed {seed}: {mistake}"))?)
     }
 
     fn row(&self, seed: u64) -> Result<RunRow, CommandError> {
@@ -259,13 +251,8 @@ impl Harness {
     fn load(&self, file: &Path) -> Result<SavedCase, CommandError> {
         let mut saved = case::read(file)?;
         if saved.protocol != self.name {
-            return Err(format!(
-                "{} is a case of `{}`, not of `{}`",
-                file.display(),
-                saved.protocol,
-                self.name
-            )
-            .into());
+            let found = format!("{} is a case of `{}`", file.display(), saved.protocol);
+            return Err(format!("{found}, not of `{}`", self.name).into());
         }
         saved.case.settings.extend(self.base.settings.clone());
         saved.case.bugs.extend(self.base.bugs.clone());
@@ -320,13 +307,8 @@ impl Harness {
             );
             return Err(CommandError::new(ExitStatus::CouldNotJudge, text));
         }
-        let changed = |outcome: &ProtocolOutcome| {
-            outcome
-                .case
-                .settings
-                .iter()
-                .filter(|(name, value)| outcome.defaults[*name] != **value)
-                .count()
+        let changed = |ProtocolOutcome { case, defaults, .. }: &ProtocolOutcome| {
+            case.settings.iter().filter(|(name, value)| defaults[*name] != **value).count()
         };
         let sizes = [
             (failed.effects.len(), shrunk.effects.len(), "fault"),
@@ -363,12 +345,9 @@ impl Harness {
         let (mut is_caught, mut has_effect) = (case.bugs.is_empty(), case.plan().is_empty());
         for fork in [case.fork].into_iter().chain(1..=PINNED_FORKS) {
             let mut case = ProtocolCase { fork, ..case.clone() };
-            is_caught = is_caught
-                || self
-                    .runner
-                    .run(&case)?
-                    .failure
-                    .is_some_and(|failure| Some(failure.check) == header.invariant.as_deref());
+            if !is_caught && let Some(failure) = self.runner.run(&case)?.failure {
+                is_caught = Some(failure.check) == header.invariant.as_deref();
+            }
             case.bugs.clear();
             let outcome = self.runner.run(&case)?;
             has_effect |= outcome.effects.iter().any(|effect| effect.took_effect);

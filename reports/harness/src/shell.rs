@@ -33,7 +33,6 @@ pub fn options(name: &str, values: impl IntoIterator<Item = impl ToString>) -> V
     values.into_iter().flat_map(|value| [format!("--{name}"), value.to_string()]).collect()
 }
 
-/// Returns the command that replays a case.
 pub fn replay(case: &Path) -> String {
     command(&["replay".to_string(), case.display().to_string()])
 }

@@ -39,7 +39,6 @@ impl Signals {
         signals.clone()
     }
 
-    /// Returns the exit status for the received signal, if any.
     pub fn exit_status(&self) -> Option<ExitStatus> {
         let is_set = |flag: &AtomicBool| flag.load(Ordering::Relaxed);
         if is_set(&self.interrupted) {

@@ -3,7 +3,6 @@
 use std::fmt::Arguments;
 use std::io::Write;
 
-/// Writes text to standard error.
 pub fn write(text: Arguments<'_>) {
     let _ = std::io::stderr().lock().write_fmt(text);
 }

@@ -22,9 +22,7 @@ pub fn seed(text: &str) -> Result<u64, String> {
     if let Some(date) = text.strip_prefix(DAY_PREFIX) {
         return day_seed(date);
     }
-    Seed::parse(text)
-        .map(|seed| seed.0)
-        .map_err(|error| format!("{}; {}", error.message, error.help))
+    unit(text).map(|Seed(seed)| seed)
 }
 
 /// Returns the first seed of a commit. Only the first seven digits count, so the short and long
@@ -107,8 +105,7 @@ pub fn span(text: &str) -> Result<Span, String> {
         return Ok(span);
     }
     let minutes = number('m').map(|minutes| format!("{minutes}min"));
-    Span::parse(minutes.as_deref().unwrap_or(text))
-        .map_err(|error| format!("{}; {}", error.message, error.help))
+    unit(minutes.as_deref().unwrap_or(text))
 }
 
 /// Parses a virtual time, given as the duration since the start of the run.
@@ -121,7 +118,6 @@ pub fn wall(text: &str) -> Result<Duration, String> {
     span(text).map(|span| Duration::from_nanos(span.as_nanos()))
 }
 
-/// Parses a number of parallel runs.
 pub fn jobs(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(0) => Err("the number of jobs must be at least 1".to_string()),

@@ -4,7 +4,7 @@ use stormglass_format::budget::{BudgetCell, BudgetGuarantee, Service, cell};
 use stormglass_format::scenario::{ActionKind, Harm};
 
 use crate::command::result::{CommandResult, ExitStatus};
-use crate::page::{Align, Style, Table, Terminal, labelled};
+use crate::page::{Style, Table, Terminal, labelled};
 
 /// Width of the label column below the table.
 const LABEL_WIDTH: usize = 15;
@@ -13,14 +13,12 @@ const LABEL_WIDTH: usize = 15;
 /// of each row.
 pub fn budget() -> CommandResult {
     let terminal = Terminal::of_stdout();
-    let mut columns = vec![("effect", Align::Left)];
-    columns.extend(Service::ALL.iter().map(|service| (service.name(), Align::Left)));
-    let (mut table, mut notes) = (Table::new(&columns), Vec::new());
+    let services = Vec::from_iter(Service::ALL.iter().map(|service| service.name()));
+    let mut table = Table::default().texts(&["effect"]).texts(&services);
+    let mut notes = Vec::new();
     for &harm in Harm::ALL {
         let cells = Service::ALL.iter().map(|service| format_cell(harm, *service, &mut notes));
-        let label = (harm.name().to_string(), Style::Bold);
-        let cells: Vec<(String, Style)> = std::iter::once(label).chain(cells).collect();
-        table.styled_row(cells);
+        table.styled_row(std::iter::once((harm.name().to_string(), Style::Bold)).chain(cells));
     }
     let mut out = table.render(0, terminal) + "\n";
     let mut line = |label: &str, text: &str| {

@@ -15,8 +15,6 @@ mod prove;
 
 pub use args::BugsArgs;
 
-/// Searches for planted bugs.
-///
 /// # Errors
 /// If a bug does not exist, or the folder cannot be read or written.
 pub fn bugs(args: &BugsArgs) -> Result<CommandResult, Error> {

@@ -37,10 +37,8 @@ mod row;
 const DEFAULT_SEEDS: u64 = 100;
 /// Default number of seeds per scenario when the whole catalog runs.
 const DEFAULT_CATALOG_SEEDS: u64 = 10;
-/// Maximum number of runs for shrinking one failure.
 const MAX_SHRINK_RUNS: u64 = 200;
 
-/// Arguments of `campaign`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CampaignArgs {
     /// Shipped scenarios (see `list`), .toml files or .sql scripts [default: the general catalog]
@@ -55,7 +53,6 @@ pub struct CampaignArgs {
     /// Change a key of each scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<Override>,
-    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Plant a bug in every run (see `list --bugs`); may be repeated
@@ -63,16 +60,12 @@ pub struct CampaignArgs {
     pub bugs: Vec<String>,
 }
 
-/// Runs scenarios with many seeds.
-///
 /// # Errors
 /// If the arguments or an input file are invalid, or the run folder cannot be written.
 pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let whole_catalog = args.scenarios.is_empty();
-    let seeds = args
-        .seeds
-        .clone()
-        .unwrap_or(0..if whole_catalog { DEFAULT_CATALOG_SEEDS } else { DEFAULT_SEEDS });
+    let default_seeds = if whole_catalog { DEFAULT_CATALOG_SEEDS } else { DEFAULT_SEEDS };
+    let seeds = args.seeds.clone().unwrap_or(0..default_seeds);
     let planted = super::bugs(&args.bugs)?;
     let mut names = args.scenarios.clone();
     if whole_catalog {
@@ -80,22 +73,21 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
         names.extend(BTreeSet::from_iter(catalog.names()).into_iter().map(str::to_string));
     }
     // Load all scenarios before running any, so that errors are reported at once.
-    let mut subjects = Vec::new();
+    let mut subjects: Vec<Box<dyn Subject>> = Vec::new();
     for name in &names {
         let faults = (files::script::is_script(name) || files::flux::is_flux(name))
             .then_some(files::script::RANDOM_FAULTS);
         let settings = faults.map(Into::into).into_iter().chain(args.settings.clone());
         let (scenario, files) = files::load_scenario(name, &settings.collect::<Vec<_>>())?;
         scenario.topology(registry)?;
-        subjects.push(job(scenario, files, planted.clone(), registry));
+        let scenario = Arc::new(scenario);
+        let job = Job { scenario, files, bugs: planted.clone(), registry: registry.clone() };
+        subjects.push(Box::new(job));
     }
     let bugs = Vec::from_iter(planted.iter().map(|bug| bug.name().to_string()));
-    let subject_arguments = [
-        args.scenarios.clone(),
-        shell::options("set", &args.settings),
-        shell::options("bug", &bugs),
-    ]
-    .concat();
+    let mut subject_arguments = args.scenarios.clone();
+    subject_arguments.extend(shell::options("set", &args.settings));
+    subject_arguments.extend(shell::options("bug", &bugs));
     let result =
         CampaignCommand { options: &args.options, seeds, bugs, subject_arguments }.run(subjects);
     // Panics of the engine or of user code are verdicts, and reported as such.
@@ -112,13 +104,9 @@ pub fn merge(args: &MergeArgs, registry: &Registry) -> Result<CommandResult, Err
         return sweep::merge::merge(args);
     }
     let result = stormglass_harness::campaign::merge::merge(args, &|saved, bugs| {
-        let scenario = Scenario::parse_with(&saved.text, &saved.source, &saved.settings)?;
-        Ok(job(
-            scenario,
-            Files::of_scenario(&saved.source, &saved.text),
-            super::bugs(bugs)?,
-            registry,
-        ))
+        let scenario = Arc::new(Scenario::parse_with(&saved.text, &saved.source, &saved.settings)?);
+        let files = Files::of_scenario(&saved.source, &saved.text);
+        Ok(Box::new(Job { scenario, files, bugs: super::bugs(bugs)?, registry: registry.clone() }))
     });
     let _ = panics::take_last();
     Ok(result?)
@@ -130,15 +118,6 @@ struct Job {
     files: Files,
     bugs: Vec<PlantedBug>,
     registry: Registry,
-}
-
-fn job(
-    scenario: Scenario,
-    files: Files,
-    bugs: Vec<PlantedBug>,
-    registry: &Registry,
-) -> Box<dyn Subject> {
-    Box::new(Job { scenario: Arc::new(scenario), files, bugs, registry: registry.clone() })
 }
 
 impl Job {
@@ -177,16 +156,10 @@ impl Subject for Job {
     }
 
     fn run_arguments(&self, seed: u64) -> Vec<String> {
-        let source = self.scenario.origin.source();
-        let name = match self.files {
-            Files::Shipped => source.strip_suffix(".toml").unwrap_or(source),
-            Files::Folder(_) | Files::Confined(_) => source,
-        };
-        let settings =
-            self.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
-        let words = ["run", name, "--seed", &seed.to_string()].map(str::to_string).to_vec();
-        let bugs = self.bugs.iter().map(|bug| bug.name());
-        [words, shell::options("set", settings), shell::options("bug", bugs)].concat()
+        let name = super::scenario_argument(&self.scenario, &self.files);
+        let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
+        let bugs = Vec::from_iter(self.bugs.iter().map(|bug| bug.name().to_string()));
+        super::run_arguments(name, seed, settings, &bugs)
     }
 
     fn max_shrink_runs(&self) -> u64 {

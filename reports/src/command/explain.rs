@@ -2,7 +2,6 @@
 //! the point of no return. `query` answers `--record` and `--key` for any run.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use serde::Serialize;
 use serde_json::json;
@@ -23,8 +22,8 @@ use super::progress::StatusLine;
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
-use crate::files::{self, Files};
-use crate::page::{Align, Style, Table, Terminal, labelled};
+use crate::files;
+use crate::page::{Style, Table, Terminal, labelled};
 use crate::shell;
 use crate::summary::{Report, failure};
 use crate::text;
@@ -37,7 +36,6 @@ mod query;
 /// Maximum number of lines of lives without `--all`.
 const MAX_LINES: usize = 80;
 
-/// Arguments of `explain`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ExplainArgs {
     /// A case file, or anything that `run` takes: a shipped scenario, a .toml file, a .sql script
@@ -55,7 +53,6 @@ pub struct ExplainArgs {
     /// Change a key of the scenario; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<Override>,
-    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Plant a bug in the scenario; may be repeated
@@ -106,8 +103,6 @@ struct ChainLinkJson {
     message: Option<String>,
 }
 
-/// Explains a case.
-///
 /// # Errors
 /// If the file is not a case that this program can read, or if the case does not fail.
 pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
@@ -132,13 +127,11 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
         };
         return Err(Diagnostic::new(&args.scenario, message).help(help));
     };
-    let faults = {
-        let mut runs = 0;
-        critical::test_faults(&setup, &outcome, violation.invariant(), || {
-            runs += 1;
-            progress.show(&format!("without each fault: run {runs}"));
-        })
-    };
+    let mut runs = 0;
+    let faults = critical::test_faults(&setup, &outcome, violation.invariant(), || {
+        runs += 1;
+        progress.show(&format!("without each fault: run {runs}"));
+    });
     let without_any = critical::run_without_faults(&setup, violation.invariant());
     let points = likelihood::points(&outcome, violation.at, args.points);
     let total_runs = points.len() as u64 * args.forks;
@@ -149,30 +142,12 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
             progress.show(&format!("continuations: run {runs} of {total_runs}"));
         });
     drop(progress);
-    let terminal = Terminal::of_stdout();
-    let replay_command = rerun_command(args);
-    let report = Report {
-        scenario: &setup.scenario,
-        topology: &setup.topology,
-        outcome: &outcome,
-        rerun_command: &replay_command,
-        show_timeline: false,
-        shrunk,
-        terminal,
-    };
-    let of_data = outcome.violations().iter().find(|violation| lives::is_about_data(violation));
-    let (differences, lives, is_guess) = LifeWriter::new(&report, args.all)
-        .zip(of_data)
-        .map(|(writer, violation)| {
-            let lives = writer.finder.of_violation(violation);
-            (writer.differences(), (writer.title(&lives), writer.lines(&lives)), lives.is_guess)
-        })
-        .unwrap_or_default();
+    let command = rerun_command(args);
+    let report =
+        Report { shrunk, ..Report::new(&setup.scenario, &setup.topology, &outcome, &command) };
     let explanation = Explanation {
         report,
-        differences,
-        lives,
-        is_guess,
+        records: WrongRecords::find(&report, args.all).unwrap_or_default(),
         violation,
         chain: &chain,
         faults: &faults,
@@ -200,11 +175,8 @@ fn rerun_command(args: &ExplainArgs) -> String {
     if is_case(args) {
         return shell::replay(Path::new(&args.scenario));
     }
-    let seed = args.seed.unwrap_or(0).to_string();
-    let mut words = vec!["run", &args.scenario, "--seed", &seed];
-    words.extend(args.settings.iter().flat_map(|setting| ["--set", &**setting]));
-    words.extend(args.bugs.iter().flat_map(|bug| ["--bug", bug]));
-    shell::command(&Vec::from_iter(words.into_iter().map(str::to_string)))
+    let seed = args.seed.unwrap_or(0);
+    shell::command(&super::run_arguments(&args.scenario, seed, &args.settings, &args.bugs))
 }
 
 /// Renders lives under a heading. Of many lines only the first and the last are shown.
@@ -229,13 +201,8 @@ fn lives_section(title: &str, lines: &[LifeLine], shows_all: bool, terminal: Ter
 /// Returns the setup of a scenario or a case, and the shrink statistics of a case.
 fn load(args: &ExplainArgs, registry: &Registry) -> Result<(Setup, Option<Shrinkage>), Diagnostic> {
     if !is_case(args) {
-        let (scenario, files) = files::load_scenario(&args.scenario, &args.settings)?;
-        let setup = Setup::new(
-            &Arc::new(scenario),
-            registry,
-            &|name| files.load(name),
-            args.seed.unwrap_or(0),
-        )?;
+        let seed = args.seed.unwrap_or(0);
+        let setup = super::load_setup(&args.scenario, &args.settings, seed, registry)?;
         return Ok((Setup { bugs: super::bugs(&args.bugs)?, ..setup }, None));
     }
     if args.seed.is_some() || !args.settings.is_empty() || !args.bugs.is_empty() {
@@ -243,9 +210,7 @@ fn load(args: &ExplainArgs, registry: &Registry) -> Result<(Setup, Option<Shrink
         return Err(problem.help("leave out the options that change the run, or name its scenario"));
     }
     let case = files::read_case(Path::new(&args.scenario))?;
-    let files = Files::of_case(&case);
-    let setup = case.setup(registry, &|name| files.load(name))?;
-    Ok((setup, case.shrunk))
+    Ok((super::case_setup(&case, registry)?, case.shrunk))
 }
 
 fn show_state(setup: &Setup, args: &ExplainArgs, node: &str) -> Result<CommandResult, Diagnostic> {
@@ -264,14 +229,35 @@ fn show_state(setup: &Setup, args: &ExplainArgs, node: &str) -> Result<CommandRe
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
-/// Results of analysing one failure, ready to be rendered.
+/// The data of the first violation that is about records.
+#[derive(Default)]
+struct WrongRecords {
+    differences: Vec<Difference>,
+    title: String,
+    lines: Vec<LifeLine>,
+    is_guess: bool,
+}
+
+impl WrongRecords {
+    fn find(report: &Report<'_>, shows_all: bool) -> Option<WrongRecords> {
+        let writer = LifeWriter::new(report, shows_all)?;
+        let mut violations = report.outcome.violations().iter();
+        let lives =
+            writer.finder.of_violation(violations.find(|found| lives::is_about_data(found))?);
+        let (title, lines) = (writer.title(&lives), writer.lines(&lives));
+        Some(WrongRecords {
+            differences: writer.differences(),
+            title,
+            lines,
+            is_guess: lives.is_guess,
+        })
+    }
+}
+
 struct Explanation<'a> {
     report: Report<'a>,
     violation: &'a Violation,
-    differences: Vec<Difference>,
-    /// A heading and its lines.
-    lives: (String, Vec<LifeLine>),
-    is_guess: bool,
+    records: WrongRecords,
     chain: &'a CausalChain,
     faults: &'a [FaultSensitivity],
     without_any: RerunResult,
@@ -281,22 +267,17 @@ struct Explanation<'a> {
 
 impl Explanation<'_> {
     fn page(&self) -> String {
-        let ((title, lines), terminal) = (&self.lives, self.report.terminal);
-        let differences =
-            Vec::from_iter(self.differences.iter().map(|difference| difference.render(terminal)))
-                .join("\n");
-        let is_told = lives::is_about_data(self.violation)
-            && (!self.differences.is_empty() || !lines.is_empty() && !self.is_guess)
+        let terminal = self.report.terminal;
+        let WrongRecords { differences, title, lines, is_guess } = &self.records;
+        let records_suffice = lives::is_about_data(self.violation)
+            && (!differences.is_empty() || !lines.is_empty() && !is_guess)
             && self.violation.invariant() != Invariant::Progress;
+        let differences = Vec::from_iter(differences.iter().map(|wrong| wrong.render(terminal)));
         let parts = [
-            if differences.is_empty() {
-                differences
-            } else {
-                self.heading("What is wrong") + &differences
-            },
+            words::unless_empty(&terminal.heading("What is wrong"), &differences.join("\n"), ""),
             failure::page(&self.report) + &self.job_line(),
             lives_section(title, lines, self.shows_all, terminal),
-            if is_told && !self.shows_all { String::new() } else { self.chain_section() },
+            if records_suffice && !self.shows_all { String::new() } else { self.chain_section() },
             self.faults_section(),
             self.curve_section(),
         ];
@@ -320,13 +301,7 @@ impl Explanation<'_> {
     /// Renders the causal chain: one line per event, causes first.
     fn chain_section(&self) -> String {
         let names = self.report.names();
-        let mut table = Table::new(&[
-            ("", Align::Right),
-            ("at", Align::Right),
-            ("process", Align::Left),
-            ("event", Align::Left),
-            ("after", Align::Left),
-        ]);
+        let mut table = Table::default().numbers(&["", "at"]).texts(&["process", "event", "after"]);
         for (number, link) in self.chain.links.iter().enumerate() {
             let process = link.node.map(|node| names.node(node)).unwrap_or_default();
             let event = match (&link.event, link.node) {
@@ -360,10 +335,9 @@ impl Explanation<'_> {
         if self.chain.links.is_empty() {
             return String::new();
         }
-        let mut out = self.heading("Causal chain (\"after\" lists the direct causes)");
-        out.push_str(
-            &table.wrapping(3, self.report.terminal.width() - 2).render(2, self.report.terminal),
-        );
+        let table = table.wrapping(3, self.report.terminal.width() - 2);
+        let heading = "Causal chain (\"after\" lists the direct causes)";
+        let mut out = self.report.table_section(heading, &table);
         if self.chain.omitted > 0 {
             let omitted = words::plural(self.chain.omitted as u64, "earlier cause");
             let hint = if self.shows_all { "" } else { "; see --all" };
@@ -388,21 +362,14 @@ impl Explanation<'_> {
         }
     }
 
-    /// Renders the faults that the failure depends on, and whether their timing matters.
     fn faults_section(&self) -> String {
         if self.faults.is_empty() {
             return String::new();
         }
         let shift = words::span(TIME_SHIFT);
         let (sooner, later) = (format!("{shift} earlier"), format!("{shift} later"));
-        let mut table = Table::new(&[
-            ("fault", Align::Right),
-            ("action", Align::Left),
-            ("target", Align::Left),
-            ("without it", Align::Left),
-            (&sooner, Align::Left),
-            (&later, Align::Left),
-        ]);
+        let columns = ["action", "target", "without it", &sooner, &later];
+        let mut table = Table::default().numbers(&["fault"]).texts(&columns);
         for critical in self.faults {
             let fault = &self.report.outcome.faults[critical.fault - 1];
             let plain = |text: &str| (text.to_string(), Style::Plain);
@@ -415,12 +382,10 @@ impl Explanation<'_> {
                 ending_cell(critical.later),
             ]);
         }
-        let mut out = self.heading("Required faults");
-        out.push_str(&table.render(2, self.report.terminal));
-        out + &self.report.terminal.paragraph(&self.faults_conclusion())
+        let conclusion = self.report.terminal.paragraph(&self.faults_conclusion());
+        self.report.table_section("Required faults", &table) + &conclusion
     }
 
-    /// Summarises the required faults in one sentence.
     fn faults_conclusion(&self) -> String {
         let needed: Vec<&FaultSensitivity> =
             self.faults.iter().filter(|fault| fault.is_needed()).collect();
@@ -428,9 +393,8 @@ impl Explanation<'_> {
             RerunResult::Other(invariant) => Some((fault.fault, invariant.name())),
             RerunResult::Passes | RerunResult::Same => None,
         });
+        let numbers = Vec::from_iter(needed.iter().map(|needed| needed.fault.to_string()));
         if let Some((fault, invariant)) = other_failure {
-            let numbers: Vec<String> =
-                needed.iter().map(|needed| needed.fault.to_string()).collect();
             let faults = if numbers.len() == 1 { "fault" } else { "faults" };
             return format!(
                 "This failure needs {faults} {}, but the run also fails without fault {fault}: \
@@ -450,29 +414,14 @@ impl Explanation<'_> {
                     if only.is_timing_critical() { ", and its timing matters" } else { "" };
                 format!("Fault {} is required{timing}.", only.fault)
             }
-            many => {
-                let numbers: Vec<String> =
-                    many.iter().map(|needed| needed.fault.to_string()).collect();
-                format!("Faults {} are required together.", join_with_and(&numbers))
-            }
+            _ => format!("Faults {} are required together.", join_with_and(&numbers)),
         }
     }
 
-    /// Renders the probability of the failure over time.
     fn curve_section(&self) -> String {
-        let fault_times: Vec<(Instant, usize)> = self
-            .report
-            .outcome
-            .faults
-            .iter()
-            .filter(|fault| fault.took_effect)
-            .filter_map(|fault| Some((fault.at?, fault.number)))
-            .collect();
-        forks::render(self.failure_curve, &fault_times, self.report.terminal)
-    }
-
-    fn heading(&self, text: &str) -> String {
-        self.report.terminal.styled(Style::Bold, text) + "\n"
+        let effective = self.report.outcome.faults.iter().filter(|fault| fault.took_effect);
+        let times = Vec::from_iter(effective.filter_map(|fault| Some((fault.at?, fault.number))));
+        forks::render(self.failure_curve, &times, self.report.terminal)
     }
 
     fn json(&self) -> String {
@@ -490,8 +439,8 @@ impl Explanation<'_> {
         };
         super::to_json(&ExplanationJson {
             violation: text::json::violation(self.violation, &names),
-            differences: &self.differences,
-            lives: &self.lives.1,
+            differences: &self.records.differences,
+            lives: &self.records.lines,
             chain: chain.collect(),
             faults: self.faults,
             without_any_fault: self.without_any,

@@ -12,11 +12,10 @@ use stormglass_topologies::Registry;
 
 use crate::cli::Cli;
 use crate::command::result::{CommandResult, ExitStatus};
-use crate::page::{Style, Terminal, labelled};
+use crate::page::{Terminal, labelled};
 use crate::text::facts;
 use crate::{figure, shell};
 
-/// Arguments of `list`.
 #[derive(Clone, Debug, Args)]
 pub struct ListArgs {
     /// List the planted bugs
@@ -30,7 +29,6 @@ pub struct ListArgs {
     pub json: bool,
 }
 
-/// An entry of a list.
 #[derive(Serialize)]
 struct Item {
     name: &'static str,
@@ -40,44 +38,27 @@ struct Item {
     scenario: Option<&'static str>,
 }
 
-/// Lists scenarios, planted bugs or faults.
 pub fn list(args: &ListArgs) -> CommandResult {
-    let (title, main_items, special_items, help) = match args {
-        ListArgs { bugs: true, .. } => (
-            "Planted bugs",
-            bug_items(),
-            Vec::new(),
-            "See one caught: PROGRAM bugs --directed NAME\n\
-             Shrink a failure: PROGRAM campaign SCENARIO --bug NAME --seeds 300 --max-fail 1",
-        ),
-        ListArgs { faults: true, .. } => {
-            ("Faults", fault_items(), Vec::new(), "The keys of each fault: PROGRAM schema")
-        }
-        _ => {
-            let others = scenario_items(special_scenarios());
-            (
-                "General catalog",
-                scenario_items(catalog::list().iter()),
-                others,
-                "Run one: PROGRAM run NAME",
-            )
-        }
+    let (sections, help) = if args.bugs {
+        let help = "See one caught: PROGRAM bugs --directed NAME\n\
+            Shrink a failure: PROGRAM campaign SCENARIO --bug NAME --seeds 300 --max-fail 1";
+        (vec![("Planted bugs", bug_items())], help)
+    } else if args.faults {
+        (vec![("Faults", fault_items())], "The keys of each fault: PROGRAM schema")
+    } else {
+        let general = ("General catalog", scenario_items(catalog::list().iter()));
+        let special = ("For one planted bug or figure each", scenario_items(special_scenarios()));
+        (vec![general, special], "Run one: PROGRAM run NAME")
     };
+    let all = Vec::from_iter(sections.iter().flat_map(|(_, items)| items));
     if args.json {
-        let all: Vec<Item> = main_items.into_iter().chain(special_items).collect();
         return CommandResult::new(super::to_json(&all), ExitStatus::Holds);
     }
     let terminal = Terminal::of_stdout();
-    let widest =
-        main_items.iter().chain(&special_items).map(|item| item.name.len()).max().unwrap_or(0);
+    let widest = all.iter().map(|item| item.name.len()).max().unwrap_or(0);
     let mut text = String::new();
-    for (title, items) in
-        [(title, main_items), ("For one planted bug or figure each", special_items)]
-    {
-        if items.is_empty() {
-            continue;
-        }
-        text.push_str(&format!("{}\n", terminal.styled(Style::Bold, title)));
+    for (title, items) in sections {
+        text += &terminal.heading(title);
         for item in items {
             let location = item.scenario.map_or(String::new(), |name| format!(" (in {name})"));
             let words = format!("{}{location}", item.description);
@@ -131,7 +112,6 @@ pub fn schema(registry: &Registry) -> CommandResult {
     CommandResult::new(super::to_json(&schema::scenario_schema(registry)), ExitStatus::Holds)
 }
 
-/// Returns the JSON schema of observations.
 pub fn observation_schema() -> CommandResult {
     CommandResult::new(super::to_json(&facts::schema()), ExitStatus::Holds)
 }
@@ -140,12 +120,8 @@ pub fn observation_schema() -> CommandResult {
 /// figures.
 pub fn completions(shell: clap_complete::Shell) -> CommandResult {
     let mut text = Vec::new();
-    clap_complete::generate(
-        shell,
-        &mut with_possible_values(Cli::command()),
-        "stormglass",
-        &mut text,
-    );
+    let mut cli = with_possible_values(Cli::command());
+    clap_complete::generate(shell, &mut cli, "stormglass", &mut text);
     CommandResult::new(String::from_utf8_lossy(&text).into_owned(), ExitStatus::Holds)
 }
 
@@ -161,19 +137,12 @@ fn with_possible_values(cli: Command) -> Command {
         ("measure", Measure::ALL.iter().map(|measure| measure.name()).collect()),
         ("figure", figures.collect()),
     ];
-    let commands: Vec<String> =
-        cli.get_subcommands().map(|command| command.get_name().to_string()).collect();
-    commands.iter().fold(cli, |cli, name| {
-        cli.mut_subcommand(name, |command| {
-            command.mut_args(|arg| {
-                let known = names.iter().find(|(id, _)| arg.get_id().as_str() == *id);
-                match known.filter(|_| arg.get_action().takes_values()) {
-                    Some((_, values)) => {
-                        arg.value_parser(PossibleValuesParser::new(values.clone()))
-                    }
-                    None => arg,
-                }
-            })
-        })
-    })
+    let with_values = |arg: clap::Arg| {
+        let known = names.iter().find(|(id, _)| arg.get_id().as_str() == *id);
+        match known.filter(|_| arg.get_action().takes_values()) {
+            Some((_, values)) => arg.value_parser(PossibleValuesParser::new(values.clone())),
+            None => arg,
+        }
+    };
+    cli.mut_subcommands(|command| command.mut_args(with_values))
 }

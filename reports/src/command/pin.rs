@@ -15,7 +15,6 @@ use crate::{files, pinned};
 /// Default folders for pinned cases. The first that exists is used, otherwise the last.
 const DEFAULT_FOLDERS: [&str; 2] = ["tests/regressions", "regressions"];
 
-/// Arguments of `pin`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct PinArgs {
     /// The case file of a failure, preferably shrunk
@@ -69,8 +68,7 @@ fn pinned_path(args: &PinArgs) -> Result<PathBuf, Diagnostic> {
     let existing = DEFAULT_FOLDERS.iter().find(|folder| Path::new(folder).is_dir());
     let folder = existing.or(DEFAULT_FOLDERS.last()).map(PathBuf::from).unwrap_or_default();
     let folder = args.into.clone().unwrap_or(folder);
-    let file = args.case.file_name().map(|name| name.to_string_lossy().into_owned());
-    let file = file.unwrap_or_default();
+    let file = args.case.file_name().unwrap_or_default().to_string_lossy();
     let stem = file.split('.').next().unwrap_or_default().to_string();
     let name = args.name.clone().unwrap_or(stem);
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);

@@ -16,9 +16,9 @@ use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus};
 use crate::files;
-use crate::page::{Align, Table, Terminal};
+use crate::page::{Table, Terminal};
+use crate::text::words::plural;
 
-/// Arguments of `plan`.
 #[derive(Clone, Debug, Args)]
 pub struct PlanArgs {
     /// A shipped scenario (see `list`), a .toml file, or a .sql script
@@ -30,7 +30,6 @@ pub struct PlanArgs {
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<Override>,
-    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Print the plan as JSON, to edit it and give it to `run --plan`
@@ -38,8 +37,6 @@ pub struct PlanArgs {
     pub json: bool,
 }
 
-/// Prints the fault plan of a seed.
-///
 /// # Errors
 /// If the arguments, or a file that they name, are invalid.
 pub fn plan(args: &PlanArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
@@ -61,21 +58,11 @@ pub fn plan(args: &PlanArgs, registry: &Registry) -> Result<CommandResult, Diagn
 }
 
 fn page(scenario: &Scenario, plan: &Plan, terminal: Terminal) -> String {
-    let mut out = format!("{} with seed {}", scenario.name, plan.seed);
-    let drawn_choices: Vec<String> =
-        scenario.drew.iter().map(|(name, label)| format!("{name} {label}")).collect();
-    let coordinators = scenario.cluster.coordinators.min;
-    let plural = if coordinators == 1 { "" } else { "s" };
-    out.push_str(&format!(": {coordinators} coordinator{plural}"));
-    drawn_choices.iter().for_each(|choice| out.push_str(&format!(", {choice}")));
+    let coordinators = plural(scenario.cluster.coordinators.min.into(), "coordinator");
+    let mut out = format!("{} with seed {}: {coordinators}", scenario.name, plan.seed);
+    out.extend(scenario.drew.iter().map(|(name, label)| format!(", {name} {label}")));
     out.push_str("\n\n");
-    let columns = [
-        ("#", Align::Right),
-        ("when", Align::Left),
-        ("target", Align::Left),
-        ("fault", Align::Left),
-    ];
-    let mut table = Table::new(&columns);
+    let mut table = Table::default().numbers(&["#"]).texts(&["when", "target", "fault"]);
     for (number, fault) in (1..).zip(&plan.faults) {
         let when = match &fault.trigger {
             Trigger::At(at) => at.since(Instant::ZERO).to_string(),

@@ -12,13 +12,12 @@ use stormglass_topologies::Registry;
 use super::run;
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::export::OutputArgs;
-use crate::files::{self, Files, version};
+use crate::files::{self, version};
 use crate::shell;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
 use crate::text::words::plural;
 
-/// Arguments of `replay`.
 #[derive(Clone, Debug, Args)]
 pub struct ReplayArgs {
     /// A case file
@@ -29,7 +28,6 @@ pub struct ReplayArgs {
     /// Print what the control plane did, event by event
     #[arg(long, conflicts_with = "json")]
     pub timeline: bool,
-    /// Other outputs.
     #[command(flatten)]
     pub outputs: OutputArgs,
 }
@@ -42,8 +40,6 @@ struct ReplayJson<'a> {
     outcome: OutcomeJson<'a>,
 }
 
-/// Replays a case.
-///
 /// # Errors
 /// If the file is not a case that this program can read.
 pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, Error> {
@@ -52,9 +48,7 @@ pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, E
         case.answers.as_ref().filter(|_| matches!(registry.programs(), Programs::Refused));
     let replaying = recorded.map(|all| registry.clone().with_programs(Programs::recorded(all)));
     let registry = replaying.as_ref().unwrap_or(registry);
-    let files = Files::of_case(&case);
-    let load = |name: &str| files.load(name);
-    let mut setup = case.setup(registry, &load)?;
+    let mut setup = super::case_setup(&case, registry)?;
     setup.record.control_events = args.timeline;
     setup.record.history = !args.json;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
@@ -62,8 +56,8 @@ pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, E
     run::print_panic_location(&outcome);
     let reproduced = is_reproduced(&case, &outcome);
     let replay_command = shell::replay(&args.case);
-    let report = run::stdout_report(&scenario, &topology, &outcome, &replay_command, args.timeline);
-    let report = Report { shrunk: case.shrunk, ..report };
+    let report = Report::new(&scenario, &topology, &outcome, &replay_command);
+    let report = Report { shrunk: case.shrunk, show_timeline: args.timeline, ..report };
     let mut result = run::command_result(&report, args.json);
     if args.json {
         result.text = super::to_json(&ReplayJson {
@@ -124,9 +118,7 @@ fn describe_reproduction(case: &Case, outcome: &RunOutcome, registry: &Registry)
 /// still breaks. The recorded fault times are meaningless after a code change.
 fn replay_by_triggers(case: &Case, registry: &Registry) -> String {
     let Some(recorded) = &case.header.invariant else { return String::new() };
-    let files = Files::of_case(case);
-    let load = |name: &str| files.load(name);
-    let Ok(mut setup) = case.setup(registry, &load) else { return String::new() };
+    let Ok(mut setup) = super::case_setup(case, registry) else { return String::new() };
     setup.plan = setup.plan.unresolved();
     let outcome = setup.run();
     let result = match broken_invariant(&outcome) {

@@ -13,7 +13,7 @@ use stormglass_scenarios::run::savepoint::{Savepoint, stop_halfway};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_topologies::Registry;
 
-use super::run::{command_result, print_panic_location, rerun_args, stdout_report};
+use super::run::{command_result, print_panic_location, rerun_args};
 use crate::command::result::{CommandResult, ExitStatus, exit_status};
 use crate::command::run::RunArgs;
 use crate::summary::Report;
@@ -67,7 +67,8 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     let (first_scenario, topology) = (Arc::clone(&first.scenario), Arc::clone(&first.topology));
     let (outcome, savepoint) = Run::new(first).finish_with_savepoint();
     print_panic_location(&outcome);
-    let before = stdout_report(&first_scenario, &topology, &outcome, &rerun_command, args.timeline);
+    let mut before = Report::new(&first_scenario, &topology, &outcome, &rerun_command);
+    before.show_timeline = args.timeline;
     let Some(savepoint) = savepoint else {
         let mut answer = command_result(&before, false);
         if answer.exit == ExitStatus::Holds {
@@ -94,7 +95,8 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     let (second_scenario, topology) = (Arc::clone(&second.scenario), Arc::clone(&second.topology));
     let outcome = second.run();
     print_panic_location(&outcome);
-    let after = stdout_report(&second_scenario, &topology, &outcome, &rerun_command, args.timeline);
+    let after =
+        Report { scenario: &second_scenario, topology: &topology, outcome: &outcome, ..before };
     // The worse verdict decides: broken before not judged.
     let severity = |half: &Report<'_>| match half.outcome.verdict {
         Verdict::Holds => 0,
@@ -118,7 +120,6 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     Ok(answer)
 }
 
-/// Describes the savepoint between the two runs.
 fn describe_savepoint(savepoint: &Savepoint, to: &str) -> String {
     let tasks: Vec<String> = savepoint.tasks().map(|(name, n)| format!("{name}={n}")).collect();
     let (id, from) = (savepoint.checkpoint(), tasks.join(" "));

@@ -3,9 +3,9 @@
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::exit::CommandError;
 pub use stormglass_harness::exit::{CommandResult, ExitStatus};
+use stormglass_harness::output::Unwritable;
 use stormglass_scenarios::outcome::Verdict;
 
-/// Returns the exit status for a verdict.
 pub const fn exit_status(verdict: &Verdict) -> ExitStatus {
     match verdict {
         Verdict::Holds => ExitStatus::Holds,
@@ -22,7 +22,6 @@ pub struct Error {
 }
 
 impl Error {
-    /// Creates the error for an output that could not be written.
     pub fn unwritable(problem: Diagnostic) -> Error {
         Error { problem: Box::new(problem), exit: ExitStatus::Unwritable }
     }
@@ -31,6 +30,12 @@ impl Error {
 impl From<Diagnostic> for Error {
     fn from(problem: Diagnostic) -> Error {
         Error { problem: Box::new(problem), exit: ExitStatus::Usage }
+    }
+}
+
+impl From<Unwritable> for Error {
+    fn from(Unwritable { path, message }: Unwritable) -> Error {
+        Error::unwritable(Diagnostic::new(&path, message))
     }
 }
 

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use stormglass_api::topology::Topology;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
@@ -20,13 +19,12 @@ use crate::cli::values;
 use crate::command::panics;
 use crate::command::result::{CommandResult, Error, ExitStatus, exit_status};
 use crate::export::OutputArgs;
-use crate::page::{Terminal, printable};
+use crate::page::printable;
 use crate::stderr::note;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
 use crate::{files, shell};
 
-/// Arguments of `run`.
 #[derive(Clone, Debug, Args)]
 pub struct RunArgs {
     /// A shipped scenario (see `list`), a .toml file, a .sql script, or a Flux .yaml file
@@ -39,7 +37,6 @@ pub struct RunArgs {
     /// fault.1.at=20s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<Override>,
-    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Plant a bug (see `list --bugs`); may be repeated
@@ -65,13 +62,10 @@ pub struct RunArgs {
     /// Write the logs of child processes to standard error
     #[arg(long)]
     pub logs: bool,
-    /// Other outputs.
     #[command(flatten)]
     pub outputs: OutputArgs,
 }
 
-/// Runs a scenario.
-///
 /// # Errors
 /// If the arguments, or a file that they name, are invalid.
 pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> {
@@ -80,22 +74,7 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     }
     let (scenario, files) = match files::load_scenario(&args.scenario, &args.settings) {
         Ok(loaded) => loaded,
-        Err(problem) => {
-            let text = files::script::explanations_only(&args.scenario, args.script.version());
-            let text = text.ok_or(problem)?;
-            if args.json
-                || args.case.is_some()
-                || args.plan.is_some()
-                || !args.bugs.is_empty()
-                || args.settings.len() > usize::from(args.script.flink_version.is_some())
-            {
-                let problem = Diagnostic::new(&args.scenario, "the script has nothing to run");
-                return Err(problem
-                    .help("to see its EXPLAIN, give no option but --flink-version")
-                    .into());
-            }
-            return Ok(CommandResult::new(text, ExitStatus::Holds));
-        }
+        Err(problem) => return Ok(explain_script(args, problem)?),
     };
     let scenario = Arc::new(scenario);
     let bugs = super::bugs(&args.bugs)?;
@@ -116,12 +95,8 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
     let (outcome, outputs) = args.outputs.run(setup)?;
     print_panic_location(&outcome);
     for (at, task, text) in outcome.children.logs().into_iter().filter(|_| args.logs) {
-        note!(
-            "{:9.3} s  {}  {}",
-            at.as_secs_f64(),
-            topology.task_name(task),
-            printable(text.trim_end())
-        );
+        let task = topology.task_name(task);
+        note!("{:9.3} s  {task}  {}", at.as_secs_f64(), printable(text.trim_end()));
     }
     let saved_case = save_case(&scenario, &outcome, args.case.as_deref());
     let rerun_command = match &saved_case {
@@ -131,11 +106,25 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
         }
         _ => shell::command(&rerun_args(args)),
     };
-    let report = stdout_report(&scenario, &topology, &outcome, &rerun_command, args.timeline);
+    let mut report = Report::new(&scenario, &topology, &outcome, &rerun_command);
+    report.show_timeline = args.timeline;
     let mut result = command_result(&report, args.json);
     args.outputs.finish(&report, outputs, &mut result);
     result.record_write_error(saved_case.map(|_| ()));
     Ok(result)
+}
+
+/// Shows the `EXPLAIN` of a script that has no job. Any other scenario keeps its `problem`.
+fn explain_script(args: &RunArgs, problem: Diagnostic) -> Result<CommandResult, Diagnostic> {
+    let text = files::script::explanations_only(&args.scenario, args.script.version());
+    let text = text.ok_or(problem)?;
+    let has_files = args.case.is_some() || args.plan.is_some();
+    let has_settings = args.settings.len() > usize::from(args.script.flink_version.is_some());
+    if args.json || has_files || has_settings || !args.bugs.is_empty() {
+        let problem = Diagnostic::new(&args.scenario, "the script has nothing to run");
+        return Err(problem.help("to see its EXPLAIN, give no option but --flink-version"));
+    }
+    Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
 /// Saves the case if the run is broken or a path was requested, and returns the path.
@@ -160,26 +149,6 @@ pub(super) fn print_panic_location(outcome: &RunOutcome) {
     }
 }
 
-/// Builds the report of a run for standard output.
-pub(super) fn stdout_report<'a>(
-    scenario: &'a Scenario,
-    topology: &'a Topology,
-    outcome: &'a RunOutcome,
-    repeat: &'a str,
-    timeline: bool,
-) -> Report<'a> {
-    let terminal = Terminal::of_stdout();
-    Report {
-        scenario,
-        topology,
-        outcome,
-        rerun_command: repeat,
-        show_timeline: timeline,
-        terminal,
-        shrunk: None,
-    }
-}
-
 /// Renders a report as text or JSON, with the exit status of its verdict.
 pub(super) fn command_result(report: &Report<'_>, json: bool) -> CommandResult {
     let text = match json {
@@ -191,15 +160,12 @@ pub(super) fn command_result(report: &Report<'_>, json: bool) -> CommandResult {
     CommandResult::new(text, exit_status(&report.outcome.verdict))
 }
 
-/// Returns the command-line arguments that repeat the run.
 pub(super) fn rerun_args(args: &RunArgs) -> Vec<String> {
     let mut words = vec!["run".to_string(), args.scenario.clone()];
-    match &args.plan {
-        Some(plan) => words.extend(["--plan".to_string(), plan.display().to_string()]),
-        None => words.extend(["--seed".to_string(), args.seed.to_string()]),
-    }
-    words.extend(args.settings.iter().flat_map(|s| ["--set".to_string(), s.to_string()]));
-    words.extend(args.rescale.iter().flat_map(|r| ["--rescale".to_string(), r.to_string()]));
-    words.extend(args.bugs.iter().flat_map(|bug| ["--bug".to_string(), bug.clone()]));
+    words.extend(shell::options("plan", args.plan.iter().map(|plan| plan.display())));
+    words.extend(shell::options("seed", args.plan.is_none().then_some(args.seed)));
+    words.extend(shell::options("set", &args.settings));
+    words.extend(shell::options("rescale", &args.rescale));
+    words.extend(shell::options("bug", &args.bugs));
     words
 }

@@ -17,7 +17,6 @@ use stormglass_topologies::Registry;
 
 use crate::command::panics;
 use crate::command::result::{CommandResult, Error};
-use crate::command::run::stdout_report;
 use crate::files::{self, Files};
 use crate::html;
 use crate::page::{Style, Terminal};
@@ -25,8 +24,6 @@ use crate::summary::{Report, failure};
 use crate::text::json::OutcomeJson;
 use crate::text::words::Names;
 
-/// Shrinks a case.
-///
 /// # Errors
 /// If the case is not a failure, no longer fails, or cannot be written.
 pub fn shrink(args: &ShrinkArgs, registry: &Registry) -> Result<CommandResult, Error> {
@@ -64,7 +61,7 @@ impl FailedJob {
     }
 
     fn report<'a>(&'a self, replay: &'a str, terminal: Terminal) -> Report<'a> {
-        let report = stdout_report(&self.scenario, &self.topology, &self.outcome, replay, false);
+        let report = Report::new(&self.scenario, &self.topology, &self.outcome, replay);
         Report { terminal, shrunk: self.case.shrunk, ..report }
     }
 }
@@ -126,7 +123,7 @@ impl FailedRun for FailedJob {
         let setup = self.case.setup(&self.registry, &|name| self.files.load(name))?;
         let mut outcome = html::recording(setup.clone()).run();
         lives::complete_trace(&setup, &mut outcome);
-        Ok(html::page(&stdout_report(&setup.scenario, &setup.topology, &outcome, replay, false)))
+        Ok(html::page(&Report::new(&setup.scenario, &setup.topology, &outcome, replay)))
     }
 
     fn json(&self) -> Map<String, Value> {

@@ -10,7 +10,7 @@ use stormglass_format::scenario::Override;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
-use stormglass_scenarios::run::{ComponentTable, Run, Setup};
+use stormglass_scenarios::run::{ComponentTable, Run};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql_reference::{StaticTable, select};
 use stormglass_topologies::Registry;
@@ -18,11 +18,11 @@ use stormglass_topologies::Registry;
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 use crate::command::result::{CommandResult, ExitStatus, exit_status};
-use crate::page::{Align, Table, Terminal};
+use crate::page::{Table, Terminal};
+use crate::shell;
+use crate::summary::Report;
 use crate::text::rows;
-use crate::{files, shell};
 
-/// Arguments of `sql`.
 #[derive(Clone, Debug, Args)]
 pub struct SqlArgs {
     /// A shipped scenario (see `list`), a .toml file, or a .sql script
@@ -42,7 +42,6 @@ pub struct SqlArgs {
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<Override>,
-    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
 }
@@ -52,23 +51,19 @@ pub struct SqlArgs {
 /// # Errors
 /// If the arguments, a file that they name, or the query are invalid.
 pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
-    let (scenario, files) = files::load_scenario(&args.scenario, &args.settings)?;
-    let load = |name: &str| files.load(name);
-    let setup = Setup::new(&Arc::new(scenario), registry, &load, args.seed)?;
+    let setup = super::load_setup(&args.scenario, &args.settings, args.seed, registry)?;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let at = args.at.map_or(Instant::FAR, |at| Instant::ZERO + at);
     let run = Run::new(setup.recording(|record| record.rows = RowRecording::All));
-    let (outcome, snapshot) = run.finish_with_tables(at);
+    let (outcome, (states, published)) = run.finish_with_tables(at);
     super::run::print_panic_location(&outcome);
-    let (states, published) = snapshot;
     let has_state = states.is_some();
     let states = states.into_iter().flatten().map(state_table);
     let mut tables: Vec<StaticTable> = states.chain(published.iter().map(sink_table)).collect();
     tables.sort_by(|a, b| a.name.cmp(&b.name));
     let mut notes: String = published.iter().map(rows::unmatched_note).collect();
     let no_state_hint = "without checkpoints only sinks are tables; for the state of bolts, add \
-        --set \
-                    recovery=checkpoints";
+                         --set recovery=checkpoints";
     let text = match &args.query {
         None => {
             notes.extend((!has_state).then(|| format!("note: {no_state_hint}\n")));
@@ -89,11 +84,8 @@ pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnos
     };
     let exit = status_of(&outcome);
     if exit != ExitStatus::Holds {
-        let report = super::run::stdout_report(&scenario, &topology, &outcome, "", false);
-        let mut rerun_args =
-            ["run", &args.scenario, "--seed", &args.seed.to_string()].map(String::from).to_vec();
-        rerun_args
-            .extend(args.settings.iter().flat_map(|set| ["--set".to_string(), set.to_string()]));
+        let report = Report::new(&scenario, &topology, &outcome, "");
+        let rerun_args = super::run_arguments(&args.scenario, args.seed, &args.settings, &[]);
         notes += &format!(
             "{}: {}\nThe rows may be incomplete or wrong. The whole report: {}\n",
             report.verdict_label(),
@@ -147,10 +139,8 @@ fn list_tables_json(tables: &[StaticTable]) -> String {
     tables.iter().map(line).collect()
 }
 
-/// Lists each table with its row count and columns.
 fn list_tables(tables: &[StaticTable]) -> String {
-    let mut table =
-        Table::new(&[("table", Align::Left), ("rows", Align::Right), ("columns", Align::Left)]);
+    let mut table = Table::default().texts(&["table"]).numbers(&["rows"]).texts(&["columns"]);
     for given in tables {
         table.row([given.name.clone(), given.rows.len().to_string(), given.columns.join(", ")]);
     }

@@ -7,7 +7,6 @@ use stormglass_sim::watch::Stamp;
 use crate::text::facts;
 use crate::text::words::Names;
 
-/// Formats an observation as one JSON line.
 pub fn line(stamp: &Stamp, observation: &Observation, names: &Names<'_>) -> String {
     Value::Object(facts::to_object(stamp, observation, names)).to_string() + "\n"
 }

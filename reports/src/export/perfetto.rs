@@ -30,20 +30,17 @@ use flows::Flows;
 pub struct TraceInput<'a> {
     /// Outcome of the run, with its recorded history and event causes.
     pub outcome: &'a RunOutcome,
-    /// Names of processes and tasks.
     pub names: &'a Names<'a>,
     /// Observations in `window`.
     pub observations: &'a [(Stamp, Observation)],
-    /// Time range to export.
     pub window: Range<Instant>,
 }
 
 /// Minimum duration of a batch slice, for components without CPU cost.
 const MIN_BATCH_DURATION: Span = Span::micros(1);
 
-/// Encodes the trace.
 pub fn trace(input: &TraceInput<'_>) -> Vec<u8> {
-    let mut tracks = Tracks::default();
+    let mut tracks = Tracks::new(input.window.clone());
     let empty = RunHistory::default();
     let history = input.outcome.recording.as_ref().unwrap_or(&empty);
     add_cluster_tracks(input, history, &mut tracks);
@@ -55,13 +52,7 @@ pub fn trace(input: &TraceInput<'_>) -> Vec<u8> {
         for process_run in history.lifetimes.iter().filter(|life| life.node == node) {
             let until = process_run.until.unwrap_or(input.outcome.ended);
             let name = format!("process {}", process_run.incarnation);
-            tracks.add_clipped(
-                &input.window,
-                &input.names.node(node),
-                "runs",
-                process_run.from..until,
-                name,
-            );
+            tracks.add_clipped(&input.names.node(node), "runs", process_run.from..until, name);
         }
     }
     add_checkpoint_tracks(input, history, &mut tracks);
@@ -80,22 +71,16 @@ fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut
         let action = fault.planned.action.words();
         let name = format!("{}: {}, {action}", fault.number, fault.target);
         let track = format!("fault {}", fault.number);
-        tracks.add_clipped(&input.window, CLUSTER, &track, band.from..band.until, name);
+        tracks.add_clipped(CLUSTER, &track, band.from..band.until, name);
     }
     let phases = outcome.recoveries.iter().flat_map(RecoveryFacts::intervals);
     for (phase, from, length) in phases.filter(|(.., length)| !length.is_zero()) {
-        tracks.add_clipped(
-            &input.window,
-            CLUSTER,
-            "recovery",
-            from..from + length,
-            PHASES[phase].0.to_string(),
-        );
+        tracks.add_clipped(CLUSTER, "recovery", from..from + length, PHASES[phase].0.to_string());
     }
     for (index, generation) in history.generations.iter().enumerate() {
         let next = history.generations.get(index + 1).map_or(outcome.ended, |next| next.granted);
         let name = generation.generation.to_string();
-        tracks.add_clipped(&input.window, CLUSTER, "generations", generation.granted..next, name);
+        tracks.add_clipped(CLUSTER, "generations", generation.granted..next, name);
     }
     for checkpoint in &history.checkpoints {
         let (end, name) = match checkpoint.end {
@@ -107,20 +92,15 @@ fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut
         };
         // Two checkpoints may overlap, so alternate between two tracks.
         let track = format!("checkpoints {}", checkpoint.checkpoint.0 % 2 + 1);
-        tracks.add_clipped(&input.window, CLUSTER, &track, checkpoint.triggered..end, name);
+        tracks.add_clipped(CLUSTER, &track, checkpoint.triggered..end, name);
     }
     let series = &history.series;
     for (index, bucket) in (0..).zip(&series.buckets) {
         let time = Instant::ZERO + series.width * index;
         if input.window.contains(&time) {
             let rate = |n: u64| n * 1_000_000_000 / series.width.as_nanos();
-            tracks.add_counter_value(
-                CLUSTER,
-                "read",
-                "records/s",
-                time,
-                rate(bucket.read + bucket.replayed),
-            );
+            let read = rate(bucket.read + bucket.replayed);
+            tracks.add_counter_value(CLUSTER, "read", "records/s", time, read);
             tracks.add_counter_value(CLUSTER, "visible", "outputs/s", time, rate(bucket.visible));
             tracks.add_counter_value(CLUSTER, "lag", "records", time, bucket.lag);
         }
@@ -140,23 +120,11 @@ fn add_checkpoint_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &
             let track = format!("{} checkpoints", input.names.topology.task_name(part.task));
             if let Some(from) = part.aligning {
                 let until = part.snapshot.unwrap_or(end);
-                tracks.add_clipped(
-                    &input.window,
-                    &process,
-                    &track,
-                    from..until,
-                    format!("{id} alignment"),
-                );
+                tracks.add_clipped(&process, &track, from..until, format!("{id} alignment"));
             }
             if let Some(from) = part.snapshot {
                 let until = part.acked.unwrap_or(end);
-                tracks.add_clipped(
-                    &input.window,
-                    &process,
-                    &track,
-                    from..until,
-                    format!("{id} upload"),
-                );
+                tracks.add_clipped(&process, &track, from..until, format!("{id} upload"));
             }
         }
     }
@@ -169,9 +137,9 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
     let mut busy_until: BTreeMap<TaskId, Instant> = BTreeMap::new();
     while let Some(((stamp, observation), _)) = rest.split_first() {
         let process = input.names.node(stamp.node);
+        let arrows =
+            flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
         let Observation::Executed { task, .. } = *observation else {
-            let arrows =
-                flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
             let mut slice =
                 Slice::instant(stamp.time, facts::name(observation).to_string(), arrows);
             slice.annotations = facts::facts(observation, input.names);
@@ -203,8 +171,6 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
         let duration = (cpu * tuples).max(MIN_BATCH_DURATION);
         let from = stamp.time.max(busy_until.get(&task).copied().unwrap_or(Instant::ZERO));
         busy_until.insert(task, from + duration);
-        let arrows =
-            flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
         let mut slice = Slice::instant(from, words::plural(tuples, "tuple"), arrows);
         slice.until = Some(from + duration);
         slice.annotations = facts::facts(observation, input.names);
@@ -212,7 +178,6 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
     }
 }
 
-/// Returns the task that an observation refers to, if any.
 fn task_of(observation: &Observation) -> Option<TaskId> {
     match *observation {
         Observation::Cut { task, .. }

@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_harness::export::prometheus::{MetricsWriter, format_labels};
+use stormglass_harness::export::prometheus::MetricsWriter;
 use stormglass_scenarios::outcome::{
     ComponentFacts, LoadFacts, Quantiles, RecoveryTime, RunOutcome, abort_name,
 };
+use stormglass_sim::time::Span;
 
 use crate::summary::PHASES;
 
@@ -34,7 +35,7 @@ const LOAD_METRICS: [LoadMetric; 6] = [
         "wait_seconds",
         "gauge",
         "Average time that a tuple waits, estimated by Little's law.",
-        |load| nanos_as_seconds(load.wait.as_nanos()),
+        |load| seconds(load.wait),
     ),
     ("tuples_per_second", "gauge", "Tuples executed per second.", |load| {
         thousandths(load.throughput)
@@ -44,17 +45,15 @@ const LOAD_METRICS: [LoadMetric; 6] = [
     }),
 ];
 
-/// Renders the metrics of a run.
 pub fn text(outcome: &RunOutcome) -> String {
-    let labels =
-        format_labels(&[("scenario", &outcome.scenario), ("seed", &outcome.seed.to_string())]);
-    let mut writer = MetricsWriter { text: String::new(), common_labels: labels };
+    let seed = outcome.seed.to_string();
+    let mut writer = MetricsWriter::new(&[("scenario", &outcome.scenario), ("seed", &seed)]);
     write_run(&mut writer, outcome);
     write_flow(&mut writer, outcome);
     write_checkpoints(&mut writer, outcome);
     write_recoveries(&mut writer, outcome);
     write_control_plane(&mut writer, outcome);
-    writer.labelled_counter("probe_hits_total", "Hits of each probe.", "probe", &outcome.probes);
+    writer.counters("probe_hits_total", "Hits of each probe.", "probe", &outcome.probes);
     writer.text
 }
 
@@ -63,11 +62,7 @@ fn write_run(writer: &mut MetricsWriter, outcome: &RunOutcome) {
     let (digest, verdict) = (digest.to_string(), verdict.name());
     writer.family("run_info", "gauge", "The run; its value is always 1.");
     writer.sample("run_info", &[("verdict", verdict), ("digest", &digest)], "1");
-    writer.gauge(
-        "run_seconds",
-        "Virtual time at the end of the run.",
-        &nanos_as_seconds(ended.nanos()),
-    );
+    writer.gauge("run_seconds", "Virtual time at the end of the run.", &seconds(Span(ended.0)));
     writer.counter("input_records_total", "Records of the input.", input.records);
     writer.counter("faults_total", "Faults of the plan.", outcome.faults.len() as u64);
     let effective = outcome.effective_faults() as u64;
@@ -103,11 +98,11 @@ fn write_flow(writer: &mut MetricsWriter, outcome: &RunOutcome) {
     writer.counter("kernel_events_total", "Simulator events.", flow.kernel_events);
     let published: Vec<(&str, u64)> =
         outcome.published.iter().map(|(sink, n)| (sink.as_str(), *n)).collect();
-    writer.labelled_counter("published_outputs_total", "Visible outputs.", "sink", &published);
+    writer.counters("published_outputs_total", "Visible outputs.", "sink", &published);
     let duplicates = &outcome.duplicates;
     let counts = [("update", duplicates.updates), ("output", duplicates.outputs)];
     let help = "Duplicate effects, with at-least-once.";
-    writer.labelled_counter("duplicates_total", help, "of", &counts);
+    writer.counters("duplicates_total", help, "of", &counts);
     let share = ppm_as_ratio(outcome.useful_work.ppm);
     let help = "Share of CPU time that the busiest component spent on new records.";
     writer.gauge("useful_work_ratio", help, &share);
@@ -120,7 +115,6 @@ fn write_flow(writer: &mut MetricsWriter, outcome: &RunOutcome) {
     write_load(writer, &outcome.components);
 }
 
-/// Writes the load metrics of each component and each task.
 fn write_load(writer: &mut MetricsWriter, components: &[ComponentFacts]) {
     let help = "Share of time in which the busiest task of a component worked.";
     writer.family("component_busiest_task_ratio", "gauge", help);
@@ -152,12 +146,7 @@ fn write_checkpoints(writer: &mut MetricsWriter, outcome: &RunOutcome) {
     writer.counter("checkpoints_completed_total", "Checkpoints completed.", facts.completed);
     let aborted: Vec<(&str, u64)> =
         facts.aborted.iter().map(|(why, n)| (abort_name(*why), *n)).collect();
-    writer.labelled_counter(
-        "checkpoints_aborted_total",
-        "Checkpoints aborted.",
-        "reason",
-        &aborted,
-    );
+    writer.counters("checkpoints_aborted_total", "Checkpoints aborted.", "reason", &aborted);
     summary(writer, "checkpoint_seconds", "Time from trigger to completion.", &facts.duration);
     let help = "Logical size of the last completed checkpoint.";
     writer.gauge("checkpoint_last_bytes", help, &facts.last_bytes.to_string());
@@ -169,10 +158,10 @@ fn write_recoveries(writer: &mut MetricsWriter, outcome: &RunOutcome) {
         *reasons.entry(restart.reason.name()).or_insert(0) += 1;
     }
     let reasons: Vec<(&str, u64)> = reasons.into_iter().collect();
-    writer.labelled_counter("restarts_total", "Restarts of the job.", "reason", &reasons);
+    writer.counters("restarts_total", "Restarts of the job.", "reason", &reasons);
     let time = match outcome.recovery_time {
         RecoveryTime::NotMeasured | RecoveryTime::NoFaults => return,
-        RecoveryTime::Known(time) => nanos_as_seconds(time.as_nanos()),
+        RecoveryTime::Known(time) => seconds(time),
         RecoveryTime::Unknown(_) => "NaN".to_string(),
     };
     writer.gauge("recovery_time_seconds", "The longest recovery; NaN if unknown.", &time);
@@ -185,7 +174,7 @@ fn write_recoveries(writer: &mut MetricsWriter, outcome: &RunOutcome) {
     writer.family(name, "counter", "Time of all recoveries, by phase.");
     for (index, (phase, _)) in PHASES.iter().enumerate() {
         let time: u64 = recoveries.iter().map(|recovery| recovery.phases()[index].as_nanos()).sum();
-        writer.sample(name, &[("phase", phase)], &nanos_as_seconds(time));
+        writer.sample(name, &[("phase", phase)], &seconds(Span(time)));
     }
 }
 
@@ -208,20 +197,18 @@ fn write_control_plane(writer: &mut MetricsWriter, outcome: &RunOutcome) {
 
 fn summary(writer: &mut MetricsWriter, name: &str, help: &str, quantiles: &Quantiles) {
     writer.family(name, "summary", help);
-    if quantiles.count > 0 {
-        for (quantile, span) in
-            [("0.5", quantiles.p50), ("0.95", quantiles.p95), ("0.99", quantiles.p99)]
-        {
-            writer.sample(name, &[("quantile", quantile)], &nanos_as_seconds(span.as_nanos()));
+    let Quantiles { count, p50, p95, p99, max } = *quantiles;
+    if count > 0 {
+        for (quantile, span) in [("0.5", p50), ("0.95", p95), ("0.99", p99), ("1", max)] {
+            writer.sample(name, &[("quantile", quantile)], &seconds(span));
         }
-        writer.sample(name, &[("quantile", "1")], &nanos_as_seconds(quantiles.max.as_nanos()));
     }
-    writer.sample(&format!("{name}_count"), &[], &quantiles.count.to_string());
+    writer.sample(&format!("{name}_count"), &[], &count.to_string());
 }
 
-/// Formats nanoseconds as seconds, without rounding.
-fn nanos_as_seconds(n: u64) -> String {
-    let text = format!("{}.{:09}", n / 1_000_000_000, n % 1_000_000_000);
+/// Formats a duration without rounding.
+fn seconds(Span(nanos): Span) -> String {
+    let text = format!("{}.{:09}", nanos / 1_000_000_000, nanos % 1_000_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_string()
 }
 

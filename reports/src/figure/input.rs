@@ -9,7 +9,6 @@ pub struct FigureInput<'a> {
     pub swept: &'a SweepResults,
     /// Scenario of the first cell.
     pub scenario: &'a Scenario,
-    /// Footnotes below the plot.
     pub notes: &'a [String],
 }
 

@@ -1,6 +1,7 @@
 //! Line figures: medians against the first axis, with one line per point of the second axis, and
 //! one panel per measure and combination of further axes.
 
+use stormglass_studies::sweep::SweepResults;
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::GridAxis;
 use stormglass_studies::sweep::statistics::Summary;
@@ -14,21 +15,12 @@ use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle};
 pub fn plot(input: &FigureInput<'_>, measures: &[Measure], subject: Option<TitleSubject>) -> Plot {
     let data = collect_panels(input, measures);
     let axis = &with_readable_name(&input.swept.grid.axes[0]);
-    let mut panels: Vec<Panel> = data.iter().map(|shown| panel(axis, shown, &data)).collect();
-    let mut legend = Vec::new();
     // Panels with the same lines share a legend.
-    if panels.len() > 1 && data[0].series.len() > 1 {
-        let names = data[0].series.iter().enumerate();
-        legend = names
-            .map(|(number, series)| (SeriesStyle::nth(number), series.label.clone()))
-            .collect();
-        let layers = panels.iter_mut().flat_map(|panel| &mut panel.layers);
-        for layer in layers {
-            if let Layer::Line { label, .. } = layer {
-                label.clear();
-            }
-        }
-    }
+    let has_legend = data.len() > 1 && data[0].series.len() > 1;
+    let lines = if has_legend { &data[0].series[..] } else { &[] };
+    let legend =
+        lines.iter().enumerate().map(|(at, line)| (SeriesStyle::nth(at), line.label.clone()));
+    let panels: Vec<Panel> = data.iter().map(|shown| panel(axis, shown, &data)).collect();
     let columns = match panels.len() {
         1 => 1,
         3 => 3,
@@ -37,7 +29,7 @@ pub fn plot(input: &FigureInput<'_>, measures: &[Measure], subject: Option<Title
     Plot {
         title: titles::title(subject, axis, &data),
         subtitle: subtitle(input, measures),
-        legend,
+        legend: legend.collect(),
         panels,
         columns,
         notes: input.notes.to_vec(),
@@ -48,7 +40,6 @@ pub fn plot(input: &FigureInput<'_>, measures: &[Measure], subject: Option<Title
 /// and 2 % do not.
 const COMPLEMENT_THRESHOLD: f64 = 0.8;
 
-/// Collects the data of all panels.
 fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelData> {
     let is_nearly_one = |measure: Measure| {
         let all = input.swept.points.iter().map(|point| point.summary(measure));
@@ -59,37 +50,24 @@ fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelDat
         Some(missing) if is_nearly_one(*measure) => missing,
         _ => *measure,
     };
-    let measures: Vec<Measure> = measures.iter().map(plotted_measure).collect();
-    let axes = &input.swept.grid.axes;
-    let point_count = |axis: usize| axes.get(axis).map_or(1, |axis| axis.points.len());
-    let label = |axis: usize, at: usize| match axes.get(axis) {
-        Some(axis) => axis.points[at].label.clone(),
-        None => String::new(),
+    let SweepResults { grid, points: cells } = input.swept;
+    let lines = grid.axes.get(1).map_or(1, |axis| axis.points.len());
+    // One panel per combination of points on the third and later axes, which vary fastest.
+    let facets: usize = grid.axes.iter().skip(2).map(|axis| axis.points.len()).product();
+    let series = |measure, first_cell: usize| {
+        let along =
+            grid.axes[0].points.iter().zip(cells[first_cell..].iter().step_by(lines * facets));
+        let along = along.filter_map(|(x, cell)| Some((x.number?, cell.summary(measure))));
+        let label = grid.labels(first_cell).into_iter().nth(1).unwrap_or_default();
+        Series { label, points: along.filter(|(_, summary)| summary.samples > 0).collect() }
     };
     let mut panels = Vec::new();
-    for measure in &measures {
-        // One panel per combination of points on the third and later axes.
-        let facet_count: usize = (2..axes.len()).map(point_count).product();
-        for panel in 0..facet_count {
-            let mut rest = panel;
-            let mut indices = vec![0; axes.len().saturating_sub(1)];
-            for axis in (2..axes.len()).rev() {
-                indices[axis - 1] = rest % point_count(axis);
-                rest /= point_count(axis);
-            }
-            let names = (2..axes.len()).map(|axis| label(axis, indices[axis - 1]));
-            let facet = names.collect::<Vec<_>>().join(", ");
-            let series = (0..point_count(1)).map(|number| {
-                if let Some(first) = indices.first_mut() {
-                    *first = number;
-                }
-                let along = input.swept.along_axis(0, &indices).into_iter();
-                let along = along.map(|(x, point)| (x, point.summary(*measure)));
-                let points = along.filter(|(_, summary)| summary.samples > 0).collect();
-                Series { label: label(1, number), points }
-            });
-            panels.push(PanelData { measure: *measure, facet, series: series.collect() });
-        }
+    for measure in measures.iter().map(plotted_measure) {
+        panels.extend((0..facets).map(|facet| PanelData {
+            measure,
+            facet: grid.labels(facet).get(2..).unwrap_or_default().join(", "),
+            series: (0..lines).map(|line| series(measure, line * facets + facet)).collect(),
+        }));
     }
     panels
 }
@@ -120,7 +98,7 @@ fn panel(axis: &GridAxis, data: &PanelData, all_panels: &[PanelData]) -> Panel {
     let stats = |summary: &Summary| centre_and_band(data.measure, summary);
     let heights = || points().flat_map(|(_, summary)| <[f64; 3]>::from(stats(summary)));
     let log = Axis::suits_log_scale(heights());
-    let has_many_series = data.series.len() > 1;
+    let has_labels = all_panels.len() == 1 && data.series.len() > 1;
     let mut layers = Vec::new();
     for (number, series) in data.series.iter().enumerate() {
         let look = SeriesStyle::nth(number);
@@ -132,7 +110,7 @@ fn panel(axis: &GridAxis, data: &PanelData, all_panels: &[PanelData]) -> Panel {
     }
     for (number, series) in data.series.iter().enumerate() {
         let points = series.points.iter().map(|(x, summary)| (*x, stats(summary).0)).collect();
-        let label = if has_many_series { series.label.clone() } else { String::new() };
+        let label = if has_labels { series.label.clone() } else { String::new() };
         layers.push(Layer::Line { points, look: SeriesStyle::nth(number), label });
     }
     let numbers = || axis.points.iter().filter_map(|point| point.number);

@@ -1,45 +1,13 @@
-//! Renders a sweep as one self-contained HTML page: the figure, its numbers, and its command.
+//! The numbers of a sweep as a section of its HTML page.
 
 use stormglass_studies::sweep::SweepResults;
 use stormglass_studies::sweep::facts::Measure;
 
-use crate::html::document::{Document, Section, TableRow};
+use crate::html::document::{Section, TableRow};
 use crate::page::Align::{Left, Right};
-use crate::plot::{Plot, quantity};
+use crate::plot::quantity;
 
-/// Contents of the page.
-#[derive(Clone, Copy, Debug)]
-pub struct Page<'a> {
-    /// Question that the figure answers, if it is a shipped figure.
-    pub question: Option<&'a str>,
-    pub plot: &'a Plot,
-    pub swept: &'a SweepResults,
-    /// Columns of the table.
-    pub measures: &'a [Measure],
-    /// Comparison with the formulas, as text; may be empty.
-    pub formula_comparison: &'a str,
-    /// Command that repeats the sweep.
-    pub command: &'a str,
-}
-
-pub fn html(page: &Page<'_>) -> String {
-    let formulas = Section::new("formulas", "Comparison with the formulas", "")
-        .with_text(page.formula_comparison);
-    let document = Document {
-        title: page.plot.title.clone(),
-        headline: page.question.unwrap_or(&page.plot.title).to_string(),
-        command: page.command.to_string(),
-        sections: vec![
-            Section::figure(crate::plot::svg(page.plot)),
-            formulas,
-            numbers(page.swept, page.measures),
-        ],
-        ..Document::default()
-    };
-    document.html()
-}
-
-fn numbers(swept: &SweepResults, measures: &[Measure]) -> Section {
+pub fn numbers(swept: &SweepResults, measures: &[Measure]) -> Section {
     let axes = swept.grid.axes.iter().map(|axis| (axis.name.as_str(), Left));
     let columns = axes
         .chain([("runs", Right)])

@@ -27,28 +27,25 @@ pub struct RecoveryBreakdown {
     pub x: f64,
     /// Median duration of each phase.
     pub phases: [f64; 5],
-    /// Statistics of the total recovery time.
     pub total: Summary,
 }
 
 impl RecoveryBreakdown {
     /// Returns the share of replay and catch-up in the sum of the phase medians.
     fn reprocessing_share(&self) -> f64 {
-        let all: f64 = self.phases.iter().sum();
-        (self.phases[3] + self.phases[4]) / all.max(1e-12)
+        let [.., replay, catch_up] = self.phases;
+        (replay + catch_up) / self.phases.iter().sum::<f64>().max(1e-12)
     }
 }
 
 pub fn plot(input: &FigureInput<'_>) -> Plot {
     let axis = &with_readable_name(&input.swept.grid.axes[0]);
-    let other_indices = vec![0; input.swept.grid.axes.len() - 1];
-    let breakdown =
-        |(x, point): (f64, &stormglass_studies::sweep::CellResults)| RecoveryBreakdown {
+    let breakdowns =
+        input.swept.along_axis(0, &[]).into_iter().map(|(x, point)| RecoveryBreakdown {
             x,
             phases: PHASES.map(|(measure, ..)| point.summary(measure).p50),
             total: point.summary(Measure::RecoveryTime),
-        };
-    let breakdowns = input.swept.along_axis(0, &other_indices).into_iter().map(breakdown);
+        });
     let all: Vec<RecoveryBreakdown> =
         breakdowns.filter(|recoveries| recoveries.total.samples > 0).collect();
     let samples: u64 = all.iter().map(|recoveries| recoveries.total.samples).sum();
@@ -106,33 +103,23 @@ pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
     if breakdowns.is_empty() {
         return "No run has a known recovery time".to_string();
     }
-    let format_x = |x: f64| quantity(x, axis.unit);
     let measure = Measure::RecoveryTime;
     let line: Vec<_> = breakdowns
         .iter()
         .map(|breakdown| to_point(measure, breakdown.x, &breakdown.total))
         .collect();
     let trend = capitalize(&describe_line(measure.label(), measure.unit(), axis, &line));
-    let first_dominant =
-        breakdowns.iter().position(|recoveries| recoveries.reprocessing_share() > 0.5);
-    let stays_dominant = |from: usize| {
-        breakdowns[from..].iter().all(|recoveries| recoveries.reprocessing_share() > 0.5)
-    };
-    match first_dominant {
-        Some(0) if stays_dominant(0) => format!("{trend}; most of it is replay and catch-up"),
-        Some(from) if stays_dominant(from) => {
-            let x = format_x(breakdowns[from].x);
+    let is_reprocessing = |breakdown: &RecoveryBreakdown| breakdown.reprocessing_share() > 0.5;
+    let first = breakdowns.iter().position(is_reprocessing);
+    match first.filter(|from| breakdowns[*from..].iter().all(is_reprocessing)) {
+        Some(0) => format!("{trend}; most of it is replay and catch-up"),
+        Some(from) => {
+            let x = quantity(breakdowns[from].x, axis.unit);
             format!("{trend}; from {x} on most of it is replay and catch-up")
         }
-        _ => {
-            let sums: Vec<f64> = (0..5)
-                .map(|phase| breakdowns.iter().map(|breakdown| breakdown.phases[phase]).sum())
-                .collect();
-            let (longest, _) = sums
-                .iter()
-                .enumerate()
-                .max_by(|a, b| a.1.total_cmp(b.1))
-                .expect("there are five phases");
+        None => {
+            let sum = |phase: &usize| breakdowns.iter().map(|at| at.phases[*phase]).sum::<f64>();
+            let longest = (0..PHASES.len()).max_by(|a, b| sum(a).total_cmp(&sum(b))).unwrap_or(0);
             format!("{trend}; the longest phase is {}", PHASES[longest].0.label())
         }
     }

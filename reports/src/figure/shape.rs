@@ -23,12 +23,7 @@ pub enum LineShape {
     /// One point is lower than both ends.
     Valley(usize),
     /// None of the other shapes.
-    Uneven {
-        /// Index of the lowest point.
-        low: usize,
-        /// Index of the highest point.
-        high: usize,
-    },
+    Uneven { low: usize, high: usize },
 }
 
 /// Minimum significant difference, as a share of the larger value.

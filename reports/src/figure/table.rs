@@ -7,10 +7,10 @@
 //! `runs`, `samples`, `mean`, `error` (the standard error of the mean), `min`, `p5`, `p50`, `p95`
 //! and `max`. A measure without a sample has no line.
 
-use stormglass_studies::sweep::SweepResults;
 use stormglass_studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_studies::sweep::grid::{Grid, Unit};
 use stormglass_studies::sweep::statistics::Summary;
+use stormglass_studies::sweep::{CellResults, SweepResults};
 
 /// A column of `runs.csv`: its name, and the function that computes its value.
 pub type Column = (&'static str, fn(&SweepFacts) -> String);
@@ -18,7 +18,7 @@ pub type Column = (&'static str, fn(&SweepFacts) -> String);
 /// The columns of `runs.csv` after those of the axes and `seed`. Times are in nanoseconds of
 /// virtual time; a cell is empty where nothing was measured.
 pub const COLUMNS: &[Column] = &[
-    ("verdict", |f| f.verdict.clone()),
+    ("verdict", |f| f.verdict.to_string()),
     ("digest", |f| f.digest.clone()),
     ("ended_ns", |f| f.ended_ns.to_string()),
     ("faults", |f| f.faults.to_string()),
@@ -70,7 +70,6 @@ fn phase_sum(facts: &SweepFacts, range: std::ops::Range<usize>) -> String {
     facts.recovery.map_or(String::new(), |all| all[range].iter().sum::<u64>().to_string())
 }
 
-/// Renders `runs.csv`.
 pub fn runs_csv(swept: &SweepResults) -> String {
     let names = COLUMNS.iter().map(|(name, _)| (*name).to_string());
     let header = axis_headers(&swept.grid).into_iter().chain(["seed".to_string()]).chain(names);
@@ -83,7 +82,6 @@ pub fn runs_csv(swept: &SweepResults) -> String {
     out
 }
 
-/// Renders `points.csv`.
 pub fn points_csv(swept: &SweepResults) -> String {
     let fixed =
         ["measure", "unit", "runs", "samples", "mean", "error", "min", "p5", "p50", "p95", "max"];
@@ -133,6 +131,15 @@ fn axis_values(grid: &Grid, cell: usize) -> Vec<String> {
         }
     }
     values
+}
+
+/// Formats the median of a `summary` of these runs for a table in the terminal.
+pub(crate) fn median_cell(measure: Measure, summary: &Summary, runs: &CellResults) -> String {
+    match summary.samples {
+        0 if runs.unknown_recoveries().and(measure.phases()).is_some() => "unknown".to_string(),
+        0 => "-".to_string(),
+        _ => crate::plot::quantity(summary.p50, measure.unit()),
+    }
 }
 
 /// Joins cells into a CSV line, quoting them where necessary.

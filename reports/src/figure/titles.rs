@@ -8,36 +8,32 @@ use stormglass_studies::sweep::statistics::DataPoint;
 use super::shape::{describe_line, differ, to_point};
 use crate::figure::series::{PanelData, Series, centre_and_band};
 use crate::plot::quantity;
+use crate::text::words::unless_empty;
 
 #[cfg(test)]
 mod tests;
 
-/// Subject of a title.
+/// Subject of a title. Some subjects give a role to each line, by its position on the second axis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TitleSubject {
-    /// No specific subject: a generic title.
-    Plain,
-    /// Time to restore large state.
+    /// Time to restore large state. Lines come in pairs: full, then incremental checkpoints.
     StateSize,
-    /// Heartbeat timeout.
     Heartbeat,
-    /// Latency of each kind of sink.
+    /// Latency of each kind of sink. The last lines are idempotent, then transactional.
     Latency,
-    /// Aligned and unaligned checkpoints under load.
+    /// Checkpoints under load. The first lines are aligned, then unaligned.
     Alignment,
     /// Time to catch up, by spare capacity.
     Headroom,
     /// Records that arrive too late for their windows.
     Lateness,
-    /// State in remote stores versus state on the local disk.
+    /// State that is larger than memory. The lines are remote stores, then the local disk.
     RemoteState,
 }
 
-/// Returns the title of a line figure.
 pub fn title(subject: Option<TitleSubject>, axis: &GridAxis, panels: &[PanelData]) -> String {
-    match subject.unwrap_or(TitleSubject::Plain) {
-        TitleSubject::Plain => None,
+    let specific = subject.and_then(|subject| match subject {
         TitleSubject::StateSize => state_size_title(axis, panels),
         TitleSubject::Heartbeat => heartbeat_title(axis, panels),
         TitleSubject::Latency => latency_title(axis, panels),
@@ -45,18 +41,17 @@ pub fn title(subject: Option<TitleSubject>, axis: &GridAxis, panels: &[PanelData
         TitleSubject::Headroom => headroom_title(axis, panels),
         TitleSubject::Lateness => lateness_title(axis, panels),
         TitleSubject::RemoteState => remote_state_title(axis, panels),
-    }
+    });
     // Fall back to the generic title if the subject's data is missing.
-    .unwrap_or_else(|| generic_title(axis, panels))
+    specific.unwrap_or_else(|| generic_title(axis, panels))
 }
 
 /// A good timeout causes fewer false suspicions per hour than this limit.
 const MAX_FALSE_SUSPICIONS: f64 = 1.0;
 
-/// Finds a non-empty series by label prefix, in the first panel that shows `measure`.
-fn find_series<'a>(panels: &'a [PanelData], measure: Measure, prefix: &str) -> Option<&'a Series> {
-    let panel = panels.iter().find(|shown| shown.measure == measure)?;
-    panel.series.iter().find(|series| series.label.starts_with(prefix) && !series.points.is_empty())
+/// Returns the lines of the first panel that shows `measure`. All panels have the same lines.
+fn lines_of(panels: &[PanelData], measure: Measure) -> &[Series] {
+    panels.iter().find(|panel| panel.measure == measure).map_or(&[], |panel| &panel.series)
 }
 
 fn series_points(series: &Series, measure: Measure) -> Vec<DataPoint> {
@@ -81,7 +76,7 @@ fn value_at(series: &Series, measure: Measure, x: f64) -> Option<f64> {
     Some(centre_and_band(measure, summary).0)
 }
 
-fn max_value(measure: Measure, all_series: &[&Series]) -> f64 {
+fn max_value(measure: Measure, all_series: &[Series]) -> f64 {
     let all = all_series.iter().flat_map(|series| series_points(series, measure));
     all.map(|point| point.y).fold(0.0, f64::max)
 }
@@ -95,7 +90,7 @@ fn times(ratio: f64) -> String {
 struct RestorePair<'a> {
     full: DataPoint,
     incremental: DataPoint,
-    links: String,
+    links: &'a str,
     facet: &'a str,
 }
 
@@ -117,13 +112,8 @@ fn state_size_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     // Pair full and incremental checkpoints with the same backend and link speed.
     let mut pairs = Vec::new();
     for panel in panels {
-        for full in panel.series.iter().filter(|series| series.label.starts_with("full")) {
-            let links = full.label.trim_start_matches("full, ").to_string();
-            let incremental_label = format!("increments, {links}");
-            let Some(increments) = panel.series.iter().find(|line| line.label == incremental_label)
-            else {
-                continue;
-            };
+        for [full, increments] in panel.series.as_chunks().0 {
+            let links = full.label.rsplit(", ").next().unwrap_or_default();
             let (full, incremental) = widest_gap(full, increments, measure)?;
             pairs.push(RestorePair { full, incremental, links, facet: &panel.facet });
         }
@@ -160,26 +150,16 @@ fn state_size_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
 
 fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let (detection, suspicions) = (Measure::Noticed, Measure::FalseSuspicions);
-    let panel = panels.iter().find(|shown| shown.measure == suspicions)?;
-    let mut best_choice: Option<(f64, f64, &str)> = None;
-    for series in &panel.series {
+    let lines = lines_of(panels, suspicions);
+    let choices = lines.iter().zip(lines_of(panels, detection)).filter_map(|(series, delays)| {
         // Find the shortest timeout from which all longer ones stay below the limit.
-        let acceptable = series.points.iter().rev();
-        let few = acceptable.take_while(|(_, summary)| {
-            centre_and_band(suspicions, summary).0 < MAX_FALSE_SUSPICIONS
-        });
-        let Some((timeout, _)) = few.last() else { continue };
-        let Some(delay) = find_series(panels, detection, &series.label)
-            .and_then(|line| value_at(line, detection, *timeout))
-        else {
-            continue;
-        };
-        if best_choice.is_none_or(|(_, best, _)| delay < best) {
-            best_choice = Some((*timeout, delay, &series.label));
-        }
-    }
-    let Some((timeout, delay, label)) = best_choice else {
-        let all = panel.series.iter().flat_map(|series| series_points(series, suspicions));
+        let longest_first = series_points(series, suspicions).into_iter().rev();
+        let timeout = longest_first.take_while(|point| point.y < MAX_FALSE_SUSPICIONS).last()?.x;
+        Some((timeout, value_at(delays, detection, timeout)?, &series.label))
+    });
+    let fastest = choices.min_by(|(_, a, _), (_, b, _)| a.total_cmp(b));
+    let Some((timeout, delay, label)) = fastest else {
+        let all = lines.iter().flat_map(|series| series_points(series, suspicions));
         let fewest = all.min_by(|a, b| a.y.total_cmp(&b.y))?;
         return Some(format!(
             "Even with a heartbeat timeout of {} there are {} false suspicions per hour",
@@ -188,23 +168,18 @@ fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         ));
     };
     let timeout_text = quantity(timeout, axis.unit);
-    let heartbeats =
-        if label.is_empty() { String::new() } else { format!(" with heartbeats {label}") };
+    let heartbeats = unless_empty(" with heartbeats ", label, "");
     Some(format!(
         "A heartbeat timeout of {timeout_text}{heartbeats} gives less than one false suspicion \
-         per hour, and \
-         detects a failure after {}",
+         per hour, and detects a failure after {}",
         quantity(delay, detection.unit())
     ))
 }
 
 fn latency_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let measure = Measure::LatencyMedian;
-    let lines = [
-        find_series(panels, measure, "transactional")?,
-        find_series(panels, measure, "idempotent")?,
-    ];
-    let (slow, fast) = widest_gap(lines[0], lines[1], measure)?;
+    let lines @ [idempotent, transactional] = lines_of(panels, measure).last_chunk::<2>()?;
+    let (slow, fast) = widest_gap(transactional, idempotent, measure)?;
     let time = |seconds: f64| quantity(seconds, measure.unit());
     let interval = quantity(slow.x, axis.unit);
     Some(match differ(&slow, &fast) {
@@ -216,24 +191,21 @@ fn latency_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         ),
         false => format!(
             "Up to a checkpoint interval of {interval} the median latency is at most {} with \
-             either \
-             sink",
-            time(max_value(measure, &lines))
+             either sink",
+            time(max_value(measure, lines))
         ),
     })
 }
 
 fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let (expired, duration) = (Measure::Expired, Measure::CheckpointDuration);
-    let both_series = |measure| {
-        Some([find_series(panels, measure, "aligned")?, find_series(panels, measure, "unaligned")?])
-    };
-    let lines = both_series(expired)?;
-    let (aligned, unaligned) = widest_gap(lines[0], lines[1], expired)?;
+    let both_series = |measure| lines_of(panels, measure).first_chunk::<2>();
+    let [aligned, unaligned] = both_series(expired)?;
+    let (aligned, unaligned) = widest_gap(aligned, unaligned, expired)?;
     let format_x = |x: f64| quantity(x, axis.unit);
     let share = |share: f64| quantity(share, expired.unit());
     if aligned.y > unaligned.y {
-        let in_flight = find_series(panels, Measure::InFlight, "unaligned");
+        let in_flight = both_series(Measure::InFlight).map(|[_, unaligned]| unaligned);
         let held = in_flight.and_then(|line| value_at(line, Measure::InFlight, aligned.x));
         let in_flight = held.map_or(String::new(), |bytes| {
             format!(", which store {} of in-flight data", quantity(bytes, Unit::Bytes))
@@ -247,8 +219,8 @@ fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
             share(aligned.y)
         ));
     }
-    let lines = both_series(duration)?;
-    let (slow, fast) = widest_gap(lines[0], lines[1], duration)?;
+    let lines @ [aligned, unaligned] = both_series(duration)?;
+    let (slow, fast) = widest_gap(aligned, unaligned, duration)?;
     let time = |seconds: f64| quantity(seconds, duration.unit());
     Some(match differ(&slow, &fast) {
         true => format!(
@@ -260,36 +232,27 @@ fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         false => format!(
             "Up to a load of {} a checkpoint takes at most {} either way",
             format_x(slow.x),
-            time(max_value(duration, &lines))
+            time(max_value(duration, lines))
         ),
     })
 }
 
 fn headroom_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let (catch_up, downtime) = (Measure::Arrears, Measure::Down);
-    let panel = panels.iter().find(|shown| shown.measure == catch_up)?;
     // Ratio of catch-up time to downtime, in the series where it is largest.
     let ratio = |x: f64| {
-        let ratios = panel.series.iter().filter_map(|series| {
-            let down_seconds = find_series(panels, downtime, &series.label)
-                .and_then(|line| value_at(line, downtime, x))?;
-            Some((value_at(series, catch_up, x)? / down_seconds.max(1e-9), series.label.as_str()))
+        let lines = lines_of(panels, catch_up).iter().zip(lines_of(panels, downtime));
+        let ratios = lines.filter_map(|(series, down)| {
+            let down_seconds = value_at(down, downtime, x)?.max(1e-9);
+            Some((x, value_at(series, catch_up, x)? / down_seconds, series.label.as_str()))
         });
-        ratios.max_by(|a, b| a.0.total_cmp(&b.0))
+        ratios.max_by(|(_, a, _), (_, b, _)| a.total_cmp(b))
     };
-    let ratios: Vec<(f64, f64, &str)> = axis
-        .points
-        .iter()
-        .filter_map(|point| point.number)
-        .filter_map(|x| ratio(x).map(|(ratio, label)| (x, ratio, label)))
-        .collect();
+    let ratios = Vec::from_iter(axis.points.iter().filter_map(|point| ratio(point.number?)));
     let &(first_x, first_ratio, first_label) = ratios.first()?;
     let &(last_x, last_ratio, last_label) = ratios.last()?;
     let format_x = |x: f64| quantity(x, axis.unit);
-    let interval_suffix = |label: &str| match label {
-        "" => String::new(),
-        label => format!(" with a checkpoint {label}"),
-    };
+    let interval_suffix = |label| unless_empty(" with a checkpoint ", label, "");
     let enough = ratios.iter().rev().take_while(|(_, ratio, _)| *ratio <= 1.0).last();
     Some(match enough {
         Some((x, ..)) if *x == first_x => format!(
@@ -321,19 +284,16 @@ const MAX_LATE_SHARE: f64 = 0.01;
 
 fn lateness_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let late = Measure::Late;
-    let panel = panels.iter().find(|shown| shown.measure == late)?;
     let completeness = quantity(1.0 - MAX_LATE_SHARE, late.unit());
     // Find the series that needs the longest wait.
     let required_wait = |series: &Series| {
-        let acceptable = series_points(series, late)
-            .into_iter()
-            .rev()
-            .take_while(|point| point.y <= MAX_LATE_SHARE);
+        let longest_first = series_points(series, late).into_iter().rev();
+        let acceptable = longest_first.take_while(|point| point.y <= MAX_LATE_SHARE);
         (acceptable.last().map_or(f64::INFINITY, |point| point.x), series.label.clone())
     };
-    let (wait, label) =
-        panel.series.iter().map(required_wait).max_by(|one, other| one.0.total_cmp(&other.0))?;
-    let prefix = if label.is_empty() { label } else { format!("with watermarks {label}, ") };
+    let waits = lines_of(panels, late).iter().map(required_wait);
+    let (wait, label) = waits.max_by(|(a, _), (b, _)| a.total_cmp(b))?;
+    let prefix = unless_empty("with watermarks ", &label, ", ");
     Some(capitalize(&match wait.is_finite() {
         true => {
             let wait = quantity(wait, axis.unit);
@@ -361,21 +321,13 @@ fn crossing(upper: &[DataPoint], lower: &[DataPoint]) -> Option<f64> {
 fn remote_state_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let (mut remote, mut local) = (Vec::new(), Vec::new());
     for panel in panels.iter().filter(|panel| panel.measure == Measure::Throughput) {
-        let find = |label: &str| panel.series.iter().find(|series| series.label == label);
-        let (stores, disk) = (find("in the stores")?, find("on the local disk")?);
-        let (stores, disk) =
-            (series_points(stores, panel.measure), series_points(disk, panel.measure));
-        match crossing(&stores, &disk) {
-            Some(x) => {
-                remote.push(format!("{} (with {})", quantity(x, axis.unit), panel.facet));
-            }
+        let [stores, disk] = &panel.series[..] else { return None };
+        match crossing(&series_points(stores, panel.measure), &series_points(disk, panel.measure)) {
+            Some(x) => remote.push(format!("{} (with {})", quantity(x, axis.unit), panel.facet)),
             None => local.push(panel.facet.as_str()),
         }
     }
-    let exceptions = match local.is_empty() {
-        true => String::new(),
-        false => format!(", and with {},", local.join(" or ")),
-    };
+    let exceptions = unless_empty(", and with ", &local.join(" or "), ",");
     (!remote.is_empty()).then(|| {
         format!(
             "Keep state that is larger than memory in the stores while the network's latency is \
@@ -423,7 +375,6 @@ fn generic_title(axis: &GridAxis, panels: &[PanelData]) -> String {
     })
 }
 
-/// Upper-cases the first letter.
 pub(crate) fn capitalize(text: &str) -> String {
     let mut letters = text.chars();
     match letters.next() {

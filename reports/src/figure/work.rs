@@ -32,7 +32,6 @@ pub struct MeasuredWork {
     overhead: Vec<[f64; 3]>,
 }
 
-/// JSON form of [`MeasuredWork`].
 #[derive(Clone, Debug, Serialize)]
 pub struct UsefulWorkJson {
     cost_s: f64,
@@ -64,10 +63,8 @@ struct IntervalJson {
 /// to the scenario.
 pub fn analyse(input: &FigureInput<'_>) -> Option<MeasuredWork> {
     let assumptions = FormulaParameters::of(input.scenario)?;
-    let other_indices = vec![0; input.swept.grid.axes.len() - 1];
-    let points: Vec<(f64, &CellResults)> = input.swept.along_axis(0, &other_indices);
-    let points: Vec<(f64, &CellResults)> =
-        points.into_iter().filter(|(_, point)| !point.runs.is_empty()).collect();
+    let mut points = input.swept.along_axis(0, &[]);
+    points.retain(|(_, point)| !point.runs.is_empty());
     let compared = compare(assumptions, &points);
     let axis = &input.swept.grid.axes[0];
     let adaptive_index = axis.points.iter().position(|point| point.number.is_none());
@@ -150,20 +147,18 @@ impl MeasuredWork {
     /// size and causes of the difference.
     pub fn verdict(&self) -> String {
         let outliers = self.compared.iter().filter(|point| point.z_score() > 3.0).count();
-        let max_error = self.compared.iter().map(|point| point.error).fold(0.0, f64::max);
         let max_of = |measure: &dyn Fn(&UsefulWorkComparison) -> f64| {
             self.compared.iter().map(measure).fold(0.0, f64::max)
         };
         let agreement = match outliers {
             0 => format!(
                 "Measurements agree with the exact formula within 3 standard errors (max {}).",
-                percent(max_error)
+                percent(max_of(&|point| point.error))
             ),
             outliers => format!(
                 "Measurements differ from the exact formula by more than 3 standard errors at \
                  {outliers} of {} intervals (max {}). Up to {} is work done during checkpoints, \
-                 up to \
-                 {} is downtime beyond the restart.",
+                 up to {} is downtime beyond the restart.",
                 self.compared.len(),
                 percent(max_of(&|point| (point.measured - point.formula).abs())),
                 percent(max_of(&|point| point.gap.during_checkpoint)),
@@ -260,12 +255,8 @@ fn useful_work_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
         layers.push(Layer::Vertical { x, look: SeriesStyle::line(colour, dash), label });
     }
     let measured = analysis.compared.iter().map(|point| {
-        (
-            point.interval,
-            point.measured,
-            point.measured - 2.0 * point.error,
-            point.measured + 2.0 * point.error,
-        )
+        let UsefulWorkComparison { interval, measured, error, .. } = *point;
+        (interval, measured, measured - 2.0 * error, measured + 2.0 * error)
     });
     let look = SeriesStyle::new(Colour::Blue, Dash::Solid, Mark::Circle, Hatch::Plain);
     let label = "measured".to_string();

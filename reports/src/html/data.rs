@@ -86,7 +86,6 @@ struct SeriesColumns {
     lag: Vec<u64>,
 }
 
-/// Returns all task IDs in order.
 fn tasks(report: &Report<'_>) -> impl Iterator<Item = TaskId> + use<> {
     (1..=report.topology.tasks()).map(TaskId)
 }
@@ -159,9 +158,10 @@ impl ChartData {
 /// Marks the observations that prove violations, and adds any that the timeline lacks.
 fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: &Names<'_>) {
     for witness in outcome.violations().iter().flat_map(|violation| &violation.events) {
-        let (at, node, words) = (witness.at, witness.node, names.observation(&witness.observation));
+        let Witness { at, node, observation, .. } = *witness;
+        let description = names.observation(&observation);
         let is_same = |entry: &&mut TimelineEvent| {
-            (entry.at, entry.node, &entry.description) == (at, Some(node), &words)
+            (entry.at, entry.node, &entry.description) == (at, Some(node), &description)
         };
         if let Some(entry) = entries.iter_mut().find(is_same) {
             entry.symbol = WITNESS;
@@ -170,13 +170,7 @@ fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: 
         let events = outcome.causes.iter().flat_map(|past| past.all());
         let event = events.filter(|(_, event)| event.time == at && event.node == Some(node)).last();
         let event = event.map(|(number, _)| number);
-        entries.push(TimelineEvent {
-            at,
-            node: Some(node),
-            symbol: WITNESS,
-            description: words,
-            event,
-        });
+        entries.push(TimelineEvent { at, node: Some(node), symbol: WITNESS, description, event });
     }
     entries.sort_by_key(|told| told.at);
 }
@@ -277,17 +271,16 @@ fn checkpoint(history: &recording::CheckpointHistory) -> CheckpointJson {
         at.map_or(-1, |at| (at.since(history.triggered).as_nanos() / 1_000) as i64)
     };
     let part = |part: &recording::TaskCheckpointHistory| {
-        let steps = [
-            part.aligning,
-            part.snapshot,
-            part.barriers_sent,
-            part.uploading,
-            part.acked,
-            part.notified,
-        ];
-        let [aligning, cut, sent, uploading, acked, notified] = steps.map(since);
-        let task = i64::from(part.task.0) - 1;
-        [task, aligning, cut, sent, uploading, acked, notified, part.bytes as i64]
+        [
+            i64::from(part.task.0) - 1,
+            since(part.aligning),
+            since(part.snapshot),
+            since(part.barriers_sent),
+            since(part.uploading),
+            since(part.acked),
+            since(part.notified),
+            part.bytes as i64,
+        ]
     };
     let (reason, bytes) = match history.end {
         Some((_, CheckpointEnd::Completed { bytes })) => ("", bytes),
@@ -307,18 +300,17 @@ fn checkpoint(history: &recording::CheckpointHistory) -> CheckpointJson {
 }
 
 fn series_columns(series: &TimeSeries) -> SeriesColumns {
-    let micros = |span: Span| span.as_nanos() / 1_000;
-    let mut columns = SeriesColumns { width: micros(series.width), ..SeriesColumns::default() };
-    for bucket in &series.buckets {
-        columns.arrived.push(bucket.arrived);
-        columns.read.push(bucket.read);
-        columns.again.push(bucket.replayed);
-        columns.visible.push(bucket.visible);
-        columns.p50.push(micros(bucket.latency.p50));
-        columns.p99.push(micros(bucket.latency.p99));
-        columns.lag.push(bucket.lag);
+    let column = |value: fn(&recording::Bucket) -> u64| series.buckets.iter().map(value).collect();
+    SeriesColumns {
+        width: series.width.as_nanos() / 1_000,
+        arrived: column(|bucket| bucket.arrived),
+        read: column(|bucket| bucket.read),
+        again: column(|bucket| bucket.replayed),
+        visible: column(|bucket| bucket.visible),
+        p50: column(|bucket| bucket.latency.p50.as_nanos() / 1_000),
+        p99: column(|bucket| bucket.latency.p99.as_nanos() / 1_000),
+        lag: column(|bucket| bucket.lag),
     }
-    columns
 }
 
 fn observation_columns(

@@ -15,7 +15,7 @@ use super::document::{Document, Section, TableCell, TableRow, class};
 use super::job::{JobData, RowTables};
 use super::player;
 use crate::page::Align::{Left, Right};
-use crate::summary::{COMPONENT_COLUMNS, PHASES, Report};
+use crate::summary::{COMPONENT_COLUMNS, PHASES, RESTART_COLUMNS, Report};
 use crate::text::lives::LifeWriter;
 use crate::text::recovery as text;
 use crate::text::words::{self, count, plural};
@@ -193,19 +193,10 @@ fn faults(report: &Report<'_>, history: &RunHistory) -> Section {
 fn restarts(report: &Report<'_>) -> Section {
     let restarts = &report.outcome.restarts;
     let restart_row = |restart: &RestartFacts| {
-        let cells = [
-            text::fault_number(restart.fault),
-            words::instant(restart.decided()),
-            text::restore_source(restart, report.scenario.recovery),
-            words::span(restart.downtime()),
-            text::restart_reason(restart),
-        ];
-        row(Some((restart.began, restart.end())), cells)
+        row(Some((restart.began, restart.end())), report.restart_cells(restart))
     };
-    let columns =
-        [("fault", Right), ("at", Right), ("from", Left), ("downtime", Right), ("reason", Left)];
     Section::new("restarts", "Restarts", &plural(restarts.len() as u64, "restart"))
-        .with_rows(&columns, restarts.iter().map(restart_row))
+        .with_rows(&RESTART_COLUMNS, restarts.iter().map(restart_row))
 }
 
 fn recoveries(report: &Report<'_>) -> Section {

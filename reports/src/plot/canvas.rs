@@ -60,12 +60,6 @@ pub(super) struct Picture {
     pub(super) shapes: Vec<Shape>,
 }
 
-impl Picture {
-    pub(super) fn new(size: (u32, u32)) -> Picture {
-        Picture { size, shapes: Vec::new() }
-    }
-}
-
 /// Returns the width of a line of text, in pixels.
 pub(super) fn text_width(text: &str, size: f64, weight: Weight) -> f64 {
     f64::from(font::layout_line(text, weight).1 / EM) * size

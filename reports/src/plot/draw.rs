@@ -28,12 +28,12 @@ const TITLE_SIZE: f64 = 19.0;
 const SUBTITLE_SIZE: f64 = 12.5;
 const LABEL_SIZE: f64 = 11.0;
 const NOTE_SIZE: f64 = 9.5;
-/// Line height of labels.
 const LINE_HEIGHT: f64 = 15.0;
 const BAR_ROW_HEIGHT: f64 = 22.0;
 
 const GRID_COLOUR: RGBColor = RGBColor(230, 234, 239);
 const AXIS_COLOUR: RGBColor = RGBColor(123, 135, 148);
+const TOP_LEFT: (HPos, VPos) = (HPos::Left, VPos::Top);
 
 /// A position in pixels.
 type PixelPos = (f64, f64);
@@ -52,7 +52,6 @@ struct Pen<'a> {
     area: DrawingArea<Canvas<'a>, Shift>,
 }
 
-/// Lays out a plot and draws it as shapes.
 pub(super) fn draw(plot: &Plot) -> Picture {
     let content_width = WIDTH - 2.0 * MARGIN;
     let title = wrap(&plot.title, TITLE_SIZE, Weight::Bold, content_width);
@@ -76,49 +75,32 @@ pub(super) fn draw(plot: &Plot) -> Picture {
     let footer_height = notes.len() as f64 * 14.0 + 26.0;
     let height = header_height + rows as f64 * row_height + footer_height;
 
-    let mut picture = Picture::new((WIDTH as u32, height as u32));
+    let mut picture = Picture { size: (WIDTH as u32, height as u32), shapes: Vec::new() };
     let pen = Pen { area: Canvas(&mut picture).into_drawing_area() };
     pen.expect_drawn(pen.area.fill(&WHITE));
-    let mut y = 24.0;
-    for line in &title {
-        pen.text(
-            line,
-            (MARGIN, y),
-            TITLE_SIZE,
-            Weight::Bold,
-            Colour::Ink.dark(),
-            (HPos::Left, VPos::Top),
-        );
-        y += 25.0;
-    }
-    for line in &subtitle {
-        let (at, colour) = ((MARGIN, y), Colour::Muted.dark());
-        pen.text(line, at, SUBTITLE_SIZE, Weight::Regular, colour, (HPos::Left, VPos::Top));
-        y += 18.0;
-    }
+    let paragraph = |lines: &[String], top: f64, line_height: f64, size, weight, colour: Colour| {
+        for (row, line) in lines.iter().enumerate() {
+            let at = (MARGIN, top + row as f64 * line_height);
+            pen.text(line, at, size, weight, colour.dark(), TOP_LEFT);
+        }
+    };
+    paragraph(&title, 24.0, 25.0, TITLE_SIZE, Weight::Bold, Colour::Ink);
+    let title_bottom = 24.0 + title.len() as f64 * 25.0;
+    paragraph(&subtitle, title_bottom, 18.0, SUBTITLE_SIZE, Weight::Regular, Colour::Muted);
     for ((row, x), (look, label)) in keys.iter().zip(&plot.legend) {
-        pen.legend_entry(
-            (*x, titles_bottom + 14.0 + *row as f64 * labels::LEGEND_ROW_HEIGHT),
-            *look,
-            label,
-        );
+        let y = titles_bottom + 14.0 + *row as f64 * labels::LEGEND_ROW_HEIGHT;
+        pen.legend_entry((*x, y), *look, label);
     }
     let panel_width = (content_width - PANEL_GAP * (columns - 1) as f64) / columns as f64;
     for (number, panel) in plot.panels.iter().enumerate() {
         let (row, column) = (number / columns, number % columns);
         let left = MARGIN + column as f64 * (panel_width + PANEL_GAP);
         let top = header_height + row as f64 * row_height;
-        pen.panel(
-            panel,
-            Frame { left, top, right: left + panel_width, bottom: top + row_height - 18.0 },
-        );
+        let bottom = top + row_height - 18.0;
+        pen.panel(panel, Frame { left, top, right: left + panel_width, bottom });
     }
-    let mut y = height - footer_height + 6.0;
-    for line in &notes {
-        let (at, colour) = ((MARGIN, y), Colour::Muted.dark());
-        pen.text(line, at, NOTE_SIZE, Weight::Regular, colour, (HPos::Left, VPos::Top));
-        y += 14.0;
-    }
+    let notes_top = height - footer_height + 6.0;
+    paragraph(&notes, notes_top, 14.0, NOTE_SIZE, Weight::Regular, Colour::Muted);
     drop(pen);
     picture
 }
@@ -205,18 +187,12 @@ impl Pen<'_> {
     }
 
     fn disc(&self, at: PixelPos, radius: f64, colour: RGBAColor) {
-        self.expect_drawn(self.area.draw(&Circle::new(
-            to_backend_coord(at),
-            to_units(radius),
-            colour.filled(),
-        )));
+        let circle = Circle::new(to_backend_coord(at), to_units(radius), colour.filled());
+        self.expect_drawn(self.area.draw(&circle));
     }
 
     fn rectangle(&self, frame: Frame, colour: RGBAColor) {
-        let corners = [
-            to_backend_coord((frame.left, frame.top)),
-            to_backend_coord((frame.right, frame.bottom)),
-        ];
+        let corners = [(frame.left, frame.top), (frame.right, frame.bottom)].map(to_backend_coord);
         self.expect_drawn(self.area.draw(&Rectangle::new(corners, colour.filled())));
     }
 
@@ -224,22 +200,16 @@ impl Pen<'_> {
         let mut top = frame.top;
         if !panel.title.is_empty() {
             let (at, colour) = ((frame.left, top), Colour::Ink.dark());
-            self.text(
-                &panel.title,
-                at,
-                SUBTITLE_SIZE,
-                Weight::Bold,
-                colour,
-                (HPos::Left, VPos::Top),
-            );
+            self.text(&panel.title, at, SUBTITLE_SIZE, Weight::Bold, colour, TOP_LEFT);
             top += 21.0;
         }
         if panel.bar_names().next().is_some() {
             return self.named_bars(panel, Frame { top, ..frame });
         }
-        let muted = Colour::Muted.dark();
-        let at = (frame.left, top);
-        self.text(&panel.y.label, at, LABEL_SIZE, Weight::Regular, muted, (HPos::Left, VPos::Top));
+        let label = |text: &str, at, anchor| {
+            self.text(text, at, LABEL_SIZE, Weight::Regular, Colour::Muted.dark(), anchor);
+        };
+        label(&panel.y.label, (frame.left, top), TOP_LEFT);
         top += 20.0;
         let y_ticks = ticks(&panel.y, ((frame.bottom - top) / 42.0) as usize);
         let widths =
@@ -257,35 +227,24 @@ impl Pen<'_> {
         for tick in y_ticks.iter().filter(|tick| !tick.label.is_empty()) {
             let y = projection.y(tick.value);
             self.line(&[(left, y), (right, y)], 1.0, GRID_COLOUR.to_rgba());
-            let (at, anchor) = ((left - 7.0, y), (HPos::Right, VPos::Center));
-            self.text(&tick.label, at, LABEL_SIZE, Weight::Regular, muted, anchor);
+            label(&tick.label, (left - 7.0, y), (HPos::Right, VPos::Center));
         }
-        for tick in &x_ticks {
+        for tick in x_ticks.iter().filter(|tick| !tick.label.is_empty()) {
             let x = projection.x(tick.value);
-            if !tick.label.is_empty() {
-                self.line(&[(x, top), (x, inner.bottom)], 1.0, GRID_COLOUR.to_rgba());
-            }
+            self.line(&[(x, top), (x, inner.bottom)], 1.0, GRID_COLOUR.to_rgba());
         }
         for layer in &panel.layers {
             self.layer(layer, &projection, &panel.layers);
         }
         self.line(&[(left, inner.bottom), (right, inner.bottom)], 1.2, AXIS_COLOUR.to_rgba());
         for tick in &x_ticks {
-            let (x, length) =
-                (projection.x(tick.value), if tick.label.is_empty() { 3.0 } else { 5.0 });
+            let x = projection.x(tick.value);
+            let length = if tick.label.is_empty() { 3.0 } else { 5.0 };
             self.line(&[(x, inner.bottom), (x, inner.bottom + length)], 1.0, AXIS_COLOUR.to_rgba());
-            let (at, anchor) = ((x, inner.bottom + 9.0), (HPos::Center, VPos::Top));
-            self.text(&tick.label, at, LABEL_SIZE, Weight::Regular, muted, anchor);
+            label(&tick.label, (x, inner.bottom + 9.0), (HPos::Center, VPos::Top));
         }
         let at = ((left + right) / 2.0, inner.bottom + 26.0);
-        self.text(
-            &panel.x.label,
-            at,
-            LABEL_SIZE,
-            Weight::Regular,
-            muted,
-            (HPos::Center, VPos::Top),
-        );
+        label(&panel.x.label, at, (HPos::Center, VPos::Top));
         self.vertical_lines(&vertical_labels, &projection);
         self.draw_end_labels(panel, &projection);
     }

@@ -8,7 +8,6 @@ use tiny_skia::{Path, PathBuilder};
 /// Font units per em.
 pub(super) const EM: f32 = 2048.0;
 
-/// Font weight.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Weight {
     Regular,

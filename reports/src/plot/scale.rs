@@ -11,14 +11,11 @@ pub struct Axis {
     pub unit: Unit,
     /// Whether the scale is logarithmic. Values of zero and below are then drawn at the low end.
     pub log: bool,
-    /// Lower bound.
     pub from: f64,
-    /// Upper bound.
     pub to: f64,
 }
 
 impl Axis {
-    /// Creates an axis whose range covers all values.
     pub fn covering(label: &str, unit: Unit, log: bool, values: impl Iterator<Item = f64>) -> Axis {
         let values: Vec<f64> =
             values.filter(|value| value.is_finite() && (!log || *value > 0.0)).collect();

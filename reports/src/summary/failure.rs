@@ -1,7 +1,7 @@
 //! Report section on a broken run: the invariant, the finding, the relevant events, the faults and
 //! the options.
 
-use stormglass_studies::failure::shrink::{PlanSize, Shrinkage};
+use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_verdict::finding::{Finding, Violation};
 
 use crate::page::{Style, labelled};
@@ -64,21 +64,12 @@ fn witness_events(report: &Report<'_>, violation: &Violation) -> String {
     if skipped > 0 {
         out.push_str(&format!("    ({} omitted)\n", plural(skipped as u64, "earlier event")));
     }
-    let width = |texts: &dyn Fn(usize) -> String| (0..shown.len()).map(|n| texts(n).len()).max();
-    let at = |n: usize| words::instant(shown[n].at);
-    let process = |n: usize| names.node(shown[n].node);
-    let (at_width, process_width) = (width(&at).unwrap_or(0), width(&process).unwrap_or(0));
-    for (number, event) in shown.iter().enumerate() {
+    let at_width = shown.iter().map(|event| words::instant(event.at).len()).max().unwrap_or(0);
+    let name_width = shown.iter().map(|event| names.node(event.node).len()).max().unwrap_or(0);
+    for event in shown {
         let description = names.observation_in_words(event.node, &event.observation);
-        let (at, who) = (at(number), process(number));
-        let label = format!("{at:>at_width$}  {who}");
-        out.push_str(&labelled(
-            &label,
-            &description,
-            4,
-            at_width + process_width + 4,
-            report.terminal,
-        ));
+        let label = format!("{:>at_width$}  {}", words::instant(event.at), names.node(event.node));
+        out += &labelled(&label, &description, 4, at_width + name_width + 4, report.terminal);
     }
     out
 }
@@ -96,8 +87,7 @@ fn options(report: &Report<'_>) -> String {
         out.push_str(&line("shrunk", &describe_shrinkage(shrinkage)));
     }
     out.push_str(&line("scenario", &outcome.scenario));
-    let settings =
-        report.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
+    let (_, settings) = report.scenario.origin.text_and_settings().unwrap_or_default();
     if !settings.is_empty() {
         out.push_str(&line("settings", &settings.join(", ")));
     }
@@ -116,21 +106,19 @@ fn options(report: &Report<'_>) -> String {
 /// Describes how far a case was shrunk: `21 faults to 2, 60,000 records to 4,000, in 143 runs`.
 pub fn describe_shrinkage(shrinkage: &Shrinkage) -> String {
     let Shrinkage { runs, before, after, ended_early } = shrinkage;
-    type Dimension = (&'static str, fn(&PlanSize) -> u64);
-    let sizes: [Dimension; 7] = [
-        ("fault", |size| size.faults),
-        ("record", |size| size.records),
-        ("machine", |size| size.machines),
-        ("task", |size| size.tasks),
-        ("operation", |size| size.operations),
-        ("rare event", |size| size.rare_events),
-        ("planted bug", |size| size.bugs),
+    let sizes = [
+        ("fault", before.faults, after.faults),
+        ("record", before.records, after.records),
+        ("machine", before.machines, after.machines),
+        ("task", before.tasks, after.tasks),
+        ("operation", before.operations, after.operations),
+        ("rare event", before.rare_events, after.rare_events),
+        ("planted bug", before.bugs, after.bugs),
     ];
-    let mut parts: Vec<String> = (sizes.iter())
-        .map(|(name, measure)| (name, measure(before), measure(after)))
-        .filter(|(_, before, after)| before != after)
-        .map(|(name, before, after)| format!("{} to {}", plural(before, name), count(after)))
-        .collect();
+    let mut parts = Vec::new();
+    for (name, before, after) in sizes.into_iter().filter(|(_, before, after)| before != after) {
+        parts.push(format!("{} to {}", plural(before, name), count(after)));
+    }
     if parts.is_empty() {
         parts.push("nothing could be removed".to_string());
     }

@@ -1,9 +1,10 @@
 //! Report sections on restarts and recovery time.
 
-use stormglass_scenarios::outcome::RecoveryFacts;
+use stormglass_scenarios::outcome::{RecoveryFacts, RestartFacts};
 use stormglass_sim::time::Span;
 
 use super::Report;
+use crate::page::Align::{Left, Right};
 use crate::page::{Align, Style, Table, labelled};
 use crate::text::{recovery as text, words};
 
@@ -14,31 +15,24 @@ const BAR_MARGIN: usize = 44;
 /// Name and bar symbol of each of the five recovery phases.
 pub const PHASES: [(&str, char); 5] =
     [("detection", '░'), ("decision", '▒'), ("restore", '▓'), ("replay", '█'), ("catch-up", '▄')];
+pub const RESTART_COLUMNS: [(&str, Align); 5] =
+    [("fault", Right), ("at", Right), ("from", Left), ("downtime", Right), ("reason", Left)];
 
 impl Report<'_> {
-    /// Renders every restart with its reason.
     pub(super) fn restarts_section(&self) -> String {
-        let restarts = &self.outcome.restarts;
-        if restarts.is_empty() {
-            return String::new();
-        }
-        let mut table = Table::new(&[
-            ("fault", Align::Right),
-            ("at", Align::Right),
-            ("from", Align::Left),
-            ("downtime", Align::Right),
-            ("reason", Align::Left),
-        ]);
-        for restart in restarts {
-            table.row([
-                text::fault_number(restart.fault),
-                words::instant(restart.decided()),
-                text::restore_source(restart, self.scenario.recovery),
-                words::span(restart.downtime()),
-                text::restart_reason(restart),
-            ]);
-        }
-        self.heading(&format!("Restarts: {}", restarts.len())) + &table.render(2, self.terminal)
+        let mut table = Table::new(&RESTART_COLUMNS);
+        self.outcome.restarts.iter().for_each(|restart| table.row(self.restart_cells(restart)));
+        self.table_section(&format!("Restarts: {}", table.rows.len()), &table)
+    }
+
+    pub(crate) fn restart_cells(&self, restart: &RestartFacts) -> [String; 5] {
+        [
+            text::fault_number(restart.fault),
+            words::instant(restart.decided()),
+            text::restore_source(restart, self.scenario.recovery),
+            words::span(restart.downtime()),
+            text::restart_reason(restart),
+        ]
     }
 
     /// Renders the recovery time, and the phases of each recovery.
@@ -57,10 +51,9 @@ impl Report<'_> {
         if recoveries.is_empty() {
             return out;
         }
-        let mut columns = vec![("fault", Align::Right), ("began", Align::Right)];
-        columns.extend(PHASES.map(|(name, _)| (name, Align::Right)));
-        columns.push(("total", Align::Right));
-        let mut table = Table::new(&columns);
+        let phases = PHASES.map(|(name, _)| name);
+        let mut table =
+            Table::default().numbers(&["fault", "began"]).numbers(&phases).numbers(&["total"]);
         for recovery in recoveries {
             let first = [text::fault_number(recovery.fault), words::instant(recovery.began)];
             let phases = recovery.phases().map(words::span);

@@ -5,9 +5,8 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_verdict::finding::Invariant;
-use stormglass_verdict::layout::ClusterLayout;
 
-use crate::page::{Style, Terminal};
+use crate::page::{Table, Terminal};
 use crate::text::words::Names;
 
 /// A finished run, with the options for rendering it.
@@ -20,30 +19,41 @@ pub struct Report<'a> {
     pub rerun_command: &'a str,
     pub show_timeline: bool,
     pub terminal: Terminal,
-    /// Shrink statistics, if the run was shrunk.
     pub shrunk: Option<Shrinkage>,
 }
 
-impl Report<'_> {
-    /// Returns the name resolver for the run's processes and tasks.
-    pub fn names(&self) -> Names<'_> {
-        Names {
-            places: ClusterLayout::new(self.scenario),
-            topology: self.topology,
-            trace: self.outcome.trace.as_deref(),
-        }
+impl<'a> Report<'a> {
+    /// Creates a report for standard output, without a timeline.
+    pub fn new(
+        scenario: &'a Scenario,
+        topology: &'a Topology,
+        outcome: &'a RunOutcome,
+        rerun_command: &'a str,
+    ) -> Self {
+        let terminal = Terminal::of_stdout();
+        let show_timeline = false;
+        Report { scenario, topology, outcome, rerun_command, show_timeline, terminal, shrunk: None }
     }
 
-    /// Renders a section heading.
+    pub fn names(&self) -> Names<'_> {
+        Names { trace: self.outcome.trace.as_deref(), ..Names::new(self.scenario, self.topology) }
+    }
+
     pub fn heading(&self, text: &str) -> String {
-        self.terminal.styled(Style::Bold, text) + "\n"
+        self.terminal.heading(text)
+    }
+
+    /// Renders a heading with a table; nothing if the table has no rows.
+    pub(crate) fn table_section(&self, heading: &str, table: &Table) -> String {
+        if table.rows.is_empty() {
+            return String::new();
+        }
+        self.heading(heading) + &table.render(2, self.terminal)
     }
 
     /// Whether the run fails only because it misses thresholds.
     pub fn misses_thresholds(&self) -> bool {
-        self.outcome
-            .violations()
-            .first()
-            .is_some_and(|first| first.invariant() == Invariant::Threshold)
+        let first = self.outcome.violations().first();
+        first.is_some_and(|first| first.invariant() == Invariant::Threshold)
     }
 }

@@ -9,20 +9,7 @@
 //!
 //! Nodes are in machine order: `c` coordinators, `b` broker, `s` stores, `r` receiver, `w` workers.
 //! Supervisors (`u`), clients (`q`), query clients (`k`) and the operator (`o`) appear only if they
-//! have an event. Symbols:
-//!
-//! ```text
-//! !  a fault takes effect        ,  a fault has no effect
-//! +  a worker process is up      ?  it is suspected            z  a zombie exits
-//! G  a generation is granted     R  it runs                    F  a task fails
-//! (  a checkpoint is triggered   )  it is complete             x  it is aborted
-//! ^  tasks are restored          |  a service is fenced        -  it refuses an old generation
-//! t  a transaction is aborted    e  the end of a partition     o  anything else
-//! v  a vote is granted           E  a leader is elected        L  it takes up its duties
-//! d  it steps down               <  a coordinator is back      m  the membership changes
-//! i  the checkpoint interval     f  a generation is given up   S  the job ends with a savepoint
-//! $  a transaction steps on      ~  tuples are saved         #  input or outputs are gone
-//! ```
+//! have an event. `LEGEND` has the symbols.
 //!
 //! Consecutive events with the same node, symbol and text share one line, with a count. Task
 //! restores are counted per worker, even if several workers interleave.
@@ -78,7 +65,6 @@ struct Line {
     last_at: Instant,
 }
 
-/// Renders the timeline of a recorded run.
 pub fn page(report: &Report<'_>) -> String {
     let names = report.names();
     let events = collect_events(report);
@@ -129,19 +115,13 @@ pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
             events.push(fault);
         }
         let (node, symbol, description) = event(stamp.node, observation, &names);
-        events.push(TimelineEvent {
-            at: stamp.time,
-            node: Some(node),
-            symbol,
-            description,
-            event: Some(stamp.event),
-        });
+        let event = Some(stamp.event);
+        events.push(TimelineEvent { at: stamp.time, node: Some(node), symbol, description, event });
     }
     events.extend(faults);
     events
 }
 
-/// Merges repeated events into one line each.
 fn fold_repeats(events: Vec<TimelineEvent>) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     for entry in events {

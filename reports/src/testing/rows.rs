@@ -53,7 +53,6 @@ impl Rows {
         selected
     }
 
-    /// Returns the rows for which `keep` is true.
     #[must_use]
     pub fn filter(&self, keep: impl Fn(&PublishedRow) -> bool) -> Rows {
         let rows = self.rows.iter().filter(|row| keep(row)).cloned().collect();

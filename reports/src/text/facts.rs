@@ -16,7 +16,6 @@ pub fn kinds() -> impl Iterator<Item = &'static ObservationKind> {
     Observation::KINDS.iter().chain(Observation::INNER.iter().copied().flatten())
 }
 
-/// Returns the name of an observation's kind.
 pub fn name(observation: &Observation) -> &'static str {
     observation.kind().name
 }

@@ -93,7 +93,6 @@ fn verdict(verdict: &Verdict, names: &Names<'_>) -> Value {
     }
 }
 
-/// Converts a violation to JSON.
 pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
     let events: Vec<Value> =
         violation.events.iter().map(|seen| witness_json(seen, names)).collect();

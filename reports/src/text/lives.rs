@@ -71,26 +71,15 @@ impl<'a> LifeWriter<'a> {
         let names = report.names();
         let finder = LifeFinder::new(report.outcome, names.places.clone())?;
         let trace = finder.lineage.trace;
-        let times = || {
-            trace.steps().filter_map(|(_, step)| match step.kind {
-                StepKind::Mark(Value::Int(at)) | StepKind::Timer { at, .. } => {
-                    Some(at).filter(|at| DATES.contains(at))
-                }
-                _ => None,
-            })
-        };
-        let event_times = times()
-            .min()
-            .zip(times().max())
-            .map(|(min, max)| min - MONTH_MILLIS..=max + MONTH_MILLIS);
-        Some(LifeWriter {
-            finder,
-            trace,
-            outcome: report.outcome,
-            names,
-            event_times,
-            shows_state: shows_all || !report.topology.is_sql(),
-        })
+        let times = Vec::from_iter(trace.steps().filter_map(|(_, step)| match step.kind {
+            StepKind::Mark(Value::Int(at)) | StepKind::Timer { at, .. } => Some(at),
+            _ => None,
+        }));
+        let dates = times.iter().filter(|at| DATES.contains(*at));
+        let ends = dates.clone().min().zip(dates.max());
+        let event_times = ends.map(|(min, max)| min - MONTH_MILLIS..=max + MONTH_MILLIS);
+        let shows_state = shows_all || !report.topology.is_sql();
+        Some(LifeWriter { finder, trace, outcome: report.outcome, names, event_times, shows_state })
     }
 
     /// Returns the key and the value of a record as text.
@@ -104,20 +93,15 @@ impl<'a> LifeWriter<'a> {
     }
 
     fn value(&self, value: &Value) -> String {
-        match value {
-            Value::Int(time)
-                if self.event_times.as_ref().is_some_and(|times| times.contains(time)) =>
-            {
-                event_time(*time)
-            }
-            Value::List(items) => {
-                format!(
-                    "[{}]",
-                    Vec::from_iter(items.iter().map(|item| self.value(item))).join(", ")
-                )
-            }
-            other => other.to_string(),
+        match (value, &self.event_times) {
+            (Value::Int(time), Some(times)) if times.contains(time) => event_time(*time),
+            (Value::List(items), _) => format!("[{}]", self.values(items)),
+            _ => value.to_string(),
         }
+    }
+
+    fn values(&self, values: &[Value]) -> String {
+        Vec::from_iter(values.iter().map(|value| self.value(value))).join(", ")
     }
 
     /// Formats a tuple that a component emits, with the names of its fields or without.
@@ -149,10 +133,7 @@ impl<'a> LifeWriter<'a> {
     }
 
     fn key(&self, step: &TaskStep, key: &[Value]) -> String {
-        let values = Vec::from_iter(
-            shown_key(&self.trace.topology, step, key).iter().map(|value| self.value(value)),
-        );
-        format!("({})", shortened(&values.join(", ")))
+        format!("({})", shortened(&self.values(&shown_key(&self.trace.topology, step, key))))
     }
 
     /// Returns the name and the contents of each cell of a state.
@@ -171,23 +152,15 @@ impl<'a> LifeWriter<'a> {
 
     fn emitted(&self, step: &TaskStep) -> String {
         let component = self.trace.topology.component_of(step.task);
-        let mut tuples = Vec::from_iter(step.emitted.iter().take(MAX_EMITTED).enumerate().map(
-            |(at, (stream, values))| {
-                let text = self.tuple(
-                    component,
-                    *stream,
-                    values,
-                    at == 0 || step.emitted[at - 1].0 != *stream,
-                );
-                match component.default_stream == Some(*stream) {
-                    true => text,
-                    false => format!(
-                        "{text} on stream `{}`",
-                        component.streams[usize::from(stream.0)].name
-                    ),
-                }
-            },
-        ));
+        let mut tuples = Vec::new();
+        for (at, (stream, values)) in step.emitted.iter().take(MAX_EMITTED).enumerate() {
+            let is_new_stream = at == 0 || step.emitted[at - 1].0 != *stream;
+            let mut text = self.tuple(component, *stream, values, is_new_stream);
+            if component.default_stream != Some(*stream) {
+                text += &format!(" on stream `{}`", component.streams[usize::from(stream.0)].name);
+            }
+            tuples.push(text);
+        }
         if step.emitted.len() > MAX_EMITTED {
             tuples.push(format!("and {} more", count((step.emitted.len() - MAX_EMITTED) as u64)));
         }
@@ -210,20 +183,15 @@ impl<'a> LifeWriter<'a> {
                 format!("reads {record}{}", if is_again { " again" } else { "" })
             }
             StepKind::Tuple { from, stream, values } => {
-                let verb = if self.names.is_sink(topology.component_of(step.task).id) {
-                    "writes"
-                } else {
-                    "executes"
-                };
+                let is_sink = self.names.is_sink(topology.component_of(step.task).id);
+                let verb = if is_sink { "writes" } else { "executes" };
                 let first = index.and_then(|at| self.trace.step(lineage.path_to(at).last()?));
                 let origin = match first {
                     Some(first) if first.kind == StepKind::Read => format!("of {record}"),
                     _ => format!("from {}", self.names.task(*from)),
                 };
-                format!(
-                    "{verb} {} {origin}",
-                    self.tuple(topology.component_of(*from), *stream, values, false)
-                )
+                let tuple = self.tuple(topology.component_of(*from), *stream, values, false);
+                format!("{verb} {tuple} {origin}")
             }
             StepKind::Timer { domain, at } => {
                 let key = self.key(step, step.key.as_deref().unwrap_or_default());
@@ -323,9 +291,9 @@ impl<'a> LifeWriter<'a> {
     /// Returns the place and the text of an observation.
     fn observation(&self, node: NodeId, observation: &Observation) -> (String, String) {
         use Observation as O;
-        let (name, record) =
-            (|id| self.names.task(id), |root| self.trace.topology.record_name(root));
-        let rows = |records: u32| plural(records.into(), "row");
+        let name = |id| self.names.task(id);
+        let record = |root| self.trace.topology.record_name(root);
+        let rows = |count: u32, task| format!("{} of {}", plural(count.into(), "row"), name(task));
         let text = match *observation {
             O::Position { task, checkpoint, next, .. } => {
                 let (id, next) = (checkpoint.0, record(next));
@@ -342,31 +310,19 @@ impl<'a> LifeWriter<'a> {
             O::CheckpointAborted { checkpoint, reason, .. } => {
                 format!("checkpoint {} is aborted: {}", checkpoint.0, reason.text())
             }
-            O::PreCommitted { task, checkpoint, records, .. } => format!(
-                "pre-commits {} of {} for checkpoint {}",
-                rows(records),
-                name(task),
-                checkpoint.0
-            ),
-            O::Published { task, checkpoint, records, .. } => format!(
-                "publishes {} of {} for checkpoint {}",
-                rows(records),
-                name(task),
-                checkpoint.0
-            ),
-            O::TransactionAborted { task, checkpoint, records, .. } => {
-                let transaction = checkpoint
-                    .map_or("in an open transaction".to_string(), |checkpoint| {
-                        format!("for checkpoint {}", checkpoint.0)
-                    });
-                format!("discards {} of {} {transaction}", rows(records), name(task))
+            O::PreCommitted { task, checkpoint, records, .. } => {
+                format!("pre-commits {} for checkpoint {}", rows(records, task), checkpoint.0)
             }
+            O::Published { task, checkpoint, records, .. } => {
+                format!("publishes {} for checkpoint {}", rows(records, task), checkpoint.0)
+            }
+            O::TransactionAborted { task, checkpoint, records, .. } => match checkpoint {
+                Some(id) => format!("discards {} for checkpoint {}", rows(records, task), id.0),
+                None => format!("discards {} in an open transaction", rows(records, task)),
+            },
             O::Appended { task, print, .. } | O::Upserted { task, print, .. } => {
-                let row = self
-                    .trace
-                    .values
-                    .get(&print)
-                    .map_or("a row".to_string(), |values| shortened(&words::tuple(values)));
+                let values = self.trace.values.get(&print);
+                let row = values.map_or("a row".into(), |values| shortened(&words::tuple(values)));
                 format!("publishes {row} of {}", name(task))
             }
             O::Granted { generation, restore, .. } => {
@@ -437,32 +393,16 @@ impl<'a> LifeWriter<'a> {
     fn fault(&self, at: Instant, index: usize) -> (String, String) {
         let fault = &self.outcome.faults[index];
         let is_there = |task: &TaskId| {
-            let starts = self
-                .finder
-                .lineage
-                .observations(Concern::Restores(*task))
-                .iter()
-                .map(|at| &self.trace.entries[*at]);
-            starts
-                .rev()
-                .find(|start| start.at <= at)
-                .is_some_and(|start| self.names.node(start.node) == fault.target.0)
+            let restores = self.finder.lineage.observations(Concern::Restores(*task));
+            let mut starts = restores.iter().map(|index| &self.trace.entries[*index]);
+            let last_start = starts.rfind(|start| start.at <= at);
+            last_start.is_some_and(|start| self.names.node(start.node) == fault.target.0)
         };
-        let tasks = Vec::from_iter(
-            (1..=self.trace.topology.tasks())
-                .map(TaskId)
-                .filter(is_there)
-                .map(|task| self.names.task(task)),
-        );
-        let tasks = if tasks.is_empty() {
-            String::new()
-        } else {
-            format!("; it runs {}", shortened(&tasks.join(", ")))
-        };
-        (
-            fault.target.0.clone(),
-            format!("fault {}: {}{tasks}", fault.number, fault.planned.action.words()),
-        )
+        let tasks = (1..=self.trace.topology.tasks()).map(TaskId).filter(is_there);
+        let names = Vec::from_iter(tasks.map(|task| self.names.task(task))).join(", ");
+        let tasks = words::unless_empty("; it runs ", &shortened(&names), "");
+        let text = format!("fault {}: {}{tasks}", fault.number, fault.planned.action.words());
+        (fault.target.0.clone(), text)
     }
 
     pub(crate) fn line(&self, (at, event): (Instant, LifeEvent)) -> LifeLine {
@@ -488,12 +428,8 @@ impl<'a> LifeWriter<'a> {
             LifeEvent::Entry(index) => match &self.trace.entries[index].event {
                 TraceEvent::Step(step, _) => {
                     let (place, text) = (self.names.task(step.task), self.step(step, Some(index)));
-                    match self
-                        .trace
-                        .divergence
-                        .as_ref()
-                        .is_some_and(|divergence| divergence.found == Some(index))
-                    {
+                    let divergence = self.trace.divergence.as_ref();
+                    match divergence.is_some_and(|divergence| divergence.found == Some(index)) {
                         true => (LineKind::Wrong, (place, text + " ← the first difference")),
                         false => (LineKind::Data, (place, text)),
                     }

@@ -45,7 +45,6 @@ pub fn format_time(time: RecoveryTime) -> Option<String> {
     }
 }
 
-/// Explains why a recovery time is unknown.
 pub const fn unknown_reason(why: UnknownRecovery) -> &'static str {
     match why {
         UnknownRecovery::NotRecovered => "the run ended before the job had recovered",

@@ -80,26 +80,20 @@ impl Names<'_> {
     }
 
     fn pending(&self, pending: &Pending) -> String {
-        let name = |partition| self.topology.partition_name(partition);
+        let part = |done, records, partition| {
+            let partition = self.topology.partition_name(partition);
+            format!("{} of {} of {partition}", count(done), plural(records, "record"))
+        };
         match *pending {
-            Pending::Records { partition, covered, records } => format!(
-                "completed checkpoints cover {} of {} of {}",
-                count(covered),
-                plural(records, "record"),
-                name(partition)
-            ),
-            Pending::Acknowledgements { partition, done, records } => format!(
-                "{} of {} of {} are acknowledged",
-                count(done),
-                plural(records, "record"),
-                name(partition)
-            ),
-            Pending::Committed { partition, committed, records } => format!(
-                "{} of {} of {} are committed",
-                count(committed),
-                plural(records, "record"),
-                name(partition)
-            ),
+            Pending::Records { partition, covered, records } => {
+                format!("completed checkpoints cover {}", part(covered, records, partition))
+            }
+            Pending::Acknowledgements { partition, done, records } => {
+                part(done, records, partition) + " are acknowledged"
+            }
+            Pending::Committed { partition, committed, records } => {
+                part(committed, records, partition) + " are committed"
+            }
             Pending::Waiting { batches } => {
                 format!("{} in topics between tasks", plural(batches.into(), "batch"))
             }
@@ -107,10 +101,7 @@ impl Names<'_> {
                 format!("no completed checkpoint covers the last watermark of {}", self.task(task))
             }
             Pending::InFlight { tuples } => {
-                format!(
-                    "{} in flight in the last checkpoint were not executed",
-                    plural(tuples, "tuple")
-                )
+                plural(tuples, "tuple") + " in flight in the last checkpoint were not executed"
             }
             Pending::Outputs { task, outputs, checkpoint } => {
                 let outputs = outputs.map_or("outputs".to_string(), |n| plural(n, "output"));

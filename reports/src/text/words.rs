@@ -1,16 +1,14 @@
 //! Human-readable formatting of numbers, durations and observations.
 
-use std::collections::BTreeSet;
-
 use stormglass_api::ids::{ComponentId, TaskId};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::fact::Fact;
-use stormglass_cluster::observation::step::StepKind;
+use stormglass_cluster::observation::step::{StepKind, TaskStep};
 use stormglass_cluster::observation::{Observation, OperationId};
 use stormglass_cluster::raft::ReplicaId;
-use stormglass_format::scenario::{MetricValue, Role};
+use stormglass_format::scenario::{MetricValue, Role, Scenario};
 pub use stormglass_harness::text::words::*;
 use stormglass_scenarios::trace::Trace;
 use stormglass_scenarios::trace::difference::shown_values;
@@ -32,11 +30,8 @@ pub fn amount(amount: MetricValue) -> String {
 pub fn tuple(values: &[Value]) -> String {
     let kind = values.first().and_then(Value::as_str).and_then(RowKind::named);
     let texts = Vec::from_iter(values[usize::from(kind.is_some())..].iter().map(Value::to_string));
-    format!(
-        "{}({})",
-        kind.map_or(String::new(), |kind| format!("{} ", kind.name())),
-        texts.join(", ")
-    )
+    let kind = kind.map_or(String::new(), |kind| format!("{} ", kind.name()));
+    format!("{kind}({})", texts.join(", "))
 }
 
 /// Resolves the IDs of a run's processes and tasks to names.
@@ -48,7 +43,11 @@ pub struct Names<'a> {
     pub trace: Option<&'a Trace>,
 }
 
-impl Names<'_> {
+impl<'a> Names<'a> {
+    pub fn new(scenario: &Scenario, topology: &'a Topology) -> Self {
+        Names { places: ClusterLayout::new(scenario), topology, trace: None }
+    }
+
     /// Returns the name of a process: `worker-2`.
     pub fn node(&self, node: NodeId) -> String {
         self.places.name(node)
@@ -73,16 +72,13 @@ impl Names<'_> {
 
     /// Describes an observation briefly, without its process and time.
     pub fn observation(&self, observation: &Observation) -> String {
-        self.describe(observation, None)
+        let mut facts = Vec::new();
+        observation.facts(&mut |name, fact| facts.push((name, fact)));
+        self.fill(observation.kind().text, &facts, None)
     }
 
     /// Describes an observation that is shown next to the name of `observer`, without repeating
-    /// that name.
-    pub fn observation_by(&self, observer: NodeId, observation: &Observation) -> String {
-        self.describe(observation, Some(observer))
-    }
-
-    /// As [`Names::observation_by`], with checkpoints and generations written out.
+    /// that name. Checkpoints and generations are written out.
     pub fn observation_in_words(&self, observer: NodeId, observation: &Observation) -> String {
         let (mut facts, mut kinds) = (Vec::new(), observation.kind().facts.iter());
         observation.facts(&mut |name, fact| {
@@ -100,12 +96,6 @@ impl Names<'_> {
             facts.push((name, fact));
         });
         self.fill(observation.kind().text, &facts, Some(observer)).replace(" of no generation", "")
-    }
-
-    fn describe(&self, observation: &Observation, observer: Option<NodeId>) -> String {
-        let mut facts = Vec::new();
-        observation.facts(&mut |name, fact| facts.push((name, fact)));
-        self.fill(observation.kind().text, &facts, observer)
     }
 
     /// Fills in the `{name:format|fallback}` placeholders of a template. Omits a leading process
@@ -187,24 +177,12 @@ impl Names<'_> {
                 self.values(*fingerprint).unwrap_or_else(|| "a row".to_string())
             }
             Fact::Tuple(root, child) => {
-                let steps = self.trace.into_iter().flat_map(Trace::steps);
-                let texts = steps.filter(|(_, step)| step.input == (*root, *child)).filter_map(
-                    |(_, step)| match &step.kind {
-                        StepKind::Tuple { from, values, .. } => Some(tuple(&shown_values(
-                            self.topology,
-                            self.topology.component_of(*from),
-                            values,
-                        ))),
-                        _ => None,
-                    },
-                );
-                // Tuples of different components or attempts can have the same id.
-                let mut texts = BTreeSet::from_iter(texts);
-                let text = texts
-                    .pop_first()
-                    .filter(|_| texts.is_empty())
-                    .unwrap_or_else(|| "a tuple".to_string());
-                format!("{text} of {}", self.topology.record_name(*root))
+                let text = self.traced_tuple(|step| step.input == (*root, *child));
+                format!(
+                    "{} of {}",
+                    text.unwrap_or("a tuple".into()),
+                    self.topology.record_name(*root)
+                )
             }
             Fact::Phrase(parts) => parts.iter().map(|part| self.format_default(part)).collect(),
             Fact::Processes(nodes) => {
@@ -215,6 +193,17 @@ impl Names<'_> {
                 format!("{} of {}", operation.number, self.node(operation.client))
             }
         }
+    }
+
+    /// Formats the input of the selected steps, unless they differ in it: tuples of different
+    /// components or attempts can have the same id.
+    fn traced_tuple(&self, is_selected: impl Fn(&TaskStep) -> bool) -> Option<String> {
+        let steps = self.trace?.steps().filter(|(_, step)| is_selected(step));
+        let mut texts = steps.filter_map(|(_, step)| {
+            let StepKind::Tuple { from, values, .. } = &step.kind else { return None };
+            Some(tuple(&shown_values(self.topology, self.topology.component_of(*from), values)))
+        });
+        texts.next().filter(|first| texts.all(|other| other == *first))
     }
 
     /// Returns the name of the coordinator that runs a Raft replica.

@@ -41,7 +41,6 @@ const MIN_STANDSTILL: f64 = 0.01;
 const LARGE_STATE: u64 = 1_000_000_000;
 /// Heartbeat interval of fast failure detection.
 const HEARTBEAT: Span = Span::secs(1);
-/// Number of simulated pauses.
 pub const PAUSES: u64 = 20;
 
 /// The goals and the environment of a job.
@@ -170,8 +169,8 @@ impl Lever {
         let is_large =
             topology.vertices.values().map(|vertex| vertex.state.0).sum::<u64>() >= LARGE_STATE;
         let is_local = matches!(state.backend, StateBackend::Log | StateBackend::Embedded);
-        let (is_aligned, timeout) =
-            (barriers.alignment == Alignment::Aligned, goals.pause + HEARTBEAT * 2);
+        let is_aligned = barriers.alignment == Alignment::Aligned;
+        let timeout = goals.pause + HEARTBEAT * 2;
         Some(match self {
             // The first setting drops the old parameters, which would be merged with the new.
             Lever::Restarts => vec![
@@ -319,8 +318,8 @@ impl Adviser<'_> {
             if goals.are_met(&next) {
                 next = self.study.complete(next)?;
             }
-            let (recovery, [recovery_ratio, latency_ratio]) =
-                (next.worst_recovery(), goals.ratios(&next));
+            let recovery = next.worst_recovery();
+            let [recovery_ratio, latency_ratio] = goals.ratios(&next);
             // A second less saves at most the time to repeat it, and to wait for a commit.
             let gain = 1.0 / (1.0 - peak_load(scenario));
             let excess =
@@ -400,13 +399,8 @@ impl Adviser<'_> {
             tried.push(TriedLever { lever: Lever::Bandwidth, result, is_kept: false });
         }
         let false_suspicions = self.false_suspicions(&advised.scenario)?;
-        Ok(Advice {
-            today,
-            advised: self.study.complete(advised)?,
-            reference,
-            tried,
-            false_suspicions,
-        })
+        let advised = self.study.complete(advised)?;
+        Ok(Advice { today, advised, reference, tried, false_suspicions })
     }
 
     /// Tries each change that needs no machine in turn. Returns the settings with all that help.
@@ -513,7 +507,7 @@ impl Adviser<'_> {
         fault.set("pause.for", pause);
         let scenario = with_fault(scenario, (every * (PAUSES + 2)).as_secs_f64(), Some(fault))?;
         let outcome = self.study.setup(&scenario)?.run();
-        Ok(super::sweep::facts::SweepFacts::of(&outcome, &scenario).wrong_suspicions)
+        Ok(outcome.detection.wrong)
     }
 
     /// Simulates the advised settings at several intervals around today's and the advised one.

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Override, Scenario};
+use stormglass_format::scenario::{ClusterSettings, InputSource, Override, Scenario};
 use stormglass_inputs::file::csv::CsvFile;
 use stormglass_scenarios::outcome::recording::CheckpointEnd;
 use stormglass_scenarios::run::Setup;
@@ -61,7 +61,6 @@ pub struct MeasuredFailures {
     pub skipped_lines: Vec<usize>,
 }
 
-/// Meaning of a column in the table.
 enum ColumnKind<'a> {
     Age,
     Recovery,
@@ -154,8 +153,7 @@ fn column_kind<'a>(name: &str, scenario: &'a Scenario) -> ColumnKind<'a> {
     // The component with the highest CPU cost is the bottleneck.
     let vertices = scenario.topology.vertices.iter().map(|(name, vertex)| (name, &vertex.cpu));
     let busiest = scenario.topology.cpu.iter().chain(vertices).max_by_key(|(_, cpu)| **cpu);
-    let setting =
-        |settings_for: Box<dyn Fn(f64) -> Vec<Override> + 'a>| ColumnKind::Setting(settings_for);
+    let setting = ColumnKind::Setting;
     match (name, busiest) {
         (AGE_COLUMN, _) => ColumnKind::Age,
         (RECOVERY_COLUMN, _) => ColumnKind::Recovery,
@@ -195,7 +193,6 @@ pub struct ReplayedFailure {
     pub after: Span,
 }
 
-/// The result of a calibration.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CalibratedCosts {
     /// Time that a worker needs to deploy tasks.
@@ -254,7 +251,6 @@ pub struct Calibration<'a> {
     /// Scenario that models the cluster. Its only fault is the measured failure.
     pub scenario: &'a Scenario,
     pub registry: &'a Registry,
-    /// Loads files of the scenario.
     pub loader: &'a SharedLoader<'a>,
     /// Number of parallel simulations; at least one.
     pub jobs: usize,
@@ -277,19 +273,16 @@ impl Calibration<'_> {
         fitted: usize,
         on_run: &mut dyn FnMut(),
     ) -> Result<CalibratedCosts, Diagnostic> {
-        let cluster = &self.scenario.cluster;
-        let (deploy_time, load_time, init_time) =
-            (cluster.deploy_time, cluster.load_time, cluster.init_time);
+        let ClusterSettings { deploy_time, load_time, init_time, .. } = self.scenario.cluster;
+        let costs = CalibratedCosts { deploy_time, load_time, init_time, failures: Vec::new() };
         let all = &measured.failures;
-        let times = self.recovery_times(all, [deploy_time, load_time, init_time], on_run)?;
-        // Spread the training set evenly over the table.
-        let is_selected = |at: usize| (at + 1) * fitted / all.len() > at * fitted / all.len();
-        let failures = all.iter().zip(times).enumerate().map(|(at, (measured, time))| {
-            let (measured, fitted) = (measured.clone(), is_selected(at));
-            ReplayedFailure { measured, is_training: fitted, before: time, after: time }
+        let times = self.recovery_times(all, &costs, on_run)?;
+        let failures = all.iter().cloned().zip(times).enumerate().map(|(at, (measured, time))| {
+            // Spread the training set evenly over the table.
+            let is_training = (at + 1) * fitted / all.len() > at * fitted / all.len();
+            ReplayedFailure { measured, is_training, before: time, after: time }
         });
-        let failures = failures.collect();
-        Ok(CalibratedCosts { deploy_time, load_time, init_time, failures })
+        Ok(CalibratedCosts { failures: failures.collect(), ..costs })
     }
 
     /// Fits the costs to the training set by the secant method. `on_run` is called after every
@@ -322,37 +315,28 @@ impl Calibration<'_> {
             // More CPU time would hold up heartbeats, so the rest is time to initialize.
             costs.deploy_time = self.scenario.cluster.deploy_time.min(span - costs.load_time);
             costs.init_time = span - costs.load_time - costs.deploy_time;
-            let current = excess(&self.recovery_times(
-                &training,
-                [costs.deploy_time, costs.load_time, costs.init_time],
-                on_run,
-            )?);
+            let current = excess(&self.recovery_times(&training, costs, on_run)?);
             let secant = (current - last) / (next - total);
             slope = if secant.is_finite() && secant > 0.5 { secant } else { slope };
             (total, last) = (next, current);
         }
         let all: Vec<MeasuredFailure> =
             costs.failures.iter().map(|failure| failure.measured.clone()).collect();
-        let times = self.recovery_times(
-            &all,
-            [costs.deploy_time, costs.load_time, costs.init_time],
-            on_run,
-        )?;
+        let times = self.recovery_times(&all, costs, on_run)?;
         costs.failures.iter_mut().zip(times).for_each(|(failure, time)| failure.after = time);
         Ok(())
     }
 
-    /// Returns the simulated recovery time of each failure.
     fn recovery_times(
         &self,
         failures: &[MeasuredFailure],
-        [deploy, load, init]: [Span; 3],
+        costs: &CalibratedCosts,
         on_run: &mut dyn FnMut(),
     ) -> Result<Vec<Span>, Diagnostic> {
         let costs = [
-            ("cluster.deploy-time", deploy),
-            ("cluster.load-time", load),
-            ("cluster.init-time", init),
+            ("cluster.deploy-time", costs.deploy_time),
+            ("cluster.load-time", costs.load_time),
+            ("cluster.init-time", costs.init_time),
         ];
         let costs =
             costs.map(|(key, cost)| Override::new(key, Span::micros(cost.as_nanos() / 1_000)));
@@ -380,23 +364,14 @@ impl Calibration<'_> {
         ];
         let scenario = self.scenario_with(&settings, end, &fault_time)?;
         let outcome = self.setup(&scenario)?.recording(|record| record.recovery_time = true).run();
-        let deployment = outcome
-            .restarts
-            .iter()
-            .rfind(|restart| restart.reason.is_failure())
-            .map(|restart| restart.restore);
-        match if failure.is_deployment { deployment } else { outcome.recovery_time.known() } {
-            Some(time) => Ok(time),
-            None => {
-                let message = format!(
-                    "the failure of line {} did not end within {end} (verdict: {})",
-                    failure.line,
-                    outcome.verdict.name()
-                );
-                Err(Diagnostic::new("", message)
-                    .help("is the cluster of the scenario fast enough?"))
-            }
-        }
+        let restart = outcome.restarts.iter().rfind(|restart| restart.reason.is_failure());
+        let deployment = restart.map(|restart| restart.restore);
+        let time = if failure.is_deployment { deployment } else { outcome.recovery_time.known() };
+        time.ok_or_else(|| {
+            let message = format!("the failure of line {} did not end within {end}", failure.line);
+            Diagnostic::new("", format!("{message} (verdict: {})", outcome.verdict.name()))
+                .help("is the cluster of the scenario fast enough?")
+        })
     }
 
     /// Returns the time at which to inject the fault, so that the latest completed checkpoint has
@@ -452,7 +427,6 @@ impl Calibration<'_> {
 
 /// Two-sided 95 % quantiles of Student's t-distribution, starting at 1 degree of freedom.
 const T_95: [f64; 12] = [12.71, 4.30, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26, 2.23, 2.20, 2.18];
-/// Number of iterations of the fit.
 const FIT_STEPS: u64 = 3;
 /// Upper limit of the fitted time.
 const MAX_DEPLOY_SECS: f64 = 3_600.0;

@@ -35,10 +35,6 @@ use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::SettingsTree;
 use stormglass_topologies::Registry;
 
-use crate::sweep::CellResults;
-use crate::sweep::facts::{Measure, SweepFacts};
-use crate::sweep::statistics::{PairedDifference, Summary};
-
 #[cfg(test)]
 mod tests;
 
@@ -62,7 +58,6 @@ pub struct ScenarioComparison {
     pub bugs: Vec<PlantedBug>,
 }
 
-/// The run of one variant.
 #[derive(Clone, Debug)]
 pub struct ComparedRun {
     /// Scenario with the settings that the seed drew.
@@ -178,54 +173,5 @@ impl ScenarioComparison {
         setup.bugs.clone_from(&self.bugs);
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         ComparedRun { scenario, topology, outcome: setup.run() }
-    }
-}
-
-/// A metric by which variants are compared. Each run yields at most one value.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct ComparisonMetric {
-    /// Machine-readable name.
-    pub name: &'static str,
-    /// Display name.
-    pub label: &'static str,
-    pub measure: Measure,
-}
-
-/// All comparison metrics, in table order. Lower is better for each.
-pub const COMPARISON_METRICS: [ComparisonMetric; 9] = [
-    ComparisonMetric::new("recovery-time", "recovery time", Measure::RecoveryTime),
-    ComparisonMetric::new("latency-p50", "latency p50", Measure::LatencyMedian),
-    ComparisonMetric::new("latency-p99", "latency p99", Measure::Latency99),
-    ComparisonMetric::new("duplicates", "duplicate outputs", Measure::Duplicates),
-    ComparisonMetric::new("read-again", "records read again", Measure::ReadAgain),
-    ComparisonMetric::new("network", "network traffic", Measure::Network),
-    ComparisonMetric::new("disk", "disk traffic", Measure::Disk),
-    ComparisonMetric::new("cpu", "CPU time", Measure::Cpu),
-    ComparisonMetric::new("memory", "peak memory", Measure::Memory),
-];
-
-impl ComparisonMetric {
-    const fn new(name: &'static str, label: &'static str, measure: Measure) -> ComparisonMetric {
-        ComparisonMetric { name, label, measure }
-    }
-
-    /// Returns the value for one run; `None` if the verdict is `could-not-judge` or there was
-    /// nothing to measure.
-    pub fn value(&self, facts: &SweepFacts) -> Option<f64> {
-        self.measure.samples(facts).pop().filter(|_| facts.verdict != "could-not-judge")
-    }
-
-    /// Returns summary statistics over all runs of a variant.
-    pub fn summary(&self, runs: &CellResults) -> Summary {
-        let all: Vec<f64> = runs.runs.iter().filter_map(|row| self.value(&row.facts)).collect();
-        Summary::of(&all)
-    }
-
-    /// Returns the per-seed difference `variant - baseline`. Both must contain the same seeds in
-    /// the same order.
-    pub fn difference(&self, variant: &CellResults, baseline: &CellResults) -> PairedDifference {
-        let pairs = variant.runs.iter().zip(&baseline.runs);
-        let pairs = pairs.filter_map(|(a, b)| Some(self.value(&a.facts)? - self.value(&b.facts)?));
-        PairedDifference::of(&pairs.collect::<Vec<f64>>())
     }
 }

@@ -126,7 +126,6 @@ pub struct TriedSettings {
     pub outages: Option<Outages>,
 }
 
-/// Runs the simulations.
 pub struct FailoverStudy<'a> {
     pub registry: &'a Registry,
     pub loss: WorkerLoss,

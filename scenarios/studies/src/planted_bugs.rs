@@ -24,7 +24,6 @@ pub mod worlds;
 
 use fork::ForkDivergence;
 
-/// Location of a planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BugSite {
     /// In the engine.
@@ -35,7 +34,6 @@ pub enum BugSite {
     Nothing,
 }
 
-/// A planted bug.
 #[derive(Clone, Copy, Debug)]
 pub struct Bug {
     /// Name, as accepted by `--bug`.
@@ -49,13 +47,11 @@ pub struct Bug {
     pub scenario: &'static str,
     /// Settings that change the scenario, as with `--set`.
     pub settings: &'static [&'static str],
-    /// The check that must catch the bug.
     pub checker: ExpectedCheck,
     /// Reason why no checker can catch the bug, if none can.
     pub harmless: Option<&'static str>,
 }
 
-/// The check that is expected to catch a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpectedCheck {
     /// One of these invariants must break first. A test requires the first in the list for the
@@ -65,7 +61,6 @@ pub enum ExpectedCheck {
     CheckFork,
 }
 
-/// Evidence of a planted bug.
 #[derive(Clone, Copy, Debug)]
 pub enum BugEvidence<'a> {
     /// An invariant was broken in a run.
@@ -77,11 +72,8 @@ pub enum BugEvidence<'a> {
 /// Callback that describes the evidence of a bug for the user.
 pub type DescribeEvidence<'a> = dyn Fn(BugEvidence<'_>) -> String + Sync + 'a;
 
-/// All planted bugs.
 pub const ALL: &[Bug] = matrix::ROWS;
 
-/// Returns the planted bug with this name.
-///
 /// # Errors
 /// If the name is unknown.
 pub fn find(name: &str) -> Result<&'static Bug, Diagnostic> {
@@ -112,4 +104,8 @@ pub fn find_engine_bug(name: &str) -> Result<PlantedBug, Diagnostic> {
         let help = suggest(name, engine_bugs().map(PlantedBug::name), "planted bugs");
         Diagnostic::new("--bug", format!("`{name}` is not a planted bug")).help(help)
     })
+}
+
+pub fn find_engine_bugs(names: &[String]) -> Result<Vec<PlantedBug>, Diagnostic> {
+    names.iter().map(|name| find_engine_bug(name)).collect()
 }

@@ -45,7 +45,7 @@ pub mod statistics;
 mod tests;
 pub mod useful_work;
 
-use facts::{Measure, SweepFacts};
+use facts::{Measure, SweepFacts, SweepVerdict};
 use grid::Grid;
 use statistics::Summary;
 
@@ -69,10 +69,8 @@ pub struct SweepRow {
     pub cell: usize,
     /// Labels of the cell, one per axis.
     pub at: Vec<String>,
-    /// Serialized as a string, because JSON has no 64-bit integers.
-    #[serde(with = "seed_as_text")]
+    #[serde(with = "stormglass_sim::units::serde::quoted")]
     pub seed: u64,
-    /// Metrics of the run.
     #[serde(flatten)]
     pub facts: SweepFacts,
 }
@@ -92,13 +90,11 @@ impl Sweep {
             let message = "the sweep has more than 2^64 runs";
             return Err(Diagnostic::new("--seeds", message).help("write fewer seeds, e.g. 20"));
         }
-        let cell =
-            |number: usize| base.set_all(&Vec::from_iter(grid.settings(number))).map(Arc::new);
+        let cell = |number: usize| base.set_all(&grid.settings(number)).map(Arc::new);
         let cells = (0..grid.cells()).map(cell).collect::<Result<Vec<_>, _>>()?;
         Ok(Sweep { grid, cells, seeds, recovery_time: true })
     }
 
-    /// Returns the total number of runs.
     pub fn runs(&self) -> u64 {
         self.cells.len() as u64 * self.runs_per_cell()
     }
@@ -107,7 +103,6 @@ impl Sweep {
         self.seeds.end - self.seeds.start
     }
 
-    /// Returns the number of the run with this cell and seed.
     pub fn run_number(&self, cell: usize, seed: u64) -> u64 {
         cell as u64 * self.runs_per_cell() + (seed - self.seeds.start)
     }
@@ -125,12 +120,10 @@ impl Sweep {
         is_selected: &(dyn Fn(u64) -> bool + Sync),
         on_row: impl FnMut(SweepRow) -> Next,
     ) -> Result<(), Diagnostic> {
-        let run_one = |number: u64| self.run_one(registry, &|file| loader(file), number);
+        let run_one = |number: u64| self.run_one(registry, loader, number);
         campaign::run(&run_one, jobs, 0..self.runs(), is_selected, on_row)
     }
 
-    /// Executes the run with this number.
-    ///
     /// # Errors
     /// If the run cannot be set up.
     pub fn run_one(
@@ -175,7 +168,6 @@ impl SweepResults {
         SweepResults { grid: grid.clone(), points }
     }
 
-    /// Returns the total number of runs.
     pub fn runs(&self) -> u64 {
         self.points.iter().map(|point| point.runs.len() as u64).sum()
     }
@@ -203,7 +195,6 @@ impl CellResults {
         self.runs.iter().flat_map(|run| measure.samples(&run.facts)).collect()
     }
 
-    /// Returns summary statistics of the samples of `measure`.
     pub fn summary(&self, measure: Measure) -> Summary {
         Summary::of(&self.samples(measure))
     }
@@ -217,18 +208,6 @@ impl CellResults {
 
     /// Returns the number of runs whose verdict is not `holds`.
     pub fn failed(&self) -> usize {
-        self.runs.iter().filter(|run| run.facts.verdict != "holds").count()
-    }
-}
-
-mod seed_as_text {
-    use serde::{Deserialize, Deserializer, Serializer, de};
-
-    pub(crate) fn serialize<S: Serializer>(n: &u64, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&n.to_string())
-    }
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        text.parse().map_err(|_| de::Error::custom(format!("`{text}` is no number")))
+        self.runs.iter().filter(|run| run.facts.verdict != SweepVerdict::Holds).count()
     }
 }

@@ -141,7 +141,7 @@ fn every_planted_bug_is_caught_by_the_checker_that_should() {
         let known = REACHED_AT.iter().find(|(name, _)| *name == bug.name);
         let from = known.map_or(0, |(_, seed)| *seed);
         let seeds = from..if bug.harmless.is_some() { from + 2 } else { 300 };
-        let hunt = bug.hunt(seeds, 1, &catalog::file, &|_| String::new(), &mut clean).unwrap();
+        let hunt = bug.hunt(seeds, 1, &|_| String::new(), &mut clean).unwrap();
         let first = match bug.checker {
             ExpectedCheck::Invariants(all) => all.first(),
             ExpectedCheck::CheckFork => None,

@@ -18,13 +18,11 @@ use crate::progress::Progress;
 use crate::shell;
 use crate::stderr::note;
 
-/// The request for a campaign.
 #[derive(Debug)]
 pub struct CampaignCommand<'a> {
     pub options: &'a CampaignOptions,
     /// Seeds of each subject.
     pub seeds: Range<u64>,
-    /// Names of the planted bugs.
     pub bugs: Vec<String>,
     /// The arguments that name the subjects, with their settings and planted bugs.
     pub subject_arguments: Vec<String>,
@@ -38,7 +36,7 @@ impl CampaignCommand<'_> {
     pub fn run(&self, subjects: Vec<Box<dyn Subject>>) -> Result<CommandResult, CommandError> {
         let options = self.options;
         let wanted = options.shard.count(&self.seeds);
-        let new = |subject| SubjectResults::new(subject, self.seeds_text(), wanted);
+        let new = |subject| SubjectResults::new(subject, format!("{:?}", self.seeds), wanted);
         let mut all = Vec::from_iter(subjects.into_iter().map(new));
         all.iter_mut().for_each(|results| results.tally.is_shard = options.shard.total > 1);
         let path = options.out.as_deref().or(options.resume.as_deref());
@@ -68,10 +66,6 @@ impl CampaignCommand<'_> {
         Ok(result)
     }
 
-    fn seeds_text(&self) -> String {
-        format!("{}..{}", self.seeds.start, self.seeds.end)
-    }
-
     /// Opens the run folder, and adds its stored rows to `all`.
     fn open_folder(
         &self,
@@ -84,8 +78,12 @@ impl CampaignCommand<'_> {
             return Err(format!("two of the scenarios have the same name\nhelp: {help}").into());
         }
         let shard = self.options.shard;
-        let manifest =
-            CampaignManifest::new(saved, self.bugs.clone(), self.seeds_text(), shard.to_string());
+        let manifest = CampaignManifest::new(
+            saved,
+            self.bugs.clone(),
+            format!("{:?}", self.seeds),
+            shard.to_string(),
+        );
         if self.options.out.is_some() {
             return RunFolder::create(path, &manifest);
         }
@@ -118,7 +116,8 @@ impl CampaignCommand<'_> {
         let pending = |results: &SubjectResults| results.tally.wanted - results.tally.runs;
         let name = if let [one] = &*all { one.subject.name() } else { "campaign" };
         let mut progress = Progress::new(name, all.iter().map(pending).sum());
-        let (shard, jobs) = (self.options.shard, job_count(self.options.jobs));
+        let shard = self.options.shard;
+        let jobs = job_count(self.options.jobs);
         for (subjects_left, results) in (1..=all.len()).rev().zip(all) {
             limits.start_scenario(subjects_left);
             if pending(results) == 0 || limits.should_stop() {
@@ -135,13 +134,8 @@ impl CampaignCommand<'_> {
                 limits.on_run(row.failure().is_some())
             };
             let start = Instant::now();
-            tally.run(
-                &|seed| subject.run(seed),
-                jobs,
-                self.seeds.clone(),
-                &is_pending,
-                &mut on_row,
-            )?;
+            let run = |seed| subject.run(seed);
+            tally.run(&run, jobs, self.seeds.clone(), &is_pending, &mut on_row)?;
             *time += start.elapsed();
         }
         progress.finish();
@@ -150,11 +144,9 @@ impl CampaignCommand<'_> {
 
     fn resume_command(&self, folder: &Path) -> String {
         let mut words = [&["campaign".to_string()], &self.subject_arguments[..]].concat();
-        words.extend(shell::options("seeds", [self.seeds_text()]));
-        words.extend(shell::options(
-            "shard",
-            Some(self.options.shard).filter(|shard| shard.total > 1),
-        ));
+        words.extend(shell::options("seeds", [format!("{:?}", self.seeds)]));
+        let shard = self.options.shard;
+        words.extend(shell::options("shard", (shard.total > 1).then_some(shard)));
         words.extend(shell::options("resume", [folder.display()]));
         shell::command(&words)
     }

@@ -10,7 +10,6 @@ mod tests;
 pub struct RunDistribution(BTreeMap<u64, u64>);
 
 impl RunDistribution {
-    /// Adds the value of one run.
     pub fn add(&mut self, number: u64) {
         *self.0.entry(number).or_default() += 1;
     }

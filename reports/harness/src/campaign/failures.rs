@@ -19,7 +19,6 @@ const SHRINK_BUDGETS: u64 = 5;
 /// Repeats, shrinks and saves failed runs. The campaign keeps no outcomes, so that its memory does
 /// not grow with the number of runs.
 pub(super) struct Reproducer<'a> {
-    /// Names of the planted bugs.
     pub(super) bugs: &'a [String],
     /// Run folder to which cases and their pages are written.
     pub(super) folder: Option<&'a Path>,

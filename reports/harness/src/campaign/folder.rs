@@ -68,22 +68,49 @@ pub trait FolderRow: Serialize + DeserializeOwned {
     fn position(&self) -> usize {
         0
     }
-
-    /// Serializes the row as JSON, with a trailing newline.
-    fn to_line(&self) -> String {
-        serde_json::to_string(self).expect("rows are plain data") + "\n"
-    }
 }
 
 fn manifest_file_name<M: Manifest>() -> String {
     format!("{}.json", M::KIND)
 }
 
+/// An append-only file with one JSON value per line.
+pub struct LineFile {
+    pub path: PathBuf,
+    file: File,
+}
+
+impl LineFile {
+    pub fn open(path: PathBuf) -> Result<LineFile, Unwritable> {
+        let file = OpenOptions::new().create(true).append(true).open(&path);
+        Ok(LineFile { file: file.map_err(|error| Unwritable::new(&path, &error))?, path })
+    }
+
+    /// Returns false if another process holds the lock.
+    pub fn try_lock(&self) -> bool {
+        self.file.try_lock().is_ok()
+    }
+
+    pub fn append(&mut self, value: &impl Serialize) -> Result<(), Unwritable> {
+        self.append_line(&(serde_json::to_string(value).expect("rows are plain data") + "\n"))
+    }
+
+    fn append_line(&mut self, line: &str) -> Result<(), Unwritable> {
+        self.file.write_all(line.as_bytes()).map_err(|error| Unwritable::new(&self.path, &error))
+    }
+
+    pub fn truncate(&self, len: u64) -> Result<(), Unwritable> {
+        let unwritable = |error| Unwritable::new(&self.path, &error);
+        let is_longer = self.file.metadata().map_err(unwritable)?.len() > len;
+        if is_longer { self.file.set_len(len).map_err(unwritable) } else { Ok(()) }
+    }
+}
+
 /// A run folder that is open and locked for writing.
 pub struct RunFolder {
     path: PathBuf,
-    rows: File,
-    times: File,
+    rows: LineFile,
+    times: LineFile,
     opened_at: Instant,
 }
 
@@ -99,17 +126,13 @@ struct RunTiming {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CommandEnd {
-    /// All runs are done.
     Complete,
-    /// The time limit was reached.
     TimeLimit,
     /// The maximum number of broken runs was reached.
     MaxFail,
 }
 
 impl RunFolder {
-    /// Creates a new folder.
-    ///
     /// # Errors
     /// If the folder already has runs, or cannot be written.
     pub fn create<M: Manifest>(path: &Path, manifest: &M) -> Result<Self, CommandError> {
@@ -150,7 +173,7 @@ impl RunFolder {
             }
         }
         let mut merged = RunFolder::create(path, manifest)?;
-        lines.values().try_for_each(|(line, _)| merged.append_lines(line))?;
+        lines.values().try_for_each(|(line, _)| merged.rows.append_line(line))?;
         Ok(merged)
     }
 
@@ -178,57 +201,34 @@ impl RunFolder {
         if end.exists() {
             std::fs::remove_file(&end).map_err(|error| Unwritable::new(&end, &error))?;
         }
-        let valid_len = read_rows(path, |row, _| on_row(row))?;
-        truncate(&folder.rows, valid_len)
-            .map_err(|error| Unwritable::new(&path.join(ROWS_FILE), &error))?;
-        let times_len = read_complete_lines(&path.join(TIMES_FILE), |_, _| Ok(()))?;
-        truncate(&folder.times, times_len)
-            .map_err(|error| Unwritable::new(&path.join(TIMES_FILE), &error))?;
+        folder.rows.truncate(read_rows(path, |row, _| on_row(row))?)?;
+        folder.times.truncate(read_complete_lines(&folder.times.path, |_, _| Ok(()))?)?;
         Ok(folder)
     }
 
     fn open(path: &Path) -> Result<Self, CommandError> {
-        let open = |name: &str| {
-            let path = path.join(name);
-            let file = OpenOptions::new().create(true).append(true).open(&path);
-            file.map_err(|error| Unwritable::new(&path, &error))
-        };
-        let (rows, times) = (open(ROWS_FILE)?, open(TIMES_FILE)?);
+        let rows = LineFile::open(path.join(ROWS_FILE))?;
+        let times = LineFile::open(path.join(TIMES_FILE))?;
         // A process that was just killed may still hold the lock.
         let wait_start = Instant::now();
-        while rows.try_lock().is_err() {
+        while !rows.try_lock() {
             if wait_start.elapsed() > LOCK_TIMEOUT {
                 return Err(format!("{}: another process is writing to it", path.display()).into());
             }
             std::thread::sleep(LOCK_TIMEOUT / 20);
         }
-        let (path, opened_at) = (path.to_path_buf(), Instant::now());
-        Ok(RunFolder { path, rows, times, opened_at })
+        Ok(RunFolder { path: path.to_path_buf(), rows, times, opened_at: Instant::now() })
     }
 
     /// Appends a row and its wall-clock time.
-    ///
-    /// # Errors
-    /// If a file cannot be written.
     pub fn append(&mut self, row: &impl FolderRow) -> Result<(), Unwritable> {
         let after_ms = self.opened_at.elapsed().as_millis() as u64;
         let (scenario, seed) = row.run_key();
-        let time = RunTiming { scenario, seed: seed.to_string(), after_ms };
-        let time = serde_json::to_string(&time).expect("times are plain data") + "\n";
-        self.append_lines(&row.to_line())?;
-        let written = self.times.write_all(time.as_bytes());
-        written.map_err(|error| Unwritable::new(&self.path.join(TIMES_FILE), &error))
-    }
-
-    fn append_lines(&mut self, lines: &str) -> Result<(), Unwritable> {
-        let written = self.rows.write_all(lines.as_bytes());
-        written.map_err(|error| Unwritable::new(&self.path.join(ROWS_FILE), &error))
+        self.rows.append(row)?;
+        self.times.append(&RunTiming { scenario, seed: seed.to_string(), after_ms })
     }
 
     /// Records that the command ended normally.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
     pub fn write_end(&self, end: CommandEnd) -> Result<(), Unwritable> {
         output::write(&self.path.join(END_FILE), output::to_json(&end).as_bytes())
     }
@@ -240,9 +240,6 @@ pub(super) fn read_end(folder: &Path) -> Option<CommandEnd> {
 }
 
 /// Returns the wall-clock time that the folder's runs took, per scenario.
-///
-/// # Errors
-/// If the times cannot be read.
 pub(super) fn read_times(folder: &Path) -> Result<BTreeMap<String, Duration>, CommandError> {
     let (mut times, mut previous_ms) = (BTreeMap::<String, Duration>::new(), 0);
     read_complete_lines(&folder.join(TIMES_FILE), |_, line| {
@@ -300,13 +297,6 @@ fn read_complete_lines(
         }
         (bytes, number) = (bytes + line.len() as u64, number + 1);
         on_line(number, &line)?;
-    }
-}
-
-fn truncate(file: &File, len: u64) -> std::io::Result<()> {
-    match file.metadata()?.len() > len {
-        true => file.set_len(len),
-        false => Ok(()),
     }
 }
 

@@ -15,7 +15,6 @@ use crate::text::words::plural;
 #[cfg(test)]
 mod tests;
 
-/// Renders the XML document.
 pub(super) fn xml(suites: impl Iterator<Item = TestSuite>) -> String {
     let mut report = Report::unnamed();
     report.add_test_suites(suites);

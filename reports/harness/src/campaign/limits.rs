@@ -1,6 +1,6 @@
 //! Conditions that stop a campaign before all seeds have run.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::args::CampaignOptions;
 use super::folder::CommandEnd;
@@ -40,10 +40,8 @@ impl Limits {
     /// the next one.
     pub(super) fn start_scenario(&mut self, scenarios: usize) {
         let now = Instant::now();
-        self.scenario_deadline = self.deadline.map(|until| {
-            let left: Duration = until.saturating_duration_since(now);
-            now + left / scenarios.max(1) as u32
-        });
+        let share = |until: Instant| until.saturating_duration_since(now) / scenarios.max(1) as u32;
+        self.scenario_deadline = self.deadline.map(|until| now + share(until));
     }
 
     pub(super) fn on_run(&mut self, is_broken: bool) -> AfterRun {

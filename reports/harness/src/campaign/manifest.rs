@@ -13,12 +13,10 @@ mod tests;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct CampaignManifest {
-    /// Version of the folder format.
     pub(super) version: u32,
     /// Name and version of the program that ran the campaign.
     pub(super) program: String,
     pub(super) scenarios: Vec<SavedScenario>,
-    /// Names of the enabled planted bugs.
     pub(super) bugs: Vec<String>,
     /// Ranges of seeds in order, e.g. `0..100`.
     pub(super) seeds: Vec<String>,
@@ -58,12 +56,9 @@ impl CampaignManifest {
         };
         let in_scenario = |(ours, others): (&SavedScenario, &SavedScenario)| {
             let name = &ours.name;
-            contrast(&format!("its settings of {name}"), &ours.settings, &others.settings).or_else(
-                || {
-                    (ours.text != others.text)
-                        .then(|| format!("its scenario {name} is written differently"))
-                },
-            )
+            let rewritten = format!("its scenario {name} is written differently");
+            contrast(&format!("its settings of {name}"), &ours.settings, &others.settings)
+                .or((ours.text != others.text).then_some(rewritten))
         };
         let (ours, others) = (&self.program, &other.program);
         contrast("its scenarios", &names(self), &names(other))

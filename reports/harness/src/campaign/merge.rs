@@ -30,8 +30,6 @@ struct MergedCampaign {
     limit_reached: Option<CommandEnd>,
 }
 
-/// Merges run folders.
-///
 /// # Errors
 /// If the folders belong to different campaigns, disagree on a run, or cannot be read or written.
 pub fn merge(args: &MergeArgs, load: &LoadSubject<'_>) -> Result<CommandResult, CommandError> {
@@ -73,12 +71,12 @@ pub fn merge(args: &MergeArgs, load: &LoadSubject<'_>) -> Result<CommandResult, 
 
 impl MergedCampaign {
     fn read(folders: &[PathBuf]) -> Result<MergedCampaign, CommandError> {
-        let mut first: Option<CampaignManifest> = None;
+        let mut merged = CampaignManifest::read(&folders[0])?;
         let (mut all_seeds, mut limit_reached) = (MergedSeeds::default(), None);
         for folder in folders {
             let manifest = CampaignManifest::read(folder)?;
             let problem = |message| format!("{}: {message}", folder.display());
-            if let Some(differs) = first.as_ref().and_then(|whole| manifest.difference(whole)) {
+            if let Some(differs) = manifest.difference(&merged) {
                 let message =
                     format!("not of the same campaign as {}: {differs}", folders[0].display());
                 return Err(problem(message).into());
@@ -89,12 +87,10 @@ impl MergedCampaign {
             for text in &manifest.seeds {
                 all_seeds.add(values::seeds(text).map_err(problem)?, shard, end.is_some());
             }
-            first.get_or_insert(manifest);
         }
-        let mut manifest = first.expect("the command line requires a folder");
-        manifest.seeds = all_seeds.ranges.iter().map(|range| format!("{range:?}")).collect();
-        manifest.shard = Shard::WHOLE.to_string();
-        Ok(MergedCampaign { manifest, seeds: all_seeds, limit_reached })
+        merged.seeds = all_seeds.ranges.iter().map(|range| format!("{range:?}")).collect();
+        merged.shard = Shard::WHOLE.to_string();
+        Ok(MergedCampaign { manifest: merged, seeds: all_seeds, limit_reached })
     }
 }
 

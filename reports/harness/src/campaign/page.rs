@@ -82,17 +82,13 @@ fn html(all: &[SubjectResults], summary: &CampaignSummary<'_>, report: &str) -> 
     let (name, style, headline) = summary.headline();
     let failures = all.iter().flat_map(|results| {
         results.failures.iter().map(|failure| {
+            let FailureGroup { seed, sentence, .. } = &failure.group;
+            let link = failure.page.clone().unwrap_or_default();
             let cells = vec![
-                TableCell {
-                    link: failure.page.clone().unwrap_or_default(),
-                    ..TableCell::new(failure.name(), "")
-                },
+                TableCell { link, ..TableCell::new(failure.name(), "") },
                 TableCell::new(&results.tally.scenario, ""),
                 TableCell::new(failure.format_runs(&results.tally), ""),
-                TableCell::new(
-                    format!("seed {}: {}", failure.group.seed, failure.group.sentence),
-                    "prose",
-                ),
+                TableCell::new(format!("seed {seed}: {sentence}"), "prose"),
             ];
             TableRow { cells, data: Vec::new() }
         })

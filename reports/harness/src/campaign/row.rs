@@ -9,12 +9,11 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 use stormglass_runner::signature::Signature;
 
-/// Result of one run.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
 pub struct RunRow {
     pub scenario: String,
-    #[cfg_attr(feature = "cli", serde(with = "text"))]
+    #[cfg_attr(feature = "cli", serde(with = "stormglass_sim::units::serde::quoted"))]
     pub seed: u64,
     #[cfg_attr(feature = "cli", serde(flatten))]
     pub verdict: RowVerdict,
@@ -34,7 +33,6 @@ pub struct RunRow {
     pub warnings: BTreeMap<String, String>,
 }
 
-/// Verdict of a run, as stored in its row.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "cli", serde(rename_all = "kebab-case", tag = "verdict"))]
@@ -66,7 +64,6 @@ pub struct UnjudgedReason {
 }
 
 impl RunRow {
-    /// Returns the failure signature, if the run is broken.
     pub fn failure(&self) -> Option<&Signature> {
         match &self.verdict {
             RowVerdict::Broken { signature, .. } => Some(signature),
@@ -93,18 +90,4 @@ fn own_keys<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Map<String, Val
         ["verdict", "law", "component", "phase", "sentence", "cause", "reason", "why", "proofs"];
     keys.retain(|key, _| !verdict.contains(&key.as_str()));
     Ok(keys)
-}
-
-/// A `u64` as a string, because JSON has no 64-bit integers.
-#[cfg(feature = "cli")]
-pub(super) mod text {
-    use serde::{Deserialize, Deserializer, Serializer, de};
-
-    pub(crate) fn serialize<S: Serializer>(n: &u64, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&n.to_string())
-    }
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        text.parse().map_err(|_| de::Error::custom(format!("`{text}` is no number")))
-    }
 }

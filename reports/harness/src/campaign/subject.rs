@@ -32,7 +32,6 @@ pub trait Subject: Sync {
     fn max_shrink_runs(&self) -> u64;
 }
 
-/// A subject with its results so far.
 pub(super) struct SubjectResults {
     pub(super) subject: Box<dyn Subject>,
     pub(super) tally: Tally,
@@ -49,7 +48,6 @@ pub(super) struct SubjectResults {
 /// A kind of failure, with the means to reproduce its smallest run.
 pub(super) struct ReportedFailure {
     pub(super) group: FailureGroup,
-    /// Command that reproduces the failure.
     pub(super) replay: String,
     /// The case file that the command replays.
     pub(super) case: Option<PathBuf>,

@@ -6,7 +6,7 @@ use stormglass_sim::units::Share;
 
 use super::tally::{PlantedBugCounts, Tally, UnjudgedGroup, WarningCount};
 use crate::exit::ExitStatus;
-use crate::text::page::{Align, Style, Table, Terminal, labelled};
+use crate::text::page::{Style, Table, Terminal, labelled};
 use crate::text::words::{count, percent, plural};
 
 /// Width of the label column below a scenario's name.
@@ -92,13 +92,13 @@ impl CampaignSummary<'_> {
     /// Renders the verdict, the table of scenarios, planted bugs, warnings, and the reasons why
     /// runs were not judged.
     pub fn text(&self, terminal: Terminal) -> String {
-        let (tallies, (name, style, text)) = (&self.tallies, self.headline());
+        let tallies = &self.tallies;
+        let (name, style, text) = self.headline();
         let mut out = format!("{}: {text}\n", terminal.styled(style, name));
-        let all_hold = |tally: &&&Tally| tally.holds == tally.runs && tally.runs > 0;
-        let shown: Vec<&Tally> = match tallies.len() > MAX_LISTED_SCENARIOS {
-            true => tallies.iter().filter(|tally| !all_hold(tally)).copied().collect(),
-            false => tallies.to_vec(),
-        };
+        let mut shown = tallies.clone();
+        if shown.len() > MAX_LISTED_SCENARIOS {
+            shown.retain(|tally| tally.holds < tally.runs || tally.runs == 0);
+        }
         if !shown.is_empty() {
             out.push('\n');
             out.push_str(&scenario_table(&shown).render(0, terminal));
@@ -109,19 +109,12 @@ impl CampaignSummary<'_> {
             all.reached += counts.reached;
             all.caught += counts.caught;
         }
-        let runs = tallies.iter().map(|tally| tally.runs).sum();
+        let runs = plural(self.sum(|tally| tally.runs), "run");
         for (name, PlantedBugCounts { reached, caught }) in planted {
             let seen = match (reached, caught) {
-                (0, _) => {
-                    format!(
-                        "never reached in {}; `list --bugs` names a scenario",
-                        plural(runs, "run")
-                    )
-                }
-                (_, 0) => {
-                    format!("reached in {reached} of {}, caught in none", plural(runs, "run"))
-                }
-                _ => format!("reached in {reached} of {}, caught in {caught}", plural(runs, "run")),
+                (0, _) => format!("never reached in {runs}; `list --bugs` names a scenario"),
+                (_, 0) => format!("reached in {reached} of {runs}, caught in none"),
+                _ => format!("reached in {reached} of {runs}, caught in {caught}"),
             };
             out.push_str(&format!("planted {name}: {seen}\n"));
         }
@@ -149,7 +142,6 @@ impl CampaignSummary<'_> {
         out
     }
 
-    /// Renders the coverage of each scenario.
     pub fn coverage(&self, terminal: Terminal) -> String {
         let section = |tally: &&Tally| {
             let name = terminal.styled(Style::Bold, &tally.scenario);
@@ -159,17 +151,11 @@ impl CampaignSummary<'_> {
     }
 }
 
-/// Renders a table with one row per scenario.
 pub(super) fn scenario_table(tallies: &[&Tally]) -> Table {
-    let mut table = Table::new(&[
-        ("scenario", Align::Left),
-        ("runs", Align::Right),
-        ("holds", Align::Right),
-        ("broken", Align::Right),
-        ("not judged", Align::Right),
-        ("with faults", Align::Right),
-        ("faults per run (median)", Align::Right),
-    ]);
+    let mut table = Table::default()
+        .texts(&["scenario"])
+        .numbers(&["runs", "holds", "broken", "not judged"])
+        .numbers(&["with faults", "faults per run (median)"]);
     for tally in tallies {
         let style = |n: u64, style| if n > 0 { style } else { Style::Plain };
         let median = tally.effective_faults.median();

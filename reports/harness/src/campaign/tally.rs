@@ -42,7 +42,6 @@ pub struct Tally {
     pub scenario: String,
     /// Requested seed ranges, such as `0..100`.
     pub seeds: String,
-    /// Number of seeds that were requested.
     pub wanted: u64,
     /// Ranges of seeds that an interrupted or absent shard did not run.
     #[cfg_attr(feature = "cli", serde(skip_serializing_if = "String::is_empty"))]
@@ -55,7 +54,6 @@ pub struct Tally {
     pub disturbed: u64,
     /// Number of faults per run that took effect.
     pub effective_faults: RunDistribution,
-    /// Planted bugs, by name.
     #[cfg_attr(feature = "cli", serde(skip_serializing_if = "BTreeMap::is_empty"))]
     pub planted: BTreeMap<String, PlantedBugCounts>,
     /// Reasons why runs were not judged, one entry per kind.
@@ -78,7 +76,7 @@ pub struct Tally {
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct WarningCount {
     pub seeds: u64,
-    #[cfg_attr(feature = "cli", serde(with = "super::row::text"))]
+    #[cfg_attr(feature = "cli", serde(with = "stormglass_sim::units::serde::quoted"))]
     pub first_seed: u64,
     /// Warning text of `first_seed`.
     pub sentence: String,
@@ -98,7 +96,7 @@ pub struct PlantedBugCounts {
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct UnjudgedGroup {
     pub seeds: u64,
-    #[cfg_attr(feature = "cli", serde(with = "super::row::text"))]
+    #[cfg_attr(feature = "cli", serde(with = "stormglass_sim::units::serde::quoted"))]
     pub first_seed: u64,
     #[cfg_attr(feature = "cli", serde(flatten))]
     pub reason: UnjudgedReason,
@@ -113,7 +111,7 @@ pub struct FailureGroup {
     /// Number of seeds that failed with this signature.
     pub seeds: u64,
     /// Seed with the fewest effective faults. Ties go to the lowest seed.
-    #[cfg_attr(feature = "cli", serde(with = "super::row::text"))]
+    #[cfg_attr(feature = "cli", serde(with = "stormglass_sim::units::serde::quoted"))]
     pub seed: u64,
     /// Number of faults that took effect with `seed`.
     pub faults: u64,
@@ -121,7 +119,6 @@ pub struct FailureGroup {
     pub sentence: String,
 }
 
-/// A decision after a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AfterRun {
     Continue,
@@ -205,39 +202,32 @@ impl Tally {
         self.coverage.gap().filter(|_| !self.is_shard)
     }
 
-    fn count_unjudged(&mut self, new: &UnjudgedReason, seed: u64) {
+    fn count_unjudged(&mut self, new: &UnjudgedReason, first_seed: u64) {
         self.could_not_judge += 1;
         let is_same =
             |known: &UnjudgedReason| known.cause == new.cause && known.reason == new.reason;
         match self.unjudged.iter_mut().find(|group| is_same(&group.reason)) {
             Some(group) => group.seeds += 1,
-            None => self.unjudged.push(UnjudgedGroup {
-                seeds: 1,
-                first_seed: seed,
-                reason: new.clone(),
-            }),
+            None => self.unjudged.push(UnjudgedGroup { seeds: 1, first_seed, reason: new.clone() }),
         }
     }
 
     fn count_failure(&mut self, signature: &Signature, sentence: &str, row: &RunRow) {
         self.broken += 1;
-        match self.failures.iter_mut().find(|failure| failure.signature == *signature) {
-            Some(failure) => {
-                failure.seeds += 1;
-                if (row.effective_faults, row.seed) < (failure.faults, failure.seed) {
-                    (failure.seed, failure.faults) = (row.seed, row.effective_faults);
-                    failure.digest.clone_from(&row.digest);
-                    failure.sentence = sentence.to_string();
-                }
+        let new = FailureGroup {
+            signature: signature.clone(),
+            seeds: 1,
+            seed: row.seed,
+            faults: row.effective_faults,
+            digest: row.digest.clone(),
+            sentence: sentence.to_string(),
+        };
+        match self.failures.iter_mut().find(|known| known.signature == *signature) {
+            Some(known) if (new.faults, new.seed) < (known.faults, known.seed) => {
+                *known = FailureGroup { seeds: known.seeds + 1, ..new };
             }
-            None => self.failures.push(FailureGroup {
-                signature: signature.clone(),
-                seeds: 1,
-                seed: row.seed,
-                faults: row.effective_faults,
-                digest: row.digest.clone(),
-                sentence: sentence.to_string(),
-            }),
+            Some(known) => known.seeds += 1,
+            None => self.failures.push(new),
         }
     }
 }

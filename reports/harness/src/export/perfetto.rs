@@ -42,7 +42,6 @@ impl Slice {
     }
 }
 
-/// A track of a process.
 #[derive(Clone, Debug)]
 struct Track {
     uuid: u64,
@@ -53,14 +52,20 @@ struct Track {
 }
 
 /// All tracks of a trace, by process and name. UUIDs are assigned in order of first use.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Tracks {
+    /// The exported time.
+    window: Range<Instant>,
     processes: Vec<(String, u64)>,
     tracks: BTreeMap<(u64, String), Track>,
     last_uuid: u64,
 }
 
 impl Tracks {
+    pub fn new(window: Range<Instant>) -> Tracks {
+        Tracks { window, processes: Vec::new(), tracks: BTreeMap::new(), last_uuid: 0 }
+    }
+
     /// Returns the UUID of a process, adding the process if it is new. Insertion order is kept.
     pub fn ensure_process(&mut self, name: &str) -> u64 {
         if let Some((_, uuid)) = self.processes.iter().find(|(known, _)| known == name) {
@@ -80,20 +85,13 @@ impl Tracks {
         })
     }
 
-    /// Adds a slice or an instant to a track.
     pub fn add(&mut self, process: &str, name: &str, slice: Slice) {
         self.ensure_track(process, name).slices.push(slice);
     }
 
     /// Adds a slice, clipped to the exported time window.
-    pub fn add_clipped(
-        &mut self,
-        window: &Range<Instant>,
-        process: &str,
-        track: &str,
-        times: Range<Instant>,
-        name: String,
-    ) {
+    pub fn add_clipped(&mut self, process: &str, track: &str, times: Range<Instant>, name: String) {
+        let window = &self.window;
         let (from, until) = (times.start.max(window.start), times.end.min(window.end));
         if times.start < window.end && times.end >= window.start {
             let slice = Slice::instant(from, name, Arrows::default());

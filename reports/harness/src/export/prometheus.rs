@@ -7,10 +7,14 @@ use std::fmt::Write;
 pub struct MetricsWriter {
     pub text: String,
     /// Labels attached to every sample, already formatted.
-    pub common_labels: String,
+    common_labels: String,
 }
 
 impl MetricsWriter {
+    pub fn new(common_labels: &[(&str, &str)]) -> MetricsWriter {
+        MetricsWriter { text: String::new(), common_labels: format_labels(common_labels) }
+    }
+
     pub fn family(&mut self, name: &str, kind: &str, help: &str) {
         let help = help.replace('\\', "\\\\").replace('\n', "\\n");
         let _ = writeln!(self.text, "# HELP stormglass_{name} {help}");
@@ -18,16 +22,9 @@ impl MetricsWriter {
     }
 
     pub fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: &str) {
-        let extra_labels = if labels.is_empty() {
-            String::new()
-        } else {
-            ",".to_string() + &format_labels(labels)
-        };
-        let _ = writeln!(
-            self.text,
-            "stormglass_{name}{{{}{extra_labels}}} {value}",
-            self.common_labels
-        );
+        let comma = if labels.is_empty() { "" } else { "," };
+        let labels = format!("{}{comma}{}", self.common_labels, format_labels(labels));
+        let _ = writeln!(self.text, "stormglass_{name}{{{labels}}} {value}");
     }
 
     pub fn counter(&mut self, name: &str, help: &str, value: u64) {
@@ -40,13 +37,7 @@ impl MetricsWriter {
         self.sample(name, &[], value);
     }
 
-    pub fn labelled_counter(
-        &mut self,
-        name: &str,
-        help: &str,
-        label: &str,
-        counts: &[(&str, u64)],
-    ) {
+    pub fn counters(&mut self, name: &str, help: &str, label: &str, counts: &[(&str, u64)]) {
         if !counts.is_empty() {
             self.family(name, "counter", help);
         }

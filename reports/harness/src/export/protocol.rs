@@ -9,7 +9,7 @@ use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
 
 use super::perfetto::{Arrows, Slice, Tracks};
-use super::prometheus::{MetricsWriter, format_labels};
+use super::prometheus::MetricsWriter;
 use super::{Format, shiviz};
 use crate::protocol::report::ProtocolReport;
 use crate::text::lines::LifeLine;
@@ -17,30 +17,27 @@ use crate::text::lines::LifeLine;
 impl ProtocolReport<'_> {
     /// Encodes a traced run for another program.
     pub fn export(&self, format: Format) -> Vec<u8> {
-        let journal = &self.outcome.journal;
-        let lines = journal.entries.iter().zip(self.lines());
+        let lines = self.outcome.journal.entries.iter().zip(self.lines());
         match format {
             Format::Jsonl => {
                 String::from_iter(lines.map(|(entry, line)| self.json_line(entry, &line))).into()
             }
             Format::Perfetto => self.perfetto(),
             Format::Prometheus => self.metrics().into(),
-            Format::Shiviz => {
-                let mut events =
-                    Vec::from_iter(lines.filter(|line| line.0.event > 0).map(|(entry, line)| {
-                        let node = NodeId::new(entry.process as u16, 0);
-                        (
-                            Stamp { time: entry.at, node, incarnation: 0, event: entry.event },
-                            line.text.replace('\n', " "),
-                        )
-                    }));
-                events.sort_by_key(|line| line.0.event);
-                shiviz::log(&journal.causes, &events, |node| {
-                    self.process(node.machine.0.into()).to_string()
-                })
-                .into()
-            }
+            Format::Shiviz => self.shiviz().into(),
         }
+    }
+
+    fn shiviz(&self) -> String {
+        let journal = &self.outcome.journal;
+        let lines = journal.entries.iter().zip(self.lines()).filter(|(entry, _)| entry.event > 0);
+        let mut events = Vec::from_iter(lines.map(|(entry, line)| {
+            let node = NodeId::new(entry.process as u16, 0);
+            let stamp = Stamp { time: entry.at, node, incarnation: 0, event: entry.event };
+            (stamp, line.text.replace('\n', " "))
+        }));
+        events.sort_by_key(|(stamp, _)| stamp.event);
+        shiviz::log(&journal.causes, &events, |node| self.process(node.machine.0.into()).into())
     }
 
     fn json_line(&self, entry: &JournalEntry, line: &LifeLine) -> String {
@@ -58,7 +55,8 @@ impl ProtocolReport<'_> {
 
     /// Each process has a track, each fault is a slice, and each message that arrives is an arrow.
     fn perfetto(&self) -> Vec<u8> {
-        let (outcome, mut tracks) = (self.outcome, Tracks::default());
+        let outcome = self.outcome;
+        let mut tracks = Tracks::new(Instant::ZERO..outcome.ended);
         let entries = || (1..).zip(&outcome.journal.entries);
         let is_arrival =
             |entry: &JournalEntry| entry.kind == EntryKind::Receives && entry.number > 0;
@@ -70,13 +68,7 @@ impl ProtocolReport<'_> {
             if entry.kind == EntryKind::Fault {
                 let times =
                     entry.at..entry.at + outcome.case.plan()[entry.number as usize].duration;
-                tracks.add_clipped(
-                    &(Instant::ZERO..outcome.ended),
-                    "faults",
-                    &line.place,
-                    times,
-                    line.text,
-                );
+                tracks.add_clipped("faults", &line.place, times, line.text);
             } else if entry.kind != EntryKind::FaultEnds {
                 let outgoing =
                     arrivals.get(&entry.number).filter(|_| entry.kind == EntryKind::Sends);
@@ -92,24 +84,15 @@ impl ProtocolReport<'_> {
 
     fn metrics(&self) -> String {
         let (outcome, counts) = (self.outcome, self.outcome.counts.clone());
-        let common_labels =
-            format_labels(&[("protocol", self.name), ("seed", &outcome.case.seed.to_string())]);
-        let mut writer = MetricsWriter { text: String::new(), common_labels };
+        let seed = outcome.case.seed.to_string();
+        let mut writer = MetricsWriter::new(&[("protocol", self.name), ("seed", &seed)]);
         writer.gauge("holds", "1 if the run holds.", &u8::from(outcome.holds()).to_string());
         writer.counter("events_total", "Events of the simulator.", outcome.events);
         writer.counter("operations_total", "Completed operations.", counts.operations);
-        writer.labelled_counter(
-            "checks_total",
-            "Times that a check was made.",
-            "check",
-            &Vec::from_iter(counts.checks),
-        );
-        writer.labelled_counter(
-            "reached_total",
-            "Times that a situation was reached.",
-            "situation",
-            &Vec::from_iter(counts.sometimes),
-        );
+        let checks = Vec::from_iter(counts.checks);
+        writer.counters("checks_total", "Times that a check was made.", "check", &checks);
+        let help = "Times that a situation was reached.";
+        writer.counters("reached_total", help, "situation", &Vec::from_iter(counts.sometimes));
         writer.text
     }
 }

@@ -37,7 +37,6 @@ pub fn log(
     out
 }
 
-/// Computes the vector clock of each observation.
 fn vector_clocks(past: &CausalLog, observations: &[(Stamp, String)]) -> Vec<VectorClock> {
     let [(first, _), ..] = observations else { return Vec::new() };
     let mut clocks = ClockTracker::default();

@@ -86,12 +86,15 @@ impl TableCell {
     }
 }
 
+impl FromIterator<TableCell> for TableRow {
+    fn from_iter<T: IntoIterator<Item = TableCell>>(cells: T) -> TableRow {
+        TableRow { cells: Vec::from_iter(cells), data: Vec::new() }
+    }
+}
+
 impl FromIterator<String> for TableRow {
     fn from_iter<T: IntoIterator<Item = String>>(texts: T) -> TableRow {
-        TableRow {
-            cells: texts.into_iter().map(|text| TableCell::new(text, "")).collect(),
-            data: Vec::new(),
-        }
+        texts.into_iter().map(|text| TableCell::new(text, "")).collect()
     }
 }
 
@@ -113,41 +116,31 @@ impl Section {
         columns: &[(&str, Align)],
         rows: impl IntoIterator<Item = TableRow>,
     ) -> Section {
-        let mut columns =
-            Vec::from_iter(columns.iter().map(|(name, align)| (TableCell::new(*name, ""), *align)));
+        let mut heads = Vec::from_iter(columns.iter().map(|(name, _)| TableCell::new(*name, "")));
         let mut rows = Vec::from_iter(rows);
-        for (at, (head, _)) in
-            columns.iter_mut().enumerate().filter(|(_, column)| column.1 == Align::Right)
-        {
-            for cell in rows.iter_mut().filter_map(|row| row.cells.get_mut(at)).chain([head]) {
-                cell.class += if cell.class.is_empty() { "n" } else { " n" };
+        for cells in rows.iter_mut().map(|row| &mut row.cells).chain([&mut heads]) {
+            for (cell, (_, align)) in cells.iter_mut().zip(columns) {
+                if *align == Align::Right {
+                    cell.class += if cell.class.is_empty() { "n" } else { " n" };
+                }
             }
         }
-        Section { columns: columns.into_iter().map(|column| column.0).collect(), rows, ..self }
+        Section { columns: heads, rows, ..self }
     }
 
     /// Adds a table that the terminal shows, too.
     pub fn with_table(self, table: &Table) -> Section {
         let cell = |(text, style): &(String, Style)| TableCell::new(text, class(*style));
-        let rows = table
-            .rows
-            .iter()
-            .map(|row| TableRow { cells: row.iter().map(cell).collect(), data: Vec::new() });
-        self.with_rows(
-            &Vec::from_iter(table.columns.iter().map(|(name, align)| (name.as_str(), *align))),
-            rows,
-        )
+        let columns = Vec::from_iter(table.columns.iter().map(|(name, align)| (&**name, *align)));
+        self.with_rows(&columns, table.rows.iter().map(|row| row.iter().map(cell).collect()))
     }
 
     /// Adds sentences, each with a label.
     pub fn with_labelled(self, lines: &[(&str, String)]) -> Section {
-        let cells = |(label, text): &(&str, String)| {
-            vec![TableCell::new(*label, "soft"), TableCell::new(text, "prose")]
+        let row = |(label, text): &(&str, String)| {
+            TableRow::from_iter([TableCell::new(*label, "soft"), TableCell::new(text, "prose")])
         };
-        self.with_rows(
-            &[],
-            lines.iter().map(|line| TableRow { cells: cells(line), data: Vec::new() }),
-        )
+        self.with_rows(&[], lines.iter().map(row))
     }
 }
 

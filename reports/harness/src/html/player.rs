@@ -14,8 +14,7 @@ const SCRIPTS: [&str; 3] = [
 ];
 
 /// Renders a template that extends `run.html`, with its own scripts and their licences.
-/// `data` has the
-/// fields of [`TimelineData`], and `values` the texts of the template.
+/// `data` has the fields of [`TimelineData`], and `values` the texts of the template.
 pub fn render(
     document: Document,
     template: &str,

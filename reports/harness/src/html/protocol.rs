@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use minijinja::context;
 use stormglass_runner::failure::story;
-use stormglass_runner::journal::EntryKind;
+use stormglass_runner::journal::{EntryKind, JournalEntry};
 use stormglass_sim::time::Instant;
 
 use super::causes::Events;
@@ -112,13 +112,8 @@ impl ProtocolReport<'_> {
         let mut ranked =
             Vec::from_iter((0..entries.len()).filter(|at| sign(entries[*at].kind).is_some()));
         ranked.sort_by_key(|at| {
-            let entry = &entries[*at];
-            (
-                !story.contains(at),
-                !entry.kind.is_landmark(),
-                entry.kind.is_io(),
-                entry.at.0.abs_diff(centre.0),
-            )
+            let JournalEntry { kind, at: time, .. } = entries[*at];
+            (!story.contains(at), !kind.is_landmark(), kind.is_io(), time.0.abs_diff(centre.0))
         });
         let shown = BTreeSet::from_iter(ranked.iter().copied().take(MAX_ENTRIES));
         let events = Events::with_causes(
@@ -126,51 +121,20 @@ impl ProtocolReport<'_> {
             shown.iter().map(|at| entries[*at].event),
             |node| node.machine.0.into(),
         );
-        let witness = Vec::from_iter(&shown).iter().rposition(|at| {
-            failure.is_some_and(|failure| {
-                (failure.event, failure.process)
-                    == (entries[**at].event, Some(entries[**at].process))
-            })
-        });
+        let failed_in = failure.and_then(|failure| Some((failure.event, failure.process?)));
+        let is_witness = |at: &usize| failed_in == Some((entries[*at].event, entries[*at].process));
+        let witness = shown.iter().rposition(is_witness);
         let (mut columns, mut last) = (ObservationColumns::default(), 0);
         for (position, index) in shown.iter().enumerate() {
             let entry = &entries[*index];
             columns.t.push(micros(entry.at) - std::mem::replace(&mut last, micros(entry.at)));
             columns.n.push(entry.process as i32);
-            columns.s.extend(if witness == Some(position) {
-                Some('✗')
-            } else {
-                sign(entry.kind)
-            });
+            columns.s.extend((witness == Some(position)).then_some('✗').or(sign(entry.kind)));
             columns.w.push(lines[*index].text.clone());
             columns.e.push(events.index_of(entry.event));
         }
-        let (mut faults, mut bands, end) =
-            (Vec::new(), Vec::new(), micros(outcome.ended).max(last));
-        for (index, (fault, effect)) in outcome.case.plan().iter().zip(&outcome.effects).enumerate()
-        {
-            faults.push(FaultJson {
-                number: index + 1,
-                at: effect.at.map_or(-1, |at| micros(at) as i64),
-                what: fault.kind.to_string(),
-                target: self.struck(index),
-                effective: effect.took_effect,
-                effect: fault.to_string(),
-            });
-            let Some(at) = effect.at else { continue };
-            let nodes = if fault.target == "all" {
-                vec![-1]
-            } else {
-                effect.processes.iter().map(|process| *process as i32).collect()
-            };
-            let (from, until) = (micros(at), micros(at + fault.duration).min(end));
-            bands.extend(nodes.into_iter().map(|node| FaultBandJson {
-                fault: index + 1,
-                node,
-                from,
-                until,
-            }));
-        }
+        let end = micros(outcome.ended).max(last);
+        let (faults, bands) = self.fault_marks(end);
         let begin = story.first().map_or(0, |at| micros(entries[*at].at));
         let margin = micros(centre).saturating_sub(begin) / 10 + 1_000;
         let data = TimelineData {
@@ -190,6 +154,30 @@ impl ProtocolReport<'_> {
             events,
         };
         (data, ranked.len() - shown.len())
+    }
+
+    /// Returns the faults, and the time until `end` for which each strikes a process.
+    fn fault_marks(&self, end: u64) -> (Vec<FaultJson>, Vec<FaultBandJson>) {
+        let (mut faults, mut bands) = (Vec::new(), Vec::new());
+        for (index, fault) in self.outcome.case.plan().iter().enumerate() {
+            let effect = &self.outcome.effects[index];
+            faults.push(FaultJson {
+                number: index + 1,
+                at: effect.at.map_or(-1, |at| micros(at) as i64),
+                what: fault.kind.to_string(),
+                target: self.struck(index),
+                effective: effect.took_effect,
+                effect: fault.to_string(),
+            });
+            let Some(at) = effect.at else { continue };
+            let (from, until) = (micros(at), micros(at + fault.duration).min(end));
+            let band = |node| FaultBandJson { fault: index + 1, node, from, until };
+            match fault.target == "all" {
+                true => bands.push(band(-1)),
+                false => bands.extend(effect.processes.iter().map(|process| band(*process as i32))),
+            }
+        }
+        (faults, bands)
     }
 
     fn incarnations(&self) -> Vec<IncarnationJson> {

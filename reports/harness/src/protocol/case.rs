@@ -37,8 +37,6 @@ pub(super) fn to_json(protocol: &str, outcome: &ProtocolOutcome) -> String {
     CaseHeader::new(outcome.digest.to_string(), verdict, check).to_json(&format!("{input:#}"))
 }
 
-/// Reads a case.
-///
 /// # Errors
 /// If the file cannot be read, or a key is missing, unknown or invalid.
 pub(super) fn read(path: &Path) -> Result<SavedCase, String> {

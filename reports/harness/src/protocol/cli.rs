@@ -204,10 +204,8 @@ impl Harness {
 
     fn failing(&self, file: &Path) -> Result<ProtocolOutcome, CommandError> {
         let outcome = Some(self.replay_file(file)?).filter(|outcome| outcome.failure.is_some());
-        Ok(outcome.ok_or(format!(
-            "{} does not fail; `replay --timeline` shows its events",
-            file.display()
-        ))?)
+        let help = "`replay --timeline` shows its events";
+        Ok(outcome.ok_or(format!("{} does not fail; {help}", file.display()))?)
     }
 
     fn show(
@@ -216,12 +214,8 @@ impl Harness {
         outputs: &Outputs,
     ) -> Result<ExitStatus, CommandError> {
         let report = self.report(outcome);
-        let mut paths = outputs
-            .export
-            .iter()
-            .map(|export| &export.path)
-            .chain(&outputs.html)
-            .chain(&outputs.case);
+        let exports = outputs.export.iter().map(|export| &export.path);
+        let mut paths = exports.chain(&outputs.html).chain(&outputs.case);
         let text =
             report.summary() + &if outputs.timeline { report.timeline() } else { String::new() };
         match paths.any(|path| path == STDOUT) {
@@ -252,11 +246,8 @@ impl Harness {
     ) -> Result<ExitStatus, CommandError> {
         let path = folder.join(format!("{name}{SUFFIX}"));
         if name.is_empty() || name.contains(std::path::is_separator) || path.exists() {
-            return Err(format!(
-                "{} exists, or is not in the folder; choose another name",
-                path.display()
-            )
-            .into());
+            let problem = "exists, or is not in the folder; choose another name";
+            return Err(format!("{} {problem}", path.display()).into());
         }
         let demand = match (outcome.case.bugs.is_empty(), outcome.holds()) {
             (true, true) => "demands that it holds",
@@ -264,9 +255,7 @@ impl Harness {
             (false, _) if outcome.failure.is_some() => {
                 "demands that it fails only with its planted bugs"
             }
-            (false, _) => {
-                return Err("the case does not catch its planted bugs".to_string().into());
-            }
+            (false, _) => return Err("the case does not catch its planted bugs".into()),
         };
         case_file::write(&path, &case::to_json(&self.name, outcome))?;
         print(&format!(

@@ -56,7 +56,6 @@ pub(super) fn fault_kinds(ProtocolReport { outcome, .. }: ProtocolReport<'_>) ->
         .collect()
 }
 
-/// The sums of the counts of all runs.
 #[derive(Debug, Default)]
 pub(crate) struct CheckCoverage {
     operations: u64,

@@ -16,7 +16,7 @@ use stormglass_sim::time::Span;
 use crate::exit::ExitStatus;
 use crate::text::forks;
 use crate::text::lines::{self, LifeLine, LineKind};
-use crate::text::page::{Align, Style, Table, Terminal, labelled, printable};
+use crate::text::page::{Style, Table, Terminal, labelled, printable};
 use crate::text::words::{self, instant, join_with_and, plural};
 
 /// The age of a message is shown from this one on.
@@ -27,7 +27,6 @@ const MAX_STORY_TEXT: usize = 300;
 const POINTS: u64 = 4;
 const FORKS: u64 = 8;
 
-/// Writes about one run.
 #[derive(Clone, Copy, Debug)]
 pub struct ProtocolReport<'a> {
     pub name: &'a str,
@@ -91,13 +90,9 @@ impl ProtocolReport<'_> {
 
     pub(crate) fn lead(&self) -> String {
         let ProtocolOutcome { case, ended, events, .. } = self.outcome;
-        format!(
-            "{}, seed {}, ended after {} of virtual time and {}",
-            self.name,
-            case.seed,
-            instant(*ended),
-            plural(*events, "event")
-        )
+        let length =
+            format!("{} of virtual time and {}", instant(*ended), plural(*events, "event"));
+        format!("{}, seed {}, ended after {length}", self.name, case.seed)
     }
 
     pub(crate) fn process(&self, index: usize) -> &str {
@@ -145,7 +140,6 @@ impl ProtocolReport<'_> {
         out + "\n" + &facts(&self.fact_lines(), terminal)
     }
 
-    /// Says what is wrong.
     pub fn sentence(&self, failure: &CheckFailure) -> String {
         let process = failure.process.map_or("the run", |process| self.process(process));
         let text = match &failure.evidence {
@@ -191,19 +185,10 @@ impl ProtocolReport<'_> {
         else {
             return None;
         };
-        let mut table = Table::new(&[
-            ("invoked", Align::Right),
-            ("answered", Align::Right),
-            ("process", Align::Left),
-            ("operation", Align::Left),
-        ]);
-        let mut all = Vec::from_iter(
-            related.iter().map(|operation| (operation, Style::Plain, "")).chain([(
-                operation,
-                Style::Red,
-                " ← wrong",
-            )]),
-        );
+        let mut table =
+            Table::default().numbers(&["invoked", "answered"]).texts(&["process", "operation"]);
+        let mut all = Vec::from_iter(related.iter().map(|other| (other, Style::Plain, "")));
+        all.push((operation, Style::Red, " ← wrong"));
         all.sort_by_key(|operation| operation.0.invoked);
         for (operation, style, mark) in all {
             let (answered, reply) = operation
@@ -232,31 +217,19 @@ impl ProtocolReport<'_> {
         }
     }
 
-    pub(crate) fn effect(&self, fault: usize) -> String {
-        match &self.outcome.effects[fault] {
-            effect if !effect.took_effect => "none".to_string(),
-            effect if effect.loses_data => "data lost".to_string(),
-            _ => "yes".to_string(),
-        }
-    }
-
     pub(crate) fn faults(&self) -> Table {
-        let mut table = Table::new(&[
-            ("#", Align::Right),
-            ("at", Align::Right),
-            ("fault", Align::Left),
-            ("target", Align::Left),
-            ("effect", Align::Left),
-        ]);
+        let mut table =
+            Table::default().numbers(&["#", "at"]).texts(&["fault", "target", "effect"]);
         for (index, fault) in self.outcome.case.plan().iter().enumerate() {
-            let at = self.outcome.effects[index].at.map_or("-".to_string(), instant);
-            table.row([
-                (index + 1).to_string(),
-                at,
-                fault.to_string(),
-                self.struck(index),
-                self.effect(index),
-            ]);
+            let outcome = &self.outcome.effects[index];
+            let at = outcome.at.map_or("-".to_string(), instant);
+            let effect = match (outcome.took_effect, outcome.loses_data) {
+                (false, _) => "none",
+                (true, true) => "data lost",
+                (true, false) => "yes",
+            };
+            let number = (index + 1).to_string();
+            table.row([number, at, fault.to_string(), self.struck(index), effect.into()]);
         }
         table
     }
@@ -264,74 +237,48 @@ impl ProtocolReport<'_> {
     /// Returns one line for each entry of the journal.
     pub fn lines(&self) -> Vec<LifeLine> {
         let entries = &self.outcome.journal.entries;
+        // Index of the first entry of a kind, by the number of its message.
         let first_of = |kind| {
-            BTreeMap::from_iter(
-                entries
-                    .iter()
-                    .enumerate()
-                    .rev()
-                    .filter(|entry| entry.1.kind == kind && entry.1.number > 0)
-                    .map(|(index, entry)| (entry.number, index)),
-            )
+            let last_first = entries.iter().enumerate().rev();
+            let messages = last_first.filter(|(_, entry)| entry.kind == kind && entry.number > 0);
+            BTreeMap::from_iter(messages.map(|(index, entry)| (entry.number, index)))
         };
         let (sent, received) = (first_of(EntryKind::Sends), first_of(EntryKind::Receives));
         let line = |(index, entry): (usize, &JournalEntry)| {
+            let arrival = received.get(&entry.number);
             let mut remarks = Vec::new();
             if entry.kind == EntryKind::Receives {
-                remarks.extend(
-                    received
-                        .get(&entry.number)
-                        .filter(|first| **first < index)
-                        .map(|_| "a copy".to_string()),
-                );
+                remarks.extend(arrival.filter(|first| **first < index).map(|_| "a copy".into()));
                 let age = sent.get(&entry.number).map(|index| entry.at.since(entries[*index].at));
-                remarks.extend(
-                    age.filter(|age| *age >= LATE).map(|age| format!("{} old", words::span(age))),
-                );
-            } else if entry.kind == EntryKind::Sends
-                && entry.number > 0
-                && !received.contains_key(&entry.number)
-            {
+                remarks.extend(age.filter(|age| *age >= LATE).map(|age| words::span(age) + " old"));
+            } else if entry.kind == EntryKind::Sends && entry.number > 0 && arrival.is_none() {
                 let is_old = entries.last().is_some_and(|last| last.at > entry.at + LATE);
                 remarks.extend(is_old.then(|| "does not arrive".to_string()));
             }
-            let remarks = if remarks.is_empty() {
-                String::new()
-            } else {
-                format!(" ({})", remarks.join(", "))
-            };
+            let remarks = words::unless_empty(" (", &remarks.join(", "), ")");
             let (kind, place) = match entry.kind {
                 EntryKind::Fault | EntryKind::FaultEnds => {
                     (LineKind::Fault, format!("fault {}", entry.number + 1))
                 }
                 _ => (LineKind::Data, self.process(entry.process).to_string()),
             };
-            LifeLine {
-                at_ns: entry.at.0,
-                place,
-                text: printable(&self.describe(entry, &remarks)),
-                kind,
-            }
+            let text = printable(&self.describe(entry, &remarks));
+            LifeLine { at_ns: entry.at.0, place, text, kind }
         };
         entries.iter().enumerate().map(line).collect()
     }
 
-    fn describe(
-        &self,
-        JournalEntry { kind, text, peer, number, .. }: &JournalEntry,
-        remarks: &str,
-    ) -> String {
+    fn describe(&self, entry: &JournalEntry, remarks: &str) -> String {
+        let JournalEntry { kind, text, peer, number, .. } = entry;
         let (peer, index) = (peer.map_or("a stream", |peer| self.process(peer)), *number as usize);
         match kind {
             EntryKind::Fault => {
-                let (fault, lost) =
-                    (&self.outcome.case.plan()[index], self.outcome.effects[index].loses_data);
+                let fault = &self.outcome.case.plan()[index];
                 let mut text = fault.to_string().replace(&format!(" at {}", fault.at), "");
-                text.extend(
-                    Some(self.struck(index))
-                        .filter(|target| *target != fault.target)
-                        .map(|target| format!("; strikes {target}")),
-                );
+                if self.struck(index) != fault.target {
+                    text += &format!("; strikes {}", self.struck(index));
+                }
+                let lost = self.outcome.effects[index].loses_data;
                 text + if lost { "; data that was not synced is lost" } else { "" }
             }
             EntryKind::FaultEnds => match self.outcome.case.plan()[index].kind {
@@ -364,7 +311,6 @@ impl ProtocolReport<'_> {
             .then(|| format!("Only {kept} of the {all} events are recorded in full."))
     }
 
-    /// Renders the journal.
     pub fn timeline(&self) -> String {
         let note = self.omission().map(|text| self.terminal.paragraph(&text)).unwrap_or_default();
         self.heading("Timeline") + &note + &lines::render(&self.lines(), self.terminal)
@@ -379,13 +325,10 @@ impl ProtocolReport<'_> {
             line.text.replace_range(line.text.floor_char_boundary(MAX_STORY_TEXT).., "…");
         }
         lines.extend(self.outcome.failure.iter().map(|failure| {
+            let entries = &self.outcome.journal.entries;
+            let last = entries.iter().rfind(|entry| entry.event == failure.event);
             LifeLine {
-                at_ns: failure.at.0.max(
-                    all.iter()
-                        .zip(&self.outcome.journal.entries)
-                        .rfind(|line| line.1.event == failure.event)
-                        .map_or(0, |line| line.0.at_ns),
-                ),
+                at_ns: failure.at.0.max(last.map_or(0, |entry| entry.at.0)),
                 place: failure.process.map_or("", |process| self.process(process)).to_string(),
                 text: format!("✗ {}", failure.check),
                 kind: LineKind::Wrong,
@@ -398,25 +341,17 @@ impl ProtocolReport<'_> {
     /// needs, and its point of no return. Takes about a hundred further runs.
     pub fn explanation(&self, runner: &Runner) -> String {
         let (outcome, terminal) = (self.outcome, self.terminal);
-        let injected = Vec::from_iter(
-            outcome
-                .effects
-                .iter()
-                .zip(1..)
-                .filter_map(|(effect, number)| Some((effect.at?, number))),
-        );
+        let times = outcome.effects.iter().map(|effect| effect.at).zip(1..);
+        let injected = Vec::from_iter(times.filter_map(|(at, number)| Some((at?, number))));
         let (mut needed, mut reactions) = (Vec::new(), Vec::new());
         for (_, number) in &injected {
             if let Ok(without) = runner.run(&outcome.case.replacing(number - 1, None))
                 && without.signature() != outcome.signature()
             {
                 needed.push(number.to_string());
-                reactions.extend(
-                    runner
-                        .trace(&without)
-                        .ok()
-                        .and_then(|other| story::first_reaction(outcome, &other, number - 1)),
-                );
+                if let Ok(other) = runner.trace(&without) {
+                    reactions.extend(story::first_reaction(outcome, &other, number - 1));
+                }
             }
         }
         let mut out = self.summary()
@@ -429,11 +364,8 @@ impl ProtocolReport<'_> {
             [only] => format!("Fault {only} is required.\n\n"),
             many => format!("Faults {} are required together.\n\n", join_with_and(many)),
         };
-        out + &forks::render(
-            &failure::failure_curve(runner, outcome, POINTS, FORKS),
-            &injected,
-            terminal,
-        )
+        let curve = failure::failure_curve(runner, outcome, POINTS, FORKS);
+        out + &forks::render(&curve, &injected, terminal)
     }
 }
 

@@ -50,12 +50,9 @@ impl Harness {
         for (name, value) in saved.settings.iter().filter_map(|setting| setting.split_once('=')) {
             harness = harness.set(name, value);
         }
-        let parse =
-            |lines: Vec<String>| lines.iter().map(|line| ProtocolFault::parse(line)).collect();
-        harness.base.faults = serde_json::from_str::<Option<_>>(&saved.text)?
-            .map(parse)
-            .transpose()
-            .map_err(|mistake: String| mistake)?;
+        let lines: Option<Vec<String>> = serde_json::from_str(&saved.text)?;
+        let faults = lines.iter().flatten().map(|line| ProtocolFault::parse(line));
+        harness.base.faults = lines.is_some().then_some(faults.collect::<Result<_, _>>()?);
         Ok(harness)
     }
 

@@ -3,7 +3,7 @@
 use stormglass_runner::likelihood::{self, ForkResults};
 use stormglass_sim::time::Instant;
 
-use crate::text::page::{Align, Style, Table, Terminal};
+use crate::text::page::{Table, Terminal};
 use crate::text::words::{self, join_with_and};
 
 /// Width of a bar in the failure curve, in columns.
@@ -20,13 +20,7 @@ pub fn render(
     }
     let forks = curve.first().map_or(0, |chance| chance.forks);
     let title = format!("Point of no return: {forks} reseeded continuations from each instant");
-    let mut table = Table::new(&[
-        ("at", Align::Right),
-        ("same failure", Align::Right),
-        ("another", Align::Right),
-        ("", Align::Left),
-        ("", Align::Left),
-    ]);
+    let mut table = Table::default().numbers(&["at", "same failure", "another"]).texts(&["", ""]);
     let mut previous = Instant::ZERO;
     for point in curve {
         let injected = fault_times.iter().filter(|(at, _)| *at >= previous && *at < point.at);
@@ -46,9 +40,7 @@ pub fn render(
         ]);
         previous = point.at;
     }
-    let mut out = terminal.styled(Style::Bold, &title) + "\n";
-    out.push_str(&table.render(2, terminal));
-    out + &terminal.paragraph(&conclusion(curve))
+    terminal.heading(&title) + &table.render(2, terminal) + &terminal.paragraph(&conclusion(curve))
 }
 
 fn conclusion(curve: &[ForkResults]) -> String {

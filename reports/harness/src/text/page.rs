@@ -21,7 +21,6 @@ pub struct Terminal {
     width: usize,
 }
 
-/// Text style on a terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Style {
     #[default]
@@ -62,14 +61,18 @@ impl Terminal {
         self.width
     }
 
-    /// Returns the line width if it is less than [`WIDTH`].
-    fn narrow_width(self) -> Option<usize> {
-        (self.width < WIDTH).then_some(self.width)
-    }
-
     /// Wraps a text as a paragraph, with each line indented by 2.
     pub fn paragraph(self, text: &str) -> String {
         wrap(text, self.width - 4).iter().map(|line| format!("  {line}\n")).collect()
+    }
+
+    pub fn heading(self, text: &str) -> String {
+        self.styled(Style::Bold, text) + "\n"
+    }
+
+    /// Wraps a text to the full width.
+    pub fn wrapped(self, style: Style, text: &str) -> String {
+        wrap(text, self.width).iter().map(|line| self.styled(style, line) + "\n").collect()
     }
 
     /// Applies a style to a text, if the terminal has colours.
@@ -89,36 +92,43 @@ impl Terminal {
     }
 }
 
-/// Alignment of a table column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Align {
-    /// For text.
     Left,
-    /// For numbers.
     Right,
 }
 
 /// A text table with a header row and aligned columns.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Table {
     pub columns: Vec<(String, Align)>,
     pub rows: Vec<Vec<(String, Style)>>,
 }
 
 impl Table {
-    /// Creates an empty table with the given column names and alignments.
     pub fn new(columns: &[(&str, Align)]) -> Table {
         let columns = columns.iter().map(|(name, side)| (name.to_string(), *side)).collect();
         Table { columns, rows: Vec::new() }
     }
 
-    /// Adds a row of plain cells.
+    /// Adds columns of text, which is aligned left.
+    #[must_use]
+    pub fn texts(mut self, names: &[&str]) -> Table {
+        self.columns.extend(names.iter().map(|name| (name.to_string(), Align::Left)));
+        self
+    }
+
+    /// Adds columns of numbers, which are aligned right.
+    #[must_use]
+    pub fn numbers(mut self, names: &[&str]) -> Table {
+        self.columns.extend(names.iter().map(|name| (name.to_string(), Align::Right)));
+        self
+    }
+
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.styled_row(cells.into_iter().map(|cell| (cell, Style::Plain)));
     }
 
-    /// Adds a row.
-    ///
     /// # Panics
     /// If the number of cells differs from the number of columns.
     pub fn styled_row(&mut self, cells: impl IntoIterator<Item = (String, Style)>) {
@@ -152,7 +162,8 @@ impl Table {
     /// wrap onto further lines.
     pub fn render(&self, indent: usize, terminal: Terminal) -> String {
         let widths: Vec<usize> = (0..self.columns.len()).map(|at| self.width(at)).collect();
-        let (wrap_indent, limit) = (indent + 4, terminal.narrow_width().unwrap_or(usize::MAX));
+        let wrap_indent = indent + 4;
+        let limit = if terminal.width < WIDTH { terminal.width } else { usize::MAX };
         let mut line_breaks = Vec::new();
         let mut end = indent;
         for (column, width) in widths.iter().enumerate() {

@@ -121,3 +121,8 @@ pub fn join_with_and(words: &[String]) -> String {
         [many @ .., last] => format!("{} and {last}", many.join(", ")),
     }
 }
+
+/// Puts words around a text. An empty text stays empty.
+pub fn unless_empty(before: &str, text: &str, after: &str) -> String {
+    if text.is_empty() { String::new() } else { format!("{before}{text}{after}") }
+}

@@ -9,7 +9,6 @@ use stormglass_studies::planted_bugs::{self, ALL, Bug};
 
 use crate::cli::values;
 
-/// Arguments of `bugs`.
 #[derive(Clone, Debug, Args)]
 pub struct BugsArgs {
     /// Planted bugs (see `list --bugs`) [default: all]

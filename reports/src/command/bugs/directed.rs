@@ -1,31 +1,23 @@
 //! `bugs --directed`: searches for each bug in the scenario that is designed to reach it.
 
 use stormglass_format::problem::Diagnostic;
-use stormglass_scenarios::catalog;
-use stormglass_studies::campaign::SharedLoader;
 use stormglass_studies::planted_bugs::hunt::{CleanRuns, Hunt, HuntResult};
 use stormglass_studies::planted_bugs::{Bug, ExpectedCheck};
 
 use super::super::progress::StatusLine;
 use crate::command::bugs::args::{BugsArgs, select_bugs};
 use crate::command::result::{CommandResult, ExitStatus};
-use crate::page::{Align, Style, Table, Terminal, labelled};
+use crate::page::{Style, Table, Terminal, labelled};
 use crate::text;
 use crate::text::words::plural;
 
-/// Searches for planted bugs.
-///
-/// # Errors
-/// If a bug does not exist.
 pub(super) fn directed(args: &BugsArgs) -> Result<CommandResult, Diagnostic> {
     let jobs = super::super::job_count(args.jobs);
-    let loader: &SharedLoader<'_> = &|name| catalog::file(name);
     let status = StatusLine::start();
     let (mut hunts, mut clean) = (Vec::new(), CleanRuns::default());
     for bug in select_bugs(&args.bugs)? {
         status.show(&format!("searching for {}", bug.name));
-        let hunt =
-            bug.hunt(args.seeds.clone(), jobs, loader, &text::describe_detection, &mut clean)?;
+        let hunt = bug.hunt(args.seeds.clone(), jobs, &text::describe_detection, &mut clean)?;
         hunts.push((bug, hunt));
     }
     drop(status);
@@ -49,37 +41,31 @@ fn is_success(bug: &Bug, hunt: &Hunt) -> bool {
 }
 
 fn render_report(hunts: &[(&Bug, Hunt)], terminal: Terminal) -> String {
-    let mut table = Table::new(&[
-        ("planted bug", Align::Left),
-        ("caught by", Align::Left),
-        ("seeds", Align::Right),
-        ("reached", Align::Right),
-        ("without bug", Align::Left),
-    ]);
+    let mut table = Table::default()
+        .texts(&["planted bug", "caught by"])
+        .numbers(&["seeds", "reached"])
+        .texts(&["without bug"]);
     for (bug, hunt) in hunts {
-        let clean = match hunt.clean_passes {
-            true => ("passes", Style::Plain),
-            false => ("fails", Style::Red),
-        };
+        let (clean, style) =
+            if hunt.clean_passes { ("passes", Style::Plain) } else { ("fails", Style::Red) };
         table.styled_row([
             (bug.name.to_string(), Style::Plain),
             caught_by_cell(bug, hunt),
             (hunt.seeds.to_string(), Style::Plain),
             (hunt.reached.to_string(), Style::Plain),
-            (clean.0.to_string(), clean.1),
+            (clean.to_string(), style),
         ]);
     }
-    let mut out = table.render(0, terminal);
-    out.push('\n');
-    out.push_str(&summary_line(hunts));
+    let mut out = table.render(0, terminal) + "\n" + &summary_line(hunts);
     for (bug, hunt) in hunts {
-        out.push('\n');
-        let name = terminal.styled(Style::Bold, bug.name);
-        out.push_str(&format!("{name}, {}\n", bug.source));
-        out.push_str(&labelled("", bug.description, 2, 0, terminal));
-        out.push_str(&detail(bug, hunt, terminal));
+        out += &(introduction(bug, terminal) + &detail(bug, hunt, terminal));
     }
     out
+}
+
+pub(super) fn introduction(bug: &Bug, terminal: Terminal) -> String {
+    let name = terminal.styled(Style::Bold, bug.name);
+    format!("\n{name}, {}\n{}", bug.source, labelled("", bug.description, 2, 0, terminal))
 }
 
 /// Returns the table cell that names the checker that caught the bug, in red if it is not the
@@ -117,22 +103,17 @@ fn detail(bug: &Bug, hunt: &Hunt, terminal: Terminal) -> String {
         [] => bug.scenario.to_string(),
         settings => format!("{} with {}", bug.scenario, settings.join(" ")),
     };
+    let expected = expected_invariants(bug);
     let (label, text) = match &hunt.result {
         HuntResult::Caught { by, seed, sentence } => {
             (by.as_str(), format!("in seed {seed} of {scenario}: {sentence}"))
         }
         HuntResult::CaughtByAnother { by, seed, sentence } => {
-            let expected_names = expected_invariants(bug);
-            (
-                by.as_str(),
-                format!("(not {expected_names}) in seed {seed} of {scenario}: {sentence}"),
-            )
+            (by.as_str(), format!("(not {expected}) in seed {seed} of {scenario}: {sentence}"))
         }
         HuntResult::Missed => {
             let why = bug.harmless.map_or(String::new(), |why| format!(": {why}"));
-            let outcome =
-                format!("{} holds in {} seeds of {scenario}", expected_invariants(bug), hunt.seeds);
-            ("not caught", format!("{outcome}{why}"))
+            ("not caught", format!("{expected} holds in {} seeds of {scenario}{why}", hunt.seeds))
         }
         HuntResult::NotReached => ("not reached", format!("in {} seeds of {scenario}", hunt.seeds)),
     };

@@ -4,14 +4,14 @@
 //! A killed process leaves at most one incomplete line in each file. On resume, lines without a
 //! counterpart in the other file are removed.
 
-use std::fs::{File, OpenOptions};
-use std::io::Write;
-use std::marker::PhantomData;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::campaign::folder::LineFile;
+use stormglass_harness::output::{self, Unwritable};
+use stormglass_studies::planted_bugs::search::{CpuTimes, SeedRow};
 
 use crate::command::result::Error;
 use crate::files;
@@ -45,11 +45,10 @@ impl Manifest {
     /// # Errors
     /// If the folder has a different manifest, or cannot be read or written.
     pub(super) fn create_or_verify(&self, path: &Path) -> Result<(), Error> {
-        std::fs::create_dir_all(path).map_err(|error| unwritable(path, &error))?;
+        std::fs::create_dir_all(path).map_err(|error| Unwritable::new(path, &error))?;
         let manifest_path = path.join(MANIFEST);
         if !manifest_path.exists() {
-            let json = crate::command::to_json(self);
-            return files::write(&manifest_path, json.as_bytes()).map_err(Error::unwritable);
+            return Ok(output::write(&manifest_path, output::to_json(self).as_bytes())?);
         }
         let stored: Option<Manifest> = serde_json::from_str(&files::read(&manifest_path)?).ok();
         if stored.as_ref() == Some(self) {
@@ -63,76 +62,47 @@ impl Manifest {
     }
 }
 
-/// Append-only log of result rows and their CPU times. Writes nothing if no folder was requested.
-pub(super) struct ResultLog<R, T> {
-    /// The folder, the file of rows, and the file of times.
-    files: Option<(PathBuf, File, File)>,
-    marker: PhantomData<(R, T)>,
+/// The results of the seeds, and their CPU times.
+pub(super) struct ResultLog {
+    rows: LineFile,
+    times: LineFile,
 }
 
-impl<R: Serialize + DeserializeOwned, T: Serialize + DeserializeOwned> ResultLog<R, T> {
-    /// Opens the log `name` in `folder`, and returns it with the entries that it already contains.
-    ///
+impl ResultLog {
     /// # Errors
-    /// If the files cannot be read or written, or another process is writing to them.
-    pub(super) fn open(folder: Option<&Path>, name: &str) -> Result<(Self, Vec<(R, T)>), Error> {
-        let Some(folder) = folder else {
-            return Ok((ResultLog { files: None, marker: PhantomData }, Vec::new()));
-        };
-        let paths = [format!("{name}.jsonl"), format!("{name}.times.jsonl")];
-        let paths = paths.map(|name| folder.join(name));
-        let open = |path: &Path| {
-            let file = OpenOptions::new().create(true).append(true).open(path);
-            file.map_err(|error| unwritable(path, &error))
-        };
-        let (rows, times) = (open(&paths[0])?, open(&paths[1])?);
-        if rows.try_lock().is_err() {
+    /// If the files cannot be written, or another process is writing to them.
+    pub(super) fn open(folder: &Path) -> Result<ResultLog, Error> {
+        let rows = LineFile::open(folder.join("worlds.jsonl"))?;
+        let times = LineFile::open(folder.join("worlds.times.jsonl"))?;
+        if !rows.try_lock() {
             let message = "another process is writing to it";
-            return Err(Diagnostic::new(&paths[0].display().to_string(), message).into());
+            return Err(Diagnostic::new(&rows.path.display().to_string(), message).into());
         }
-        let stored_rows: Vec<(R, u64)> = read_lines(&paths[0])?;
-        let stored_times: Vec<(T, u64)> = read_lines(&paths[1])?;
-        let complete = stored_rows.len().min(stored_times.len());
-        let end = |ends: Option<u64>| ends.unwrap_or_default();
-        rows.set_len(end(stored_rows[..complete].last().map(|(_, end)| *end)))
-            .and_then(|()| times.set_len(end(stored_times[..complete].last().map(|(_, end)| *end))))
-            .map_err(|error| unwritable(folder, &error))?;
-        let all =
-            stored_rows.into_iter().zip(stored_times).map(|((row, _), (times, _))| (row, times));
-        let files = Some((folder.to_path_buf(), rows, times));
-        Ok((ResultLog { files, marker: PhantomData }, all.collect()))
+        Ok(ResultLog { rows, times })
     }
 
-    /// Appends a row and its CPU time.
-    ///
-    /// # Errors
-    /// If a file cannot be written.
-    pub(super) fn append(&mut self, row: &R, cpu_times: &T) -> Result<(), Error> {
-        let Some((folder, rows, times)) = &mut self.files else { return Ok(()) };
-        let line = |json: Result<String, serde_json::Error>| json.expect("plain data") + "\n";
-        let (row, times_line) =
-            (line(serde_json::to_string(row)), line(serde_json::to_string(cpu_times)));
-        rows.write_all(row.as_bytes())
-            .and_then(|()| times.write_all(times_line.as_bytes()))
-            .map_err(|error| unwritable(folder, &error))
+    /// Returns the entries that are complete in both files, and removes what follows them.
+    pub(super) fn recover(&self) -> Result<Vec<(SeedRow, CpuTimes)>, Error> {
+        let (rows, times) = (files::read(&self.rows.path)?, files::read(&self.times.path)?);
+        let (mut rows_len, mut times_len) = (0, 0);
+        let mut entries = Vec::new();
+        for (row, time) in rows.split_inclusive('\n').zip(times.split_inclusive('\n')) {
+            let Some(entry) = parse_line(row).zip(parse_line(time)) else { break };
+            entries.push(entry);
+            rows_len += row.len() as u64;
+            times_len += time.len() as u64;
+        }
+        self.rows.truncate(rows_len)?;
+        self.times.truncate(times_len)?;
+        Ok(entries)
+    }
+
+    pub(super) fn append(&mut self, row: &SeedRow, times: &CpuTimes) -> Result<(), Unwritable> {
+        self.rows.append(row)?;
+        self.times.append(times)
     }
 }
 
-/// Parses the complete lines of a file, up to the first invalid one. Returns each with the byte
-/// offset of its end.
-fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<(T, u64)>, Diagnostic> {
-    let text = files::read(path)?;
-    let (mut all, mut end) = (Vec::new(), 0);
-    for line in text.split_inclusive('\n') {
-        end += line.len() as u64;
-        match serde_json::from_str(line) {
-            Ok(entry) if line.ends_with('\n') => all.push((entry, end)),
-            _ => break,
-        }
-    }
-    Ok(all)
-}
-
-fn unwritable(path: &Path, error: &std::io::Error) -> Error {
-    Error::unwritable(files::unwritable(path, error))
+fn parse_line<T: DeserializeOwned>(line: &str) -> Option<T> {
+    serde_json::from_str(line.strip_suffix('\n')?).ok()
 }

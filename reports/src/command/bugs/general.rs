@@ -1,13 +1,12 @@
 //! Searches for all bugs at once in the general catalog, which is not tailored to any of them.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use stormglass_studies::campaign::Next;
 use stormglass_studies::failure::shrink::ShrinkBudget;
-use stormglass_studies::planted_bugs::canaries;
 use stormglass_studies::planted_bugs::search::{self, BugProgress, CpuTimes, SearchHooks, SeedRow};
 use stormglass_studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
+use stormglass_studies::planted_bugs::{Bug, canaries};
 
 use super::folder::{Manifest, ResultLog};
 use super::page::{self, SearchResults};
@@ -21,6 +20,7 @@ use crate::stderr::note;
 use crate::text;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+const MAX_SHRINK_RUNS: u64 = 2_000;
 
 /// A range of consecutive runs from one starting point, with the search progress for each bug.
 pub(super) struct Block {
@@ -31,64 +31,63 @@ pub(super) struct Block {
     pub(super) standings: Vec<BugProgress>,
     /// Runs in which the unmodified engine broke an invariant: number, scenario, invariant.
     pub(super) broken: Vec<(u64, String, String)>,
-    /// Number of runs completed so far.
     completed: u64,
 }
 
 impl Block {
+    fn new(source: CorpusKind, number: u64, run_count: u64, bugs: &[&'static Bug]) -> Block {
+        let first_run = number * run_count;
+        let standings = bugs.iter().map(|bug| BugProgress::new(bug)).collect();
+        Block { source, number, first_run, run_count, standings, broken: Vec::new(), completed: 0 }
+    }
+
     fn record(&mut self, row: &SeedRow) {
         self.completed = self.completed.max(row.number + 1 - self.first_run);
         if let Some(invariant) = &row.broke {
             self.broken.push((row.number, row.scenario.clone(), invariant.clone()));
         }
     }
+
+    pub(super) fn standing(&self, bug: &Bug) -> Option<&BugProgress> {
+        self.standings.iter().find(|standing| standing.bug.name == bug.name)
+    }
 }
 
-/// Searches for planted bugs.
-///
-/// # Errors
-/// If a bug does not exist, or the folder belongs to a different search or cannot be written.
 pub(super) fn general(args: &BugsArgs) -> Result<CommandResult, Error> {
     let bugs = select_bugs(&args.bugs)?;
-    let (random, aimed) =
-        (SearchCorpus::load(CorpusKind::Random)?, SearchCorpus::load(CorpusKind::Aimed)?);
+    let random = SearchCorpus::load(CorpusKind::Random)?;
+    let aimed = SearchCorpus::load(CorpusKind::Aimed)?;
     let names = bugs.iter().map(|bug| bug.name.to_string()).collect();
     let scenarios = random.names().map(str::to_string).collect();
     let out = args.resume.as_deref();
     out.map_or(Ok(()), |path| Manifest::new(names, scenarios, args.random).create_or_verify(path))?;
-    let (mut log, stored) = ResultLog::<SeedRow, CpuTimes>::open(out, "worlds")?;
-    let standings = || bugs.iter().map(|bug| BugProgress::new(bug)).collect::<Vec<_>>();
-    let mut blocks = Vec::new();
-    for number in 0..args.blocks {
-        let first_run = number * args.random;
-        let mut standings = standings();
-        if number == 0 {
-            standings.extend(canaries::ALL.iter().map(|canary| BugProgress::new(&canary.bug)));
-        }
-        blocks.push(Block::new(CorpusKind::Random, number, first_run, args.random, standings));
+    let mut log = out.map(ResultLog::open).transpose()?;
+    let stored = log.as_ref().map_or(Ok(Vec::new()), ResultLog::recover)?;
+
+    let random_block = |number| Block::new(CorpusKind::Random, number, args.random, &bugs);
+    let mut blocks = Vec::from_iter((0..args.blocks).map(random_block));
+    if let Some(first) = blocks.first_mut() {
+        first.standings.extend(canaries::ALL.iter().map(|canary| BugProgress::new(&canary.bug)));
     }
-    blocks.push(Block::new(CorpusKind::Aimed, 0, 0, args.aimed, standings()));
-    let mut rows: BTreeMap<(CorpusKind, u64), Vec<(SeedRow, CpuTimes)>> = BTreeMap::new();
-    for (row, times) in stored {
-        rows.entry((row.source, row.block)).or_default().push((row, times));
-    }
+    blocks.push(Block::new(CorpusKind::Aimed, 0, args.aimed, &bugs));
+
+    let jobs = crate::command::job_count(args.jobs);
+    let corpus = |kind| if kind == CorpusKind::Aimed { &aimed } else { &random };
     for block in &mut blocks {
-        for (row, times) in rows.remove(&(block.source, block.number)).unwrap_or_default() {
-            if row.number < block.first_run + block.run_count {
-                block.record(&row);
-                block.standings.iter_mut().for_each(|standing| standing.record(&row, &times));
+        for (row, times) in &stored {
+            let is_own = (row.source, row.block) == (block.source, block.number);
+            if is_own && row.number < block.first_run + block.run_count {
+                block.record(row);
+                block.standings.iter_mut().for_each(|standing| standing.record(row, times));
             }
         }
-        let worlds = if block.source == CorpusKind::Aimed { &aimed } else { &random };
-        complete_block(block, worlds, super::super::job_count(args.jobs), &mut log)?;
+        complete_block(block, corpus(block.source), jobs, &mut log)?;
     }
+
     let mut results = SearchResults { bugs, blocks, proofs: None };
     if args.prove {
-        /// Maximum number of runs to shrink one case.
-        const MAX_SHRINK_RUNS: u64 = 2_000;
-        let budget =
-            ShrinkBudget { runs: MAX_SHRINK_RUNS, jobs: super::super::job_count(args.jobs) };
-        results.proofs = Some(prove::prove(&results, [&random, &aimed], budget, out)?);
+        let budget = ShrinkBudget { runs: MAX_SHRINK_RUNS, jobs };
+        results.proofs = Some(prove::prove(&results, corpus, budget, out)?);
     }
     let _ = panics::take_last();
     let exit = if results.is_success() { ExitStatus::Holds } else { ExitStatus::Broken };
@@ -99,51 +98,33 @@ pub(super) fn general(args: &BugsArgs) -> Result<CommandResult, Error> {
     Ok(CommandResult::new(text, exit))
 }
 
-impl Block {
-    fn new(
-        source: CorpusKind,
-        number: u64,
-        first_run: u64,
-        run_count: u64,
-        standings: Vec<BugProgress>,
-    ) -> Block {
-        Block { source, number, first_run, run_count, standings, broken: Vec::new(), completed: 0 }
-    }
-}
-
-/// Executes the remaining runs of a block.
 fn complete_block(
     block: &mut Block,
     worlds: &SearchCorpus,
     jobs: usize,
-    log: &mut ResultLog<SeedRow, CpuTimes>,
+    log: &mut Option<ResultLog>,
 ) -> Result<(), Error> {
-    let numbers = block.first_run + block.completed..block.first_run + block.run_count;
+    let Block { number, first_run, run_count, completed, .. } = *block;
+    let seeds = first_run + completed..first_run + run_count;
     let mut standings = std::mem::take(&mut block.standings);
     let (mut last_report, mut write_error) = (Instant::now(), None);
-    let result = search::search(
-        worlds,
-        block.number,
-        numbers,
-        jobs,
-        &mut standings,
-        SearchHooks { stopwatch: &cpu_time, describe: &text::describe_detection },
-        |row, times, standings| {
-            block.record(row);
-            write_error = log.append(row, times).err();
-            if last_report.elapsed() >= PROGRESS_INTERVAL && !is_quiet() {
-                last_report = Instant::now();
-                note!("{}", progress_line(block, standings));
-            }
-            if write_error.is_some() { Next::Stop } else { Next::Continue }
-        },
-    );
+    let on_row = |row: &SeedRow, times: &CpuTimes, standings: &[BugProgress]| {
+        block.record(row);
+        write_error = log.as_mut().and_then(|log| log.append(row, times).err());
+        if last_report.elapsed() >= PROGRESS_INTERVAL && !is_quiet() {
+            last_report = Instant::now();
+            note!("{}", progress_line(block, standings));
+        }
+        if write_error.is_some() { Next::Stop } else { Next::Continue }
+    };
+    let hooks = SearchHooks { stopwatch: &cpu_time, describe: &text::describe_detection };
+    let result = search::search(worlds, number, seeds, jobs, &mut standings, hooks, on_row);
     block.standings = standings;
     if !is_quiet() {
         note!("{}", progress_line(block, &block.standings));
     }
     result?;
-    write_error.map_or(Ok(()), Err)
+    Ok(write_error.map_or(Ok(()), Err)?)
 }
 
 fn progress_line(block: &Block, standings: &[BugProgress]) -> String {

@@ -6,14 +6,13 @@ use stormglass_studies::planted_bugs::search::{BugCatch, BugProgress};
 use stormglass_studies::planted_bugs::worlds::CorpusKind;
 use stormglass_studies::planted_bugs::{Bug, BugSite};
 
-use super::directed::expected_invariants;
+use super::directed::{expected_invariants, introduction};
 use super::general::Block;
 use super::prove::{self, Proof};
-use crate::page::{Align, Style, Table, Terminal, labelled};
+use crate::page::{Style, Table, Terminal, labelled};
 use crate::shell;
 use crate::text::words::plural;
 
-/// Results of the search for all selected bugs.
 pub(super) struct SearchResults {
     pub(super) bugs: Vec<&'static Bug>,
     pub(super) blocks: Vec<Block>,
@@ -54,11 +53,7 @@ impl SearchResults {
     fn source_result(&self, source: CorpusKind, bug: &Bug) -> Option<SourceResult> {
         let blocks =
             self.blocks.iter().filter(|block| block.source == source && block.run_count > 0);
-        let standing_of = |block: &'_ Block| {
-            let found = block.standings.iter().find(|standing| standing.bug.name == bug.name);
-            found.cloned()
-        };
-        let all: Vec<BugProgress> = blocks.filter_map(standing_of).collect();
+        let all = Vec::from_iter(blocks.filter_map(|block| block.standing(bug).cloned()));
         let worlds: Vec<Option<u64>> =
             all.iter().map(|s| s.caught.as_ref().map(|catch| catch.seeds_tried)).collect();
         let caught: Vec<&BugCatch> = all.iter().filter_map(|s| s.caught.as_ref()).collect();
@@ -119,14 +114,9 @@ impl SearchResults {
 fn most_frequent<'a>(all: impl Iterator<Item = &'a str> + Clone) -> Option<String> {
     let count = |name: &str| all.clone().filter(|other| *other == name).count();
     // Ties go to the first.
-    let mut best: Option<&str> = None;
-    for name in all.clone() {
-        best = if best.is_none_or(|best| count(name) > count(best)) { Some(name) } else { best };
-    }
-    best.map(str::to_string)
+    all.clone().min_by_key(|name| std::cmp::Reverse(count(name))).map(str::to_string)
 }
 
-/// Returns the command that reproduces a detection.
 fn repro_command(bug: &Bug, catch: &BugCatch) -> String {
     let BugSite::Bug(planted) = bug.site else { return String::new() };
     let seed = catch.seed.to_string();
@@ -176,47 +166,25 @@ pub(super) fn json_report(results: &SearchResults) -> BugsJson {
     }
 }
 
-/// Renders the results as text.
 pub(super) fn page(results: &SearchResults, terminal: Terminal) -> String {
-    let mut table = Table::new(&[
-        ("planted bug", Align::Left),
-        ("caught by", Align::Left),
-        ("median", Align::Right),
-        ("worst", Align::Right),
-        ("CPU s", Align::Right),
-        ("aimed", Align::Right),
-        ("CPU s", Align::Right),
-    ]);
+    let mut table = Table::default()
+        .texts(&["planted bug", "caught by"])
+        .numbers(&["median", "worst", "CPU s", "aimed", "CPU s"]);
+    let runs = |runs: Option<u64>| runs.map_or("-".to_string(), |runs| runs.to_string());
+    let cpu = |result: &SourceResult| format!("{:.1}", result.cpu);
     for bug in &results.bugs {
         let random = results.source_result(CorpusKind::Random, bug);
         let aimed = results.source_result(CorpusKind::Aimed, bug);
-        let (by, style) = caught_by_cell(bug, random.as_ref(), aimed.as_ref());
-        let mut cells = vec![(bug.name.to_string(), Style::Plain), (by, style)];
-        let plain = |text: String| (text, Style::Plain);
-        match &random {
-            Some(cell) => {
-                let number = |worlds: Option<u64>| worlds.map_or("-".into(), |w| w.to_string());
-                cells.push(plain(number(cell.median)));
-                cells.push(plain(number(cell.worst)));
-                cells.push(plain(format!("{:.1}", cell.cpu)));
-            }
-            None => cells.extend([(); 3].map(|()| plain(String::new()))),
-        }
-        match &aimed {
-            Some(cell) => {
-                let worlds = cell.worst.map_or("-".to_string(), |worlds| worlds.to_string());
-                cells.extend([plain(worlds), plain(format!("{:.1}", cell.cpu))]);
-            }
-            None => cells.extend([(); 2].map(|()| plain(String::new()))),
-        }
+        let caught_by = caught_by_cell(bug, random.as_ref(), aimed.as_ref());
+        let random = random.map(|result| [runs(result.median), runs(result.worst), cpu(&result)]);
+        let aimed = aimed.map(|result| [runs(result.worst), cpu(&result)]);
+        let numbers = random.unwrap_or_default().into_iter().chain(aimed.unwrap_or_default());
+        let mut cells = vec![(bug.name.to_string(), Style::Plain), caught_by];
+        cells.extend(numbers.map(|text| (text, Style::Plain)));
         table.styled_row(cells);
     }
-    let mut out = table.render(0, terminal);
-    out.push('\n');
-    out.push_str(&summary(results, terminal));
-    for bug in &results.bugs {
-        out.push_str(&detail(results, bug, terminal));
-    }
+    let mut out = table.render(0, terminal) + "\n" + &summary(results, terminal);
+    out.extend(results.bugs.iter().map(|bug| detail(results, bug, terminal)));
     out
 }
 
@@ -304,9 +272,7 @@ fn summary(results: &SearchResults, terminal: Terminal) -> String {
 
 /// Describes the violation that a bug causes, with the command that reproduces it.
 fn detail(results: &SearchResults, bug: &Bug, terminal: Terminal) -> String {
-    let name = terminal.styled(Style::Bold, bug.name);
-    let mut out = format!("\n{name}, {}\n", bug.source);
-    out.push_str(&labelled("", bug.description, 2, 0, terminal));
+    let mut out = introduction(bug, terminal);
     for run_source in [CorpusKind::Random, CorpusKind::Aimed] {
         let Some(cell) = results.source_result(run_source, bug) else { continue };
         let label = source_name(run_source);

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use serde::Serialize;
 use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
@@ -22,16 +21,13 @@ use crate::{files, shell};
 pub(super) const MAX_PROOF_FAULTS: u64 = 5;
 
 /// Result of shrinking and replaying the run that caught one bug.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 pub(super) struct Proof {
     pub(super) bug: &'static str,
-    /// Number of faults before shrinking.
     pub(super) before: u64,
-    /// Number of faults after shrinking.
     pub(super) after: u64,
     /// Whether the case replays to the byte and breaks the same invariant.
     pub(super) replays: bool,
-    /// Command that replays the case.
     pub(super) command: String,
 }
 
@@ -46,9 +42,9 @@ impl Proof {
 ///
 /// # Errors
 /// If a case cannot be shrunk or written.
-pub(super) fn prove(
+pub(super) fn prove<'a>(
     results: &SearchResults,
-    sources: [&SearchCorpus; 2],
+    corpus: impl Fn(CorpusKind) -> &'a SearchCorpus,
     budget: ShrinkBudget,
     out: Option<&Path>,
 ) -> Result<Vec<Proof>, Error> {
@@ -56,8 +52,12 @@ pub(super) fn prove(
     let mut proofs = Vec::new();
     for bug in &results.bugs {
         let BugSite::Bug(planted) = bug.site else { continue };
-        let Some((worlds, number)) = first_catch(results, bug, sources) else { continue };
-        let setup = Setup { bugs: vec![planted], ..worlds.setup(number)? };
+        let first_catch = results
+            .blocks
+            .iter()
+            .find_map(|block| Some((block.source, block.standing(bug)?.caught.as_ref()?.seed)));
+        let Some((source, seed)) = first_catch else { continue };
+        let setup = Setup { bugs: vec![planted], ..corpus(source).setup(seed)? };
         let scenario = setup.scenario.clone();
         let case = Case::new(&scenario, &setup.run())?;
         let path = folder.join(format!("{}.case.json", bug.name));
@@ -67,22 +67,6 @@ pub(super) fn prove(
         proofs.push(proof);
     }
     Ok(proofs)
-}
-
-/// Returns the source and number of the first run that caught the bug.
-fn first_catch<'w>(
-    results: &SearchResults,
-    bug: &Bug,
-    sources: [&'w SearchCorpus; 2],
-) -> Option<(&'w SearchCorpus, u64)> {
-    let catch = |source: CorpusKind| {
-        let blocks = results.blocks.iter().filter(move |block| block.source == source);
-        let mut all = blocks.flat_map(|block| &block.standings);
-        all.find_map(|s| s.caught.as_ref().filter(|_| s.bug.name == bug.name)).map(|c| c.seed)
-    };
-    let [random, aimed] = sources;
-    let in_random = catch(CorpusKind::Random).map(|number| (random, number));
-    in_random.or_else(|| catch(CorpusKind::Aimed).map(|number| (aimed, number)))
 }
 
 fn prove_case(bug: &Bug, case: &Case, budget: ShrinkBudget, path: &Path) -> Result<Proof, Error> {

@@ -33,15 +33,12 @@ pub(super) struct JobCoverage {
     coordinators: BTreeMap<u16, u64>,
     /// Results for each alternative that the seeds drew, by name and label.
     drew: BTreeMap<String, BTreeMap<String, AlternativeCounts>>,
-    /// Number of aborted checkpoints per run.
     aborted_checkpoints: RunDistribution,
-    /// Number of restored checkpoints per run.
     restored_checkpoints: RunDistribution,
     /// Number of coordinator leader changes per run.
     leader_changes: RunDistribution,
     /// Median time without a leader, for each run that lost one.
     leaderless_ns: RunDistribution,
-    /// Total number of times that a worker was suspected.
     suspicions: u64,
     /// Total number of suspicions of workers that were alive and reachable.
     wrong_suspicions: u64,

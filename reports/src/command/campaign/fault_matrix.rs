@@ -50,7 +50,6 @@ impl FaultCoverage {
         }
     }
 
-    /// Whether no fault took effect.
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -103,7 +102,6 @@ pub(super) fn render(coverage: &FaultCoverage, terminal: Terminal) -> String {
     out
 }
 
-/// Returns the phases of a protocol, in order.
 fn phases(protocol: ProtocolKind) -> impl Iterator<Item = Phase> {
     Phase::ALL.iter().copied().filter(move |phase| phase.protocol() == protocol)
 }

@@ -10,7 +10,6 @@ use stormglass_harness::campaign::row::{RowVerdict, RunRow, UnjudgedReason};
 use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
 use stormglass_studies::failure::signature::signature;
 use stormglass_topologies::Registry;
-use stormglass_verdict::layout::ClusterLayout;
 
 use crate::text::describe_proof;
 use crate::text::words::Names;
@@ -70,7 +69,7 @@ pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, registry: &Regi
     // Drawing takes time, and most rows have no sentence.
     let drawn = LazyCell::new(|| scenario.drawn(outcome.seed));
     let topology = LazyCell::new(|| drawn.topology(registry).expect("it has run"));
-    let names = || Names { places: ClusterLayout::new(&drawn), topology: &topology, trace: None };
+    let names = || Names::new(&drawn, &topology);
     let verdict = match &outcome.verdict {
         Verdict::Holds => RowVerdict::Holds,
         Verdict::Broken { violations } => RowVerdict::Broken {

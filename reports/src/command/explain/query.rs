@@ -13,7 +13,8 @@ use stormglass_studies::failure::explain::lives;
 use super::{ExplainArgs, lives_section};
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, exit_status};
-use crate::command::{run, to_json};
+use crate::command::to_json;
+use crate::summary::Report;
 use crate::text::lives::LifeWriter;
 use crate::text::words::{self, plural};
 
@@ -28,7 +29,7 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
     progress.show("tracing the run");
     let outcome = lives::run_focused(setup.clone());
     drop(progress);
-    let report = run::stdout_report(&setup.scenario, &setup.topology, &outcome, "", false);
+    let report = Report::new(&setup.scenario, &setup.topology, &outcome, "");
     let Some(writer) = LifeWriter::new(&report, args.all) else {
         let problem = Diagnostic::new(&args.scenario, "the job never starts");
         return Err(problem.help("`run` or `replay` says why"));

@@ -34,7 +34,6 @@ use page::AdvicePage;
 /// Longest pause that a heartbeat timeout can allow.
 const MAX_PAUSE: Span = Span::mins(10);
 
-/// Arguments of `advise`.
 #[derive(Clone, Debug, Args)]
 pub struct AdviseArgs {
     /// A scenario, such as the one that `import flink` writes, or a .sql script
@@ -61,7 +60,6 @@ pub struct AdviseArgs {
     /// Change a key of the scenario, e.g. input.rate=80k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<Override>,
-    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Simulations that run in parallel [default: number of CPUs]
@@ -73,7 +71,6 @@ pub struct AdviseArgs {
     /// Print the results as JSON; times are in seconds
     #[arg(long)]
     pub json: bool,
-    /// The job, if there is no scenario.
     #[command(flatten)]
     pub numbers: JobNumbers,
 }
@@ -102,21 +99,16 @@ impl AdviseArgs {
     }
 }
 
-/// Runs the `advise` command.
-///
 /// # Errors
 /// If the arguments are invalid, or the output folder cannot be written.
 pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let (given, inputs) = match &args.scenario {
         Some(name) => files::load_scenario(name, &args.settings)?,
-        None => (
-            Scenario::from_tree(
-                args.numbers.scenario()?,
-                "the job of the arguments",
-                &args.settings,
-            )?,
-            files::Files::Shipped,
-        ),
+        None => {
+            let keys = args.numbers.scenario()?;
+            let job = Scenario::from_tree(keys, "the job of the arguments", &args.settings)?;
+            (job, files::Files::Shipped)
+        }
     };
     let goals = args.goals(&given)?;
     let setup = Setup::new(&Arc::new(given.clone()), registry, &|file| inputs.load(file), 0)?;
@@ -157,33 +149,14 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     let advice = adviser.advise(&scenario)?;
     let page = AdvicePage { advice: &advice, goals, loss, is_measured, out: args.out.as_deref() };
     let text = if args.json { to_json(&page) } else { page.render(Terminal::of_stdout()) };
-    let mut result = CommandResult::new(
-        text,
-        if goals.are_met(&advice.advised) { ExitStatus::Holds } else { ExitStatus::Broken },
-    );
+    let is_met = goals.are_met(&advice.advised);
+    let mut result =
+        CommandResult::new(text, if is_met { ExitStatus::Holds } else { ExitStatus::Broken });
     let Some(folder) = &args.out else { return Ok(result) };
-    let scenario_file = |candidate: &TriedSettings, what: &str| {
-        let typical = candidate.outages.map(|outages| {
-            adviser.study.scenario_of(
-                &candidate.scenario,
-                outages.typical.at,
-                outages.typical.input,
-            )
-        });
-        let scenario = typical.transpose()?.unwrap_or(candidate.scenario.clone());
-        let fault = if candidate.outages.is_some() {
-            " The failure is the one with the median recovery time."
-        } else {
-            ""
-        };
-        Ok::<_, Diagnostic>(
-            format!("# {what} settings.{fault}\n\n{}", scenario.origin.merged_text()).into_bytes(),
-        )
-    };
     let plot = figure::plot(&page, &adviser.curve(&advice)?);
     let outputs = [
-        ("scenario.toml", scenario_file(&advice.advised, "The advised")?),
-        ("today.toml", scenario_file(&advice.today, "Today's")?),
+        ("scenario.toml", scenario_file(&adviser.study, &advice.advised, "The advised")?),
+        ("today.toml", scenario_file(&adviser.study, &advice.today, "Today's")?),
         ("config.yaml", page.config_lines().into_bytes()),
         ("figure.svg", svg(&plot).into_bytes()),
         ("figure.png", png(&plot)),
@@ -193,6 +166,21 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
         outputs.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes)),
     );
     Ok(result)
+}
+
+fn scenario_file(
+    study: &FailoverStudy<'_>,
+    tried: &TriedSettings,
+    title: &str,
+) -> Result<Vec<u8>, Diagnostic> {
+    let (scenario, remark) = match tried.outages.map(|outages| outages.typical) {
+        Some(typical) => (
+            study.scenario_of(&tried.scenario, typical.at, typical.input)?,
+            " The failure is the one with the median recovery time.",
+        ),
+        None => (tried.scenario.clone(), ""),
+    };
+    Ok(format!("# {title} settings.{remark}\n\n{}", scenario.origin.merged_text()).into_bytes())
 }
 
 fn to_json(page: &AdvicePage<'_>) -> String {

@@ -1,14 +1,13 @@
 //! `calibrate`: simulates the measured failures of a real cluster, and fits the workers' deploy and
 //! load times to them.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
 use stormglass_format::scenario::Override;
 use stormglass_sim::time::Span;
 use stormglass_studies::calibrate::{
-    CalibratedCosts, Calibration, MeasuredFailures, ReplayedFailure, ratio,
+    CalibratedCosts, Calibration, MeasuredFailures, ReplayedFailure,
 };
 use stormglass_studies::sweep::grid::Unit;
 use stormglass_topologies::Registry;
@@ -18,11 +17,10 @@ use crate::cli::values;
 use crate::command::progress::Progress;
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::files;
-use crate::page::{Align, Style, Table, Terminal, wrap};
+use crate::page::{Style, Table, Terminal};
 use crate::plot::quantity;
 use crate::text::words::plural;
 
-/// Arguments of `calibrate`.
 #[derive(Clone, Debug, Args)]
 pub struct CalibrateArgs {
     /// A shipped scenario such as `flink`, or the path of a .toml file: it describes the cluster,
@@ -38,7 +36,6 @@ pub struct CalibrateArgs {
     /// Change a key of the scenario, e.g. cluster.workers=5; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<Override>,
-    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Write the costs into a new file, which other commands read with `--set FILE`
@@ -49,8 +46,6 @@ pub struct CalibrateArgs {
     pub jobs: Option<usize>,
 }
 
-/// Calibrates a scenario.
-///
 /// # Errors
 /// If the arguments or an input file are invalid, or the output file cannot be written.
 pub fn calibrate(args: &CalibrateArgs, registry: &Registry) -> Result<CommandResult, Error> {
@@ -111,14 +106,13 @@ fn page(
     is_fitted: bool,
     terminal: Terminal,
 ) -> String {
-    let lines = |text: &str| wrap(text, terminal.width());
+    let lines = |text: String| terminal.wrapped(Style::Plain, &text);
     let title = format!(
         "Simulated and real {} times differ by {} on average",
         if measured.failures[0].is_deployment { "deployment" } else { "recovery" },
         quantity(costs.mean_error(), Unit::Share)
     );
-    let bold = |line: &String| terminal.styled(Style::Bold, line) + "\n";
-    let mut out: String = lines(&title).iter().map(bold).collect();
+    let mut out = terminal.wrapped(Style::Bold, &title);
     let (fitted, judged) = (costs.training_set().count(), costs.validation_set().count());
     let fit_note = match (fitted, is_fitted) {
         (0, _) => "Nothing was fitted.".to_string(),
@@ -133,86 +127,63 @@ fn page(
         false => format!(" The first line is about the other {judged}."),
     };
     let all = plural(costs.failures.len() as u64, "failure");
-    out += &(lines(&format!("{all}. {fit_note}{others}")).join("\n") + "\n\n");
+    out += &(lines(format!("{all}. {fit_note}{others}")) + "\n");
     out += &table(costs, is_fitted, terminal);
     if !measured.skipped_lines.is_empty() {
         let numbers: Vec<String> = measured.skipped_lines.iter().map(usize::to_string).collect();
-        out += &format!(
-            "{}\n",
-            lines(&format!("Lines without a time: {}.", numbers.join(", "))).join("\n")
-        );
+        out += &lines(format!("Lines without a time: {}.", numbers.join(", ")));
     }
     if !measured.unused_columns.is_empty() {
-        let unused =
-            format!("Columns without a meaning here: {}.", measured.unused_columns.join(", "));
-        out += &format!("{}\n", lines(&unused).join("\n"));
+        let names = measured.unused_columns.join(", ");
+        out += &lines(format!("Columns without a meaning here: {names}."));
     }
     out
 }
 
 /// Renders one row per failure, grouped by settings, with the means below each group.
 fn table(costs: &CalibratedCosts, fitted: bool, terminal: Terminal) -> String {
-    let mut columns = vec![
-        ("line", Align::Right),
-        ("checkpoint age", Align::Right),
-        ("real", Align::Right),
-        ("simulated", Align::Right),
-        ("ratio", Align::Right),
-    ];
+    let mut columns = vec!["line", "checkpoint age", "real", "simulated", "ratio"];
     if fitted {
-        columns.extend([("fitted", Align::Right), ("ratio", Align::Right)]);
+        columns.extend(["fitted", "ratio"]);
     }
     // Groups keep the order of their first appearance in the CSV file.
-    let mut groups: Vec<(Vec<&str>, Vec<&ReplayedFailure>)> = Vec::new();
-    let mut group_indices = BTreeMap::new();
+    let mut groups: Vec<(&[Override], Vec<&ReplayedFailure>)> = Vec::new();
     for failure in &costs.failures {
-        let settings = Vec::from_iter(failure.measured.settings.iter().map(|setting| &**setting));
-        let index = *group_indices.entry(settings.clone()).or_insert(groups.len());
-        if index == groups.len() {
-            groups.push((settings, Vec::new()));
+        match groups.iter_mut().find(|(settings, _)| *settings == failure.measured.settings) {
+            Some((_, group)) => group.push(failure),
+            None => groups.push((&failure.measured.settings, vec![failure])),
         }
-        groups[index].1.push(failure);
     }
-    let time = |seconds: f64| quantity(seconds, Unit::Seconds);
     let mut out = String::new();
     for (settings, failures) in groups {
-        let mut table = Table::new(&columns);
+        let mut table = Table::default().numbers(&columns);
         for failure in &failures {
             let mark = if failure.is_training { "*" } else { "" };
-            let simulated = |span: Span| {
-                [time(span.as_secs_f64()), format!("{:.2}", ratio(span, &failure.measured))]
-            };
-            let mut row = vec![
-                format!("{}{mark}", failure.measured.line),
-                time(failure.measured.checkpoint_age.as_secs_f64()),
-                time(failure.measured.recovery.as_secs_f64()),
-            ];
-            row.extend(simulated(failure.before));
-            if fitted {
-                row.extend(simulated(failure.after));
-            }
-            table.row(row);
+            table.row(mean_row(format!("{}{mark}", failure.measured.line), &[failure], fitted));
         }
-        let mean = |field: fn(&ReplayedFailure) -> Span| {
-            let all = failures.iter().map(|failure| field(failure).as_secs_f64());
-            all.sum::<f64>() / failures.len() as f64
-        };
-        let real = mean(|sample| sample.measured.recovery);
-        let simulated = |mean: f64| [time(mean), format!("{:.2}", mean / real.max(1e-3))];
-        let mut row = vec![
-            "mean".to_string(),
-            time(mean(|sample| sample.measured.checkpoint_age)),
-            time(real),
-        ];
-        row.extend(simulated(mean(|sample| sample.before)));
-        if fitted {
-            row.extend(simulated(mean(|sample| sample.after)));
-        }
-        table.styled_row(row.into_iter().map(|cell| (cell, Style::Bold)));
+        let means = mean_row("mean".to_string(), &failures, fitted);
+        table.styled_row(means.into_iter().map(|cell| (cell, Style::Bold)));
         if !settings.is_empty() {
-            out += &format!("{}\n", wrap(&settings.join(" "), terminal.width()).join("\n"));
+            let settings = Vec::from_iter(settings.iter().map(ToString::to_string));
+            out += &terminal.wrapped(Style::Plain, &settings.join(" "));
         }
         out += &format!("{}\n", table.render(2, terminal));
     }
     out
+}
+
+fn mean_row(label: String, failures: &[&ReplayedFailure], fitted: bool) -> Vec<String> {
+    let time = |seconds: f64| quantity(seconds, Unit::Seconds);
+    let mean = |field: fn(&ReplayedFailure) -> Span| {
+        let all = failures.iter().map(|failure| field(failure).as_secs_f64());
+        all.sum::<f64>() / failures.len() as f64
+    };
+    let real = mean(|failure| failure.measured.recovery);
+    let simulated = |mean: f64| [time(mean), format!("{:.2}", mean / real.max(1e-3))];
+    let mut row = vec![label, time(mean(|failure| failure.measured.checkpoint_age)), time(real)];
+    row.extend(simulated(mean(|failure| failure.before)));
+    if fitted {
+        row.extend(simulated(mean(|failure| failure.after)));
+    }
+    row
 }

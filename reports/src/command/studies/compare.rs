@@ -34,8 +34,6 @@ use variants::Variants;
 
 const DEFAULT_SEEDS: u64 = 50;
 
-/// Compares variants.
-///
 /// # Errors
 /// If the arguments or an input file are invalid, or the output folder cannot be written.
 pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult, Error> {
@@ -103,24 +101,18 @@ fn run(
     Ok(results)
 }
 
-/// Returns the arguments that repeat the comparison.
 fn repeat_arguments(args: &CompareArgs, seeds: &Range<u64>) -> Vec<String> {
     let mut words = vec!["compare".to_string()];
     words.extend(args.scenarios.iter().cloned());
-    let mut option = |name: &str, value: &str| {
-        words.extend([format!("--{name}"), value.to_string()]);
-    };
-    if !args.recovery.is_empty() {
-        option("recovery", &args.recovery.join(","));
-    }
-    args.settings.iter().for_each(|setting| option("set", setting));
-    args.against.iter().for_each(|setting| option("against", setting));
-    args.bugs.iter().for_each(|bug| option("bug", bug));
-    option("seeds", &format!("{}..{}", seeds.start, seeds.end));
+    let recovery = (!args.recovery.is_empty()).then(|| args.recovery.join(","));
+    words.extend(shell::options("recovery", recovery));
+    words.extend(shell::options("set", &args.settings));
+    words.extend(shell::options("against", &args.against));
+    words.extend(shell::options("bug", &args.bugs));
+    words.extend(shell::options("seeds", [format!("{seeds:?}")]));
     words
 }
 
-/// Writes the figure, the tables and the JSON results into `folder`.
 fn write_outputs(folder: &Path, results: &Results) -> Result<(), Diagnostic> {
     let plot = figure::plot(results);
     let all = [

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
@@ -15,14 +14,14 @@ use stormglass_harness::signals::Signals;
 use stormglass_studies::campaign::{Next, Shard};
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
-use stormglass_studies::sweep::{Sweep, SweepResults, SweepRow};
+use stormglass_studies::sweep::{Sweep, SweepRow};
 use stormglass_topologies::Registry;
 
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
-use crate::command::panics;
 use crate::command::progress::Progress;
 use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::command::{panics, scenario_argument};
 use crate::figure::{self, Drawing};
 use crate::files::{self, Files};
 use crate::shell;
@@ -39,7 +38,6 @@ use manifest::Manifest;
 /// Default number of seeds per cell.
 const DEFAULT_SEEDS: u64 = 20;
 
-/// Arguments of `sweep`.
 #[derive(Clone, Debug, Args)]
 pub struct SweepArgs {
     /// A shipped scenario (see `list`), a .toml file, or a .sql script
@@ -79,7 +77,6 @@ pub struct SweepArgs {
     /// Change a key in all cells, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<Override>,
-    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Print the results as JSON
@@ -91,7 +88,6 @@ fn parse_measure(text: &str) -> Result<Measure, String> {
     Measure::named(text).map_err(|error| format!("{}; {}", error.message, error.help))
 }
 
-/// A parsed and validated sweep request.
 struct SweepRequest {
     /// Name of the default run folder, also shown in progress lines.
     name: String,
@@ -136,7 +132,10 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     sweep.recovery_time = <Manifest as folder::Manifest>::read(&path)?.needs_recovery_time();
     if let Some(last) = rows.last() {
         note!("{}: resuming, {} runs already recorded", path.display(), rows.len());
-        check_reproducible(last, &sweep, &request.files, registry)?;
+        let number = sweep.run_number(last.cell, last.seed);
+        if sweep.run_one(registry, &|name| request.files.load(name), number)? != *last {
+            return Err(folder::changed_result::<Manifest>(&StoredRow(last.clone())).into());
+        }
     }
     let signal_status = run_missing(args, registry, &sweep, &request, &mut rows, &mut folder)?;
     let _ = panics::take_last();
@@ -182,21 +181,6 @@ fn parse_request(args: &SweepArgs) -> Result<SweepRequest, Diagnostic> {
     })
 }
 
-/// Checks that the last recorded run still has the same result: rows of different versions of the
-/// code must not be mixed.
-fn check_reproducible(
-    last: &SweepRow,
-    sweep: &Sweep,
-    files: &Files,
-    registry: &Registry,
-) -> Result<(), Error> {
-    let number = sweep.run_number(last.cell, last.seed);
-    if sweep.run_one(registry, &|name| files.load(name), number)? == *last {
-        return Ok(());
-    }
-    Err(folder::changed_result::<Manifest>(&StoredRow(last.clone())).into())
-}
-
 /// Executes the runs that have no row yet. Returns the exit status of a received signal, if any.
 fn run_missing(
     args: &SweepArgs,
@@ -221,12 +205,8 @@ fn run_missing(
             return Next::Stop;
         }
         write_error = folder.append(&StoredRow(row.clone())).err();
-        let broken = ["broken", "hazard"].contains(&&*row.facts.verdict);
-        progress.record_run(
-            row.seed,
-            false,
-            broken.then(|| format!("an invariant at {}", row.at.join(", "))),
-        );
+        let broken = format!("an invariant at {}", row.at.join(", "));
+        progress.record_run(row.seed, false, row.facts.verdict.is_failure().then_some(broken));
         rows.push(row);
         if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
     })?;
@@ -251,44 +231,20 @@ impl FolderRow for StoredRow {
 impl SweepRequest {
     /// Returns the command that repeats the sweep.
     fn command(&self) -> String {
-        let mut words = vec!["sweep".to_string()];
-        let mut option = |name: &str, value: &str| {
-            words.extend([format!("--{name}"), value.to_string()]);
-        };
-        let preset_settings = match &self.figure {
-            Some(figure) => {
-                option("figure", figure);
-                figure::find(figure).map_or(0, |preset| preset.set.len())
-            }
-            None => 0,
-        };
-        self.vary.iter().for_each(|values| option("vary", values));
-        if self.figure.is_none()
-            && let Drawing::Lines { measures, .. } = &self.drawing
-        {
-            measures.iter().for_each(|measure| option("measure", measure.name()));
+        let mut words = vec!["stormglass".to_string(), "sweep".to_string()];
+        match &self.figure {
+            Some(figure) => words.extend(shell::options("figure", [figure])),
+            None => words.push(scenario_argument(&self.scenario, &self.files).to_string()),
         }
+        words.extend(shell::options("vary", &self.vary));
+        if let (None, Drawing::Lines { measures, .. }) = (&self.figure, &self.drawing) {
+            words.extend(shell::options("measure", measures));
+        }
+        let preset = self.figure.as_ref().and_then(|name| figure::find(name).ok());
         let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
-        settings.iter().skip(preset_settings).for_each(|setting| option("set", setting));
-        option("seeds", &format!("{}..{}", self.seeds.start, self.seeds.end));
-        if self.figure.is_none() {
-            let source = self.scenario.origin.source();
-            words.insert(
-                1,
-                match self.files {
-                    Files::Shipped => source.strip_suffix(".toml").unwrap_or(source).to_string(),
-                    Files::Folder(_) | Files::Confined(_) => source.to_string(),
-                },
-            );
-        }
-        let quoted = words.iter().map(|word| shell::quote(word));
-        ["stormglass".to_string()].into_iter().chain(quoted).collect::<Vec<_>>().join(" ")
+        let own_settings = settings.iter().skip(preset.map_or(0, |preset| preset.set.len()));
+        words.extend(shell::options("set", own_settings));
+        words.extend(shell::options("seeds", [format!("{:?}", self.seeds)]));
+        Vec::from_iter(words.iter().map(|word| shell::quote(word))).join(" ")
     }
-}
-
-/// Groups the rows by grid cell, and drops duplicates.
-fn group_rows(grid: &Grid, rows: Vec<SweepRow>) -> Arc<SweepResults> {
-    let mut seen = BTreeSet::new();
-    let rows = rows.into_iter().filter(|row| seen.insert((row.cell, row.seed)));
-    Arc::new(SweepResults::new(grid, rows))
 }

@@ -1,13 +1,14 @@
 //! Tests against the published Prometheus exposition format.
 
+use stormglass_harness::export::prometheus::format_labels;
 use stormglass_scenarios::outcome::{ComponentFacts, LoadFacts, Quantiles};
 use stormglass_sim::time::Span;
 
-use super::{MetricsWriter, format_labels, nanos_as_seconds};
+use super::{MetricsWriter, seconds};
 
 #[test]
 fn seconds_are_exact() {
-    let texts = [0, 1, 1_500_000_000, 12_000_000_000, 1_000_000_001].map(nanos_as_seconds);
+    let texts = [0, 1, 1_500_000_000, 12_000_000_000, 1_000_000_001].map(Span).map(seconds);
     assert_eq!(texts, ["0", "0.000000001", "1.5", "12", "1.000000001"]);
 }
 
@@ -19,8 +20,7 @@ fn labels_are_escaped() {
 #[test]
 fn a_summary_without_samples_has_no_quantiles() {
     let page = |quantiles| {
-        let mut page =
-            MetricsWriter { text: String::new(), common_labels: "seed=\"7\"".to_string() };
+        let mut page = MetricsWriter::new(&[("seed", "7")]);
         super::summary(&mut page, "latency_seconds", "How long.", &quantiles);
         page.text
     };
@@ -47,7 +47,7 @@ fn each_task_has_its_load() {
     let all = LoadFacts { busy: 500_000, ..LoadFacts::default() };
     let (component, by_task) = ("count".to_string(), by_task.to_vec());
     let count = ComponentFacts { component, tasks: 2, all, busiest: 900_000, by_task };
-    let mut page = MetricsWriter { text: String::new(), common_labels: "seed=\"7\"".to_string() };
+    let mut page = MetricsWriter::new(&[("seed", "7")]);
     super::write_load(&mut page, &[count]);
     let lines = page.text.lines().filter(|line| line.contains("_bus") && !line.starts_with('#'));
     insta::assert_snapshot!(lines.collect::<Vec<_>>().join("\n"), @r#"

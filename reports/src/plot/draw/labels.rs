@@ -105,7 +105,6 @@ pub(super) fn layout_vertical_labels(panel: &Panel, left: f64, right: f64) -> Ve
 }
 
 impl Pen<'_> {
-    /// Draws one legend entry.
     pub(super) fn legend_entry(&self, (x, y): PixelPos, style: SeriesStyle, label: &str) {
         self.dashed(&[(x, y), (x + SAMPLE_LENGTH, y)], 2.2, style);
         self.mark((x + SAMPLE_LENGTH / 2.0, y), style);

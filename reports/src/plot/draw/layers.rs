@@ -28,12 +28,9 @@ impl Pen<'_> {
             }
             Layer::Marks { points, look, .. } => {
                 for (x, y, low, high) in points {
-                    self.error_bar(
-                        projection.project((*x, *low)),
-                        projection.project((*x, *high)),
-                        *look,
-                    );
-                    self.mark(projection.project((*x, *y)), *look);
+                    let [middle, low, high] = [y, low, high].map(|y| projection.project((*x, *y)));
+                    self.error_bar(low, high, *look);
+                    self.mark(middle, *look);
                 }
             }
             Layer::Bars { points, look, .. } => {
@@ -56,7 +53,6 @@ impl Pen<'_> {
         }
     }
 
-    /// Draws a line with the dash pattern of its style.
     pub(super) fn dashed(&self, path: &[PixelPos], width: f64, style: SeriesStyle) {
         let colour = style.colour.rgb().to_rgba();
         let (on, off) = match style.dash {
@@ -73,25 +69,16 @@ impl Pen<'_> {
         let colour = style.colour.rgb().to_rgba();
         let rim = WHITE.to_rgba();
         for (size, colour) in [(MARK_SIZE + 1.2, rim), (MARK_SIZE, colour)] {
-            let scaled = |corners: &[PixelPos]| -> Vec<PixelPos> {
-                corners.iter().map(|(x, y)| (at.0 + x * size, at.1 + y * size)).collect()
+            let polygon = |corners: &[PixelPos]| {
+                let scaled = corners.iter().map(|(x, y)| (at.0 + x * size, at.1 + y * size));
+                self.polygon(&Vec::from_iter(scaled), colour);
             };
             match style.mark {
                 Mark::None => {}
                 Mark::Circle => self.disc(at, size, colour),
-                Mark::Square => {
-                    let corner = 0.9;
-                    let corners = [(-1.0, -1.0), (1.0, -1.0), (1.0, 1.0), (-1.0, 1.0)];
-                    let corners = corners.map(|(x, y)| (x * corner, y * corner));
-                    self.polygon(&scaled(&corners), colour);
-                }
-                Mark::Triangle => {
-                    self.polygon(&scaled(&[(0.0, -1.2), (1.1, 0.8), (-1.1, 0.8)]), colour)
-                }
-                Mark::Diamond => {
-                    let corners = [(0.0, -1.3), (1.3, 0.0), (0.0, 1.3), (-1.3, 0.0)];
-                    self.polygon(&scaled(&corners), colour)
-                }
+                Mark::Square => polygon(&[(-0.9, -0.9), (0.9, -0.9), (0.9, 0.9), (-0.9, 0.9)]),
+                Mark::Triangle => polygon(&[(0.0, -1.2), (1.1, 0.8), (-1.1, 0.8)]),
+                Mark::Diamond => polygon(&[(0.0, -1.3), (1.3, 0.0), (0.0, 1.3), (-1.3, 0.0)]),
             }
         }
     }
@@ -167,7 +154,6 @@ fn split_dashes(path: &[PixelPos], on: f64, off: f64) -> Vec<Vec<PixelPos>> {
     pieces
 }
 
-/// Returns the hatch lines that cover a rectangle.
 fn hatch_lines(bar: Frame, hatch: Hatch) -> Vec<[PixelPos; 2]> {
     let Frame { left, top, right, bottom } = bar;
     let (width, height) = (right - left, bottom - top);

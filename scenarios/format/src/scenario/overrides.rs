@@ -3,13 +3,15 @@
 use std::fmt;
 use std::ops::{Deref, Range};
 
+use serde::{Deserialize, Serialize};
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
 use toml::de::DeTable;
 
 use crate::problem::Diagnostic;
 
 /// An override. It dereferences to `key.path=value`, as cases and commands record it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
 pub struct Override {
     text: String,
     /// The path and the value, unless they are to be parsed from the text.
@@ -99,6 +101,11 @@ fn is_toml(value: &str) -> bool {
 impl From<String> for Override {
     fn from(text: String) -> Override {
         Override { text, built: None, origin: None }
+    }
+}
+impl From<Override> for String {
+    fn from(setting: Override) -> String {
+        setting.text
     }
 }
 impl From<&str> for Override {

@@ -87,9 +87,13 @@ fn costs_of_a_cluster_are_found_by_its_failures() {
     };
     let placeholders: Vec<_> = [200, 900, 1_600].map(|age| failure(age, Span::secs(5))).to_vec();
     // A cluster that needs 2 s to deploy.
-    let truth = calibration
-        .recovery_times(&placeholders, [Span::secs(2), Span::ZERO, Span::ZERO], &mut || ())
-        .unwrap();
+    let slow = CalibratedCosts {
+        deploy_time: Span::secs(2),
+        load_time: Span::ZERO,
+        init_time: Span::ZERO,
+        failures: Vec::new(),
+    };
+    let truth = calibration.recovery_times(&placeholders, &slow, &mut || ()).unwrap();
     let known = placeholders.iter().zip(&truth);
     let known = known.map(|(failure, time)| MeasuredFailure { recovery: *time, ..failure.clone() });
     let measured = MeasuredFailures {

@@ -28,7 +28,6 @@ pub fn reachable_probes(scenario: &Scenario) -> Vec<Probe> {
     Probe::ALL.iter().copied().filter(reached).collect()
 }
 
-/// Whether the scenario meets the preconditions of `probe`.
 fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
     let Scenario { checkpoint, state, cluster, .. } = scenario;
     let barriers = scenario.recovery.takes_checkpoints();

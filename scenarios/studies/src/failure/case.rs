@@ -110,11 +110,7 @@ impl Case {
         self.plan.check(&scenario.try_drawn(self.plan.seed)?, &self.source)?;
         let mut setup = Setup::with_plan(&scenario, registry, loader, self.plan.clone())?;
         self.check_input(&setup)?;
-        setup.bugs = self
-            .bugs
-            .iter()
-            .map(|bug| planted_bugs::find_engine_bug(bug))
-            .collect::<Result<_, _>>()?;
+        setup.bugs = planted_bugs::find_engine_bugs(&self.bugs)?;
         Ok(setup)
     }
 
@@ -162,7 +158,6 @@ impl Case {
         Scenario::parse_with(&self.scenario, &self.source, &self.settings)
     }
 
-    /// Returns the case as human-readable JSON.
     pub fn to_json(&self) -> String {
         self.header.to_json(&json::to_pretty(self))
     }

@@ -17,8 +17,7 @@ pub mod state;
 mod tests;
 
 use serde::Serialize;
-use stormglass_runner::trial::ForkableRun;
-use stormglass_scenarios::run::Run;
+use stormglass_scenarios::run::{Run, Setup};
 use stormglass_verdict::finding::Invariant;
 
 /// Result of a modified run, relative to the failure being explained.
@@ -33,14 +32,7 @@ pub enum RerunResult {
     Other(Invariant),
 }
 
-impl RerunResult {
-    /// Executes `run` up to its first violation and compares that with the originally broken
-    /// `invariant`.
-    fn from_run(run: Run, invariant: Invariant) -> RerunResult {
-        match run.first_failure() {
-            None => RerunResult::Passes,
-            Some(broken) if broken == invariant => RerunResult::Same,
-            Some(broken) => RerunResult::Other(broken),
-        }
-    }
+/// Starts a run that records neither control events nor causes.
+fn unrecorded(setup: Setup) -> Run {
+    Run::new(setup.recording(|record| (record.control_events, record.causes) = (false, false)))
 }

@@ -4,7 +4,6 @@
 //! meaningless after the code has changed. A case with a planted bug runs twice: it must break the
 //! recorded invariant with the bug, and hold without it. A case of a real bug must hold.
 
-use stormglass_api::planted::PlantedBug;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::problem::Diagnostic;
@@ -17,7 +16,6 @@ use stormglass_verdict::finding::Violation;
 use crate::failure::case::Case;
 use crate::planted_bugs;
 
-/// Result of checking a pinned case.
 #[derive(Clone, Debug, PartialEq)]
 pub enum RegressionResult {
     /// The case holds, and its planted bugs, if any, are still caught.
@@ -61,7 +59,7 @@ pub fn check(
             return Ok(failure);
         }
     }
-    let clean = Setup { bugs: Vec::<PlantedBug>::new(), ..setup }.run();
+    let clean = Setup { bugs: Vec::new(), ..setup }.run();
     if let Some(violation) = clean.violations().first() {
         return Ok(RegressionResult::Regressed { violation: violation.clone() });
     }
@@ -103,10 +101,7 @@ fn find_unreached(outcome: &RunOutcome) -> Option<RegressionResult> {
 
 /// Returns the descriptions of the case's planted bugs, joined by semicolons.
 pub fn describe_bugs(case: &Case) -> Option<String> {
-    let descriptions: Vec<&str> = case
-        .bugs
-        .iter()
-        .filter_map(|name| Some(planted_bugs::find(name).ok()?.description))
-        .collect();
+    let bugs = case.bugs.iter().filter_map(|name| planted_bugs::find(name).ok());
+    let descriptions = Vec::from_iter(bugs.map(|bug| bug.description));
     (!descriptions.is_empty()).then(|| descriptions.join("; "))
 }

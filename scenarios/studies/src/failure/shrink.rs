@@ -59,17 +59,11 @@ use text::ScenarioKeys;
 #[settings(no_schema)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PlanSize {
-    /// Number of faults in the plan.
     pub faults: u64,
-    /// Number of enabled rare events.
     pub rare_events: u64,
-    /// Number of requested operations.
     pub operations: u64,
-    /// Number of planted bugs.
     pub bugs: u64,
-    /// Number of input records.
     pub records: u64,
-    /// Number of machines.
     pub machines: u64,
     /// Number of tasks in the topology.
     pub tasks: u64,
@@ -81,15 +75,12 @@ pub struct PlanSize {
 pub struct Shrinkage {
     /// Number of candidates that were run.
     pub runs: u64,
-    /// Size before shrinking.
     pub before: PlanSize,
-    /// Size after shrinking.
     pub after: PlanSize,
     /// Whether the budget ran out before the case was minimal.
     pub ended_early: bool,
 }
 
-/// A shrunk case and its run.
 #[derive(Clone, Debug)]
 pub struct ShrunkCase {
     /// The case to save, which includes `shrinkage`.
@@ -125,8 +116,7 @@ pub fn shrink(
     if scenario.cluster.coordinators != drawn.cluster.coordinators {
         text.set("cluster.coordinators", u64::from(drawn.cluster.coordinators.min));
     }
-    let bugs =
-        case.bugs.iter().map(|bug| planted_bugs::find_engine_bug(bug)).collect::<Result<_, _>>()?;
+    let bugs = planted_bugs::find_engine_bugs(&case.bugs)?;
     let original = Candidate { text, plan: case.plan.unresolved(), bugs };
     let source = &case.source;
     let mut runner = CandidateRunner {
@@ -164,16 +154,14 @@ fn reproduce(
     loader: &SharedLoader<'_>,
 ) -> Result<(Arc<Scenario>, RunOutcome), Diagnostic> {
     let no_failure = |message: String, help: &str| Err(Diagnostic::new("", message).help(help));
-    if case.header.invariant.is_none() {
-        let message = format!("there is nothing to shrink: the case was recorded as `{}`", {
-            &case.header.verdict
-        });
+    let Some(invariant) = &case.header.invariant else {
+        let verdict = &case.header.verdict;
+        let message = format!("there is nothing to shrink: the case was recorded as `{verdict}`");
         return no_failure(message, "shrink the case of a broken run");
-    }
+    };
     let scenario = Arc::new(case.scenario()?);
-    let outcome = case.setup(registry, &|file| loader(file))?.run();
+    let outcome = case.setup(registry, loader)?.run();
     if outcome.violations().is_empty() {
-        let invariant = case.header.invariant.as_deref().unwrap_or_default();
         let message = format!(
             "the case broke `{invariant}` when it was recorded by {}, and now the run is judged \
              `{}`",
@@ -194,7 +182,12 @@ struct Candidate {
 }
 
 impl Candidate {
-    /// Returns a copy with only the faults at `indices`.
+    fn with_setting(&self, path: &str, value: u64) -> Candidate {
+        let mut next = self.clone();
+        next.text.set(path, value);
+        next
+    }
+
     fn with_faults(&self, indices: &[usize]) -> Candidate {
         let mut next = self.clone();
         next.plan.faults = indices.iter().map(|at| self.plan.faults[*at].clone()).collect();
@@ -216,7 +209,6 @@ struct CandidateRunner<'a> {
     source: &'a str,
     registry: &'a Registry,
     loader: &'a SharedLoader<'a>,
-    /// Whether each candidate must pass without its planted bugs.
     must_pass_without_bugs: bool,
     /// Size of the best candidate when the current pass began. A larger one is not run.
     max_size: Option<PlanSize>,
@@ -230,8 +222,8 @@ impl CandidateRunner<'_> {
     fn setup(&self, candidate: &Candidate) -> Result<Setup, Diagnostic> {
         let scenario = Arc::new(self.scenario(candidate)?);
         candidate.plan.check(&scenario, self.source)?;
-        let (load, plan) = (|file: &str| (self.loader)(file), candidate.plan.clone());
-        let mut setup = Setup::with_plan(&scenario, self.registry, &load, plan)?;
+        let mut setup =
+            Setup::with_plan(&scenario, self.registry, self.loader, candidate.plan.clone())?;
         setup.bugs.clone_from(&candidate.bugs);
         Ok(setup)
     }
@@ -290,44 +282,40 @@ impl Shrinker<'_> {
     /// Runs all passes repeatedly, until none makes progress or the budget is exhausted.
     fn run_passes(&mut self, scenario: &Scenario, outcome: &RunOutcome) {
         type Pass<'a> = (&'static str, fn(&mut Shrinker<'a>));
-        let passes: [Pass<'_>; 12] = [
+        let mut passes: Vec<Pass<'_>> = vec![
             ("faults", Shrinker::shrink_faults),
             ("other futures", Shrinker::replace_faults_with_forks),
-            ("forks", Shrinker::shrink_forks),
-            ("rare events", Shrinker::shrink_rare_events),
+            ("forks", |shrinker| shrinker.shrink_field(|next| &mut next.plan.forks)),
+            ("rare events", |shrinker| shrinker.shrink_field(|next| &mut next.plan.rare_events)),
             ("operations", Shrinker::shrink_operations),
-            ("planted bugs", Shrinker::shrink_bugs),
-            ("job", Shrinker::shrink_job),
-            ("records", Shrinker::shrink_records),
-            ("machines", Shrinker::shrink_machines),
-            ("tasks", Shrinker::shrink_tasks),
-            ("settings", Shrinker::shrink_settings),
-            ("times", Shrinker::simplify),
+            ("planted bugs", |shrinker| shrinker.shrink_field(|next| &mut next.bugs)),
         ];
+        let job: Pass<'_> = ("job", Shrinker::shrink_job);
+        let records: Pass<'_> = ("records", Shrinker::shrink_records);
         // A smaller input, a smaller cluster or other settings change the metrics, so the run would
         // miss a threshold for another reason. A smaller input also changes the expected rows.
-        let passes = match self.search.failure.reason.invariant {
-            // These limits hold for every part of a job.
-            Invariant::Threshold
-                if scenario.thresholds.iter().all(|threshold| threshold.limits_failures()) =>
-            {
-                &passes[..7]
-            }
-            Invariant::ExpectedRows
-                if scenario.expected_rows.values().all(|rows| rows == NO_ROWS) =>
-            {
-                &passes[..7]
-            }
-            Invariant::Threshold | Invariant::ExpectedRows => &passes[..6],
+        // These two kinds of limits hold for every part of a job.
+        let limits_failures = scenario.thresholds.iter().all(|limit| limit.limits_failures());
+        let expects_no_rows = scenario.expected_rows.values().all(|rows| rows == NO_ROWS);
+        match self.search.failure.reason.invariant {
+            Invariant::Threshold => passes.extend(limits_failures.then_some(job)),
+            Invariant::ExpectedRows => passes.extend(expects_no_rows.then_some(job)),
             // Each attempt starts processes.
-            Invariant::SameRows => &passes[..8],
-            _ => &passes[..],
-        };
+            Invariant::SameRows => passes.extend([job, records]),
+            _ => passes.extend_from_slice(&[
+                job,
+                records,
+                ("machines", Shrinker::shrink_machines),
+                ("tasks", Shrinker::shrink_tasks),
+                ("settings", Shrinker::shrink_settings),
+                ("times", Shrinker::simplify),
+            ]),
+        }
         self.search.pass = "faults";
         self.guess_faults(outcome);
         loop {
             let before = self.search.accepted;
-            for (name, pass) in passes {
+            for (name, pass) in &passes {
                 let accepted = self.search.accepted;
                 self.search.pass = name;
                 pass(self);
@@ -343,11 +331,6 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Parses the scenario of the best candidate.
-    fn scenario(&self) -> Option<Scenario> {
-        self.search.failure.scenario(&self.search.best).ok()
-    }
-
     /// Runs the best candidate to completion and builds the result.
     fn finish(self, before: PlanSize, earlier_runs: u64) -> Result<ShrunkCase, Diagnostic> {
         let setup = self.search.failure.setup(&self.search.best)?;
@@ -358,11 +341,9 @@ impl Shrinker<'_> {
         let outcome = setup.run();
         // Only this run checks that child processes repeat.
         let signature = signature(&outcome).ok_or_else(|| {
-            Diagnostic::new(
-                "",
-                format!("the shrunk run does not fail again: {}", outcome.verdict.summary()),
-            )
-            .help("use the case as it is")
+            let message =
+                format!("the shrunk run does not fail again: {}", outcome.verdict.summary());
+            Diagnostic::new("", message).help("use the case as it is")
         })?;
         let case = Case { shrunk: Some(shrinkage), ..Case::new(&scenario, &outcome)? };
         Ok(ShrunkCase { case, shrinkage, scenario, topology, outcome, signature })

@@ -14,7 +14,6 @@ pub struct Canary {
     pub expected: SearchVerdict,
 }
 
-/// Result of the search for a bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SearchVerdict {
@@ -24,12 +23,10 @@ pub enum SearchVerdict {
     CaughtByAnother,
     /// The bug was reached, but no invariant broke.
     Missed,
-    /// The bug was never reached.
     NotReached,
 }
 
 impl BugProgress {
-    /// Returns the result of the search so far.
     pub fn verdict(&self) -> SearchVerdict {
         match (&self.caught, &self.caught_by_other) {
             (Some(_), _) => SearchVerdict::Caught,
@@ -54,7 +51,6 @@ const fn canary(
     Canary { bug, expected }
 }
 
-/// All canaries.
 pub static ALL: &[Canary] = &[
     canary(
         "nothing-planted",

@@ -1,6 +1,7 @@
 //! Comparison of a run with its own clone, which detects state shared outside the simulated world.
 
 use stormglass_scenarios::run::{Run, Setup};
+use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 
 /// Divergence between a run and its clone.
@@ -9,11 +10,10 @@ pub struct ForkDivergence {
     /// Time at which the run was cloned.
     pub at: Instant,
     /// The digest of the run that was never cloned.
-    pub baseline: String,
-    /// The digest of the clone.
-    pub clone: String,
+    pub baseline: Digest,
+    pub clone: Digest,
     /// The digest of the original, which continued after its clone had ended.
-    pub original: String,
+    pub original: Digest,
 }
 
 /// Runs a scenario three times: without cloning, as a clone taken halfway, and as the original
@@ -32,11 +32,5 @@ pub fn check_fork(setup: &Setup) -> Result<(), ForkDivergence> {
     if baseline == clone && baseline == original {
         return Ok(());
     }
-    let text = |digest: stormglass_sim::hash::Digest| digest.to_string();
-    Err(ForkDivergence {
-        at: middle,
-        baseline: text(baseline),
-        clone: text(clone),
-        original: text(original),
-    })
+    Err(ForkDivergence { at: middle, baseline, clone, original })
 }

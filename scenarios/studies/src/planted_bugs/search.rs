@@ -27,7 +27,6 @@ use crate::campaign::{self, Next};
 #[cfg(test)]
 mod tests;
 
-/// Results of one seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SeedRow {
@@ -37,7 +36,6 @@ pub struct SeedRow {
     pub block: u64,
     /// The seed.
     pub number: u64,
-    /// Name of the scenario.
     pub scenario: String,
     /// Verdict of the clean run.
     pub clean: String,
@@ -55,7 +53,6 @@ pub struct SeedRow {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BugTrial {
-    /// Name of the bug.
     pub bug: String,
     /// Kernel events up to the first violation, or in total.
     pub events: u64,
@@ -82,7 +79,6 @@ pub struct CpuTimes {
 pub struct SearchHooks<'a> {
     /// Reads the CPU time that the calling thread has taken so far.
     pub stopwatch: &'a (dyn Fn() -> u64 + Sync),
-    /// Describes the evidence of a bug.
     pub describe: &'a DescribeEvidence<'a>,
 }
 
@@ -109,9 +105,7 @@ pub struct BugProgress {
 pub struct BugCatch {
     pub invariant: String,
     pub seed: u64,
-    /// Name of the scenario.
     pub scenario: String,
-    /// Description of the violation.
     pub description: String,
     /// Position of the seed in its block, counted from 1.
     pub seeds_tried: u64,
@@ -132,7 +126,6 @@ impl BugProgress {
 
     /// Whether the search for the bug continues. A harmless bug gets only a few seeds.
     pub fn is_open(&self) -> bool {
-        /// Maximum number of seeds for a harmless bug.
         const HARMLESS_SEEDS: u64 = 50;
         self.caught.is_none() && (self.bug.harmless.is_none() || self.seeds < HARMLESS_SEEDS)
     }
@@ -169,7 +162,7 @@ impl BugProgress {
 
 impl ExpectedCheck {
     /// Whether the invariant with this name is expected to catch the bug.
-    fn expects(self, invariant: &str) -> bool {
+    pub(super) fn expects(self, invariant: &str) -> bool {
         match self {
             ExpectedCheck::Invariants(due) => due.iter().any(|due| due.name() == invariant),
             ExpectedCheck::CheckFork => invariant == FORK_CHECK,
@@ -213,11 +206,9 @@ pub fn search(
         // Threads run ahead, so drop their trials of bugs that an earlier seed has caught.
         let open_names: Vec<&str> =
             progress.iter().filter(|s| s.is_open()).map(|s| s.bug.name).collect();
-        let counts = |tried: &BugTrial| open_names.contains(&tried.bug.as_str());
-        let kept: Vec<bool> = row.tries.iter().map(counts).collect();
-        let (mut tries, mut spent) = (kept.iter(), kept.iter());
-        row.tries.retain(|_| *tries.next().expect("one each"));
-        times.tries.retain(|_| *spent.next().expect("one each"));
+        let trials = row.tries.into_iter().zip(times.tries);
+        (row.tries, times.tries) =
+            trials.filter(|(trial, _)| open_names.contains(&trial.bug.as_str())).unzip();
         for (entry, open) in progress.iter_mut().zip(&open) {
             entry.record(&row, &times);
             open.store(entry.is_open(), Ordering::Relaxed);

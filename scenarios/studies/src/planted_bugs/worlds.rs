@@ -83,7 +83,6 @@ impl SearchCorpus {
         Ok(SearchCorpus { kind, scenarios, registry: Registry::default() })
     }
 
-    /// Returns the scenario that a seed runs.
     pub fn scenario(&self, seed: u64) -> &Arc<Scenario> {
         &self.scenarios[(seed % self.scenarios.len() as u64) as usize]
     }

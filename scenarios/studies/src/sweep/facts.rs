@@ -7,8 +7,8 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use stormglass_cluster::observation::AbortReason;
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
-use stormglass_scenarios::outcome::{Quantiles, RunOutcome};
-use stormglass_sim::time::{Instant, Span};
+use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
+use stormglass_sim::time::Span;
 use stormglass_sim::units::{Names, Text, UnitError};
 
 use super::grid::Unit;
@@ -17,11 +17,26 @@ use super::useful_work;
 #[cfg(test)]
 mod tests;
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Names)]
+#[names(what = "a verdict", plural = "verdicts")]
+pub enum SweepVerdict {
+    #[default]
+    Holds,
+    Hazard,
+    Broken,
+    CouldNotJudge,
+}
+
+impl SweepVerdict {
+    pub fn is_failure(self) -> bool {
+        matches!(self, SweepVerdict::Hazard | SweepVerdict::Broken)
+    }
+}
+
 /// Metrics of one run of a sweep. Times are in nanoseconds of virtual time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SweepFacts {
-    /// `holds`, `broken` or `could-not-judge`.
-    pub verdict: String,
+    pub verdict: SweepVerdict,
     pub digest: String,
     /// Duration of the run.
     pub ended_ns: u64,
@@ -34,7 +49,6 @@ pub struct SweepFacts {
     /// the last one. `None` if the interval is not fixed or the formula does not apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model_ppm: Option<u64>,
-    /// Number of restarts.
     pub restarts: u64,
     /// The number of restarts after a failure, and the sum of their downtimes.
     pub downtime: (u64, u64),
@@ -199,19 +213,22 @@ measures! {
 }
 
 impl SweepFacts {
-    /// Extracts the metrics of a run.
     pub fn of(outcome: &RunOutcome, scenario: &Scenario) -> SweepFacts {
         let RunOutcome { checkpoints, detection, flow, resources, .. } = outcome;
-        let to_array = |quantiles: &Quantiles| {
-            [quantiles.count, nanos(quantiles.p50), nanos(quantiles.p95), nanos(quantiles.max)]
-        };
-        let latency = &flow.latency;
+        let nanos = Span::as_nanos;
+        let to_array = |&Quantiles { count, p50, p95, max, .. }| [count, p50.0, p95.0, max.0];
+        let Quantiles { count, p50, p95, p99, max } = flow.latency;
         let failures = outcome.failovers().into_iter();
         let downtimes: Vec<u64> = failures.map(|restart| nanos(restart.downtime())).collect();
         let phases =
             outcome.longest_recovery().map_or([0; 5], |recovery| recovery.phases().map(nanos));
         SweepFacts {
-            verdict: outcome.verdict.name().to_string(),
+            verdict: match outcome.verdict {
+                Verdict::Holds => SweepVerdict::Holds,
+                Verdict::Broken { .. } if outcome.verdict.is_hazard() => SweepVerdict::Hazard,
+                Verdict::Broken { .. } => SweepVerdict::Broken,
+                Verdict::CouldNotJudge(_) => SweepVerdict::CouldNotJudge,
+            },
             digest: outcome.digest.to_string(),
             ended_ns: outcome.ended.nanos(),
             faults: outcome.effective_faults() as u64,
@@ -224,13 +241,7 @@ impl SweepFacts {
             suspicions: detection.suspicions,
             wrong_suspicions: detection.wrong,
             noticed: to_array(&detection.delay),
-            latency: [
-                latency.count,
-                nanos(latency.p50),
-                nanos(latency.p95),
-                nanos(latency.p99),
-                nanos(latency.max),
-            ],
+            latency: [count, p50.0, p95.0, p99.0, max.0],
             triggered: checkpoints.triggered,
             completed: checkpoints.completed,
             expired: checkpoints.aborted.get(&AbortReason::Expired).copied().unwrap_or(0),
@@ -252,10 +263,6 @@ impl SweepFacts {
             memory_bytes: resources.peak_memory_bytes,
         }
     }
-}
-
-fn nanos(span: Span) -> u64 {
-    span.as_nanos()
 }
 
 impl Measure {
@@ -363,9 +370,4 @@ impl Measure {
             Measure::Memory => vec![facts.memory_bytes as f64],
         }
     }
-}
-
-/// Returns the times at which faults were injected.
-pub(super) fn fault_times(outcome: &RunOutcome) -> impl Iterator<Item = Instant> {
-    outcome.faults.iter().filter_map(|fault| fault.at)
 }

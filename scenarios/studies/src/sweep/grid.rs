@@ -16,13 +16,17 @@
 
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Override;
+use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_sim::time::Span;
-use stormglass_sim::units::{Bandwidth, Names, Rate, Share, Size, Text};
+use stormglass_sim::units::{Bandwidth, Names, Rate, Share, Size, Text, UnitError};
 
 #[cfg(test)]
 mod tests;
 
 const MAX_RANGE_VALUES: u64 = 1_000;
+const SYNTAX_HELP: &str = "write KEY=VALUES, such as checkpoint.interval=500ms..60s:log12 or \
+                           state.backend=file,log,embedded";
 
 /// Unit of a numeric value.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -59,15 +63,15 @@ pub struct GridAxis {
     pub points: Vec<GridPoint>,
 }
 
-/// One value of an axis.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct GridPoint {
     /// The value as written, such as `500ms`.
     pub label: String,
     /// The value in the unit of the axis, if it is numeric.
     pub number: Option<f64>,
-    /// Setting overrides, as `key=value`.
-    pub settings: Vec<String>,
+    #[serde(default, alias = "set")]
+    pub settings: Vec<Override>,
 }
 
 /// All combinations of the points of some axes.
@@ -99,8 +103,7 @@ impl Grid {
         self.cell(cell).into_iter().map(|point| point.label.clone()).collect()
     }
 
-    /// Returns the setting overrides of a cell.
-    pub fn settings(&self, cell: usize) -> Vec<String> {
+    pub fn settings(&self, cell: usize) -> Vec<Override> {
         self.cell(cell).into_iter().flat_map(|point| point.settings.clone()).collect()
     }
 }
@@ -111,37 +114,41 @@ impl GridAxis {
     /// # Errors
     /// If the text is malformed or contains a value twice.
     pub fn parse(text: &str) -> Result<GridAxis, Diagnostic> {
-        let error = |message: String, help: &str| {
-            Err(Diagnostic::new("--vary", format!("`{text}`: {message}")).help(help))
-        };
-        let syntax_help = "write KEY=VALUES, such as checkpoint.interval=500ms..60s:log12 or \
-                    state.backend=file,log,embedded";
         let Some((keys, values)) = text.split_once('=') else {
-            return error("there is no `=`".to_string(), syntax_help);
+            let message = format!("`{text}`: there is no `=`");
+            return Err(Diagnostic::new("--vary", message).help(SYNTAX_HELP));
         };
+        GridAxis::new(keys, values)
+    }
+
+    /// As [`GridAxis::parse`], for the two sides of the `=`.
+    pub fn new(keys: &str, values: &str) -> Result<GridAxis, Diagnostic> {
+        GridAxis::expand(keys, values).map_err(|UnitError { message, help }| {
+            Diagnostic::new("--vary", format!("`{keys}={values}`: {message}")).help(help)
+        })
+    }
+
+    fn expand(keys: &str, values: &str) -> Result<GridAxis, UnitError> {
         let keys: Vec<&str> = keys.split('+').map(str::trim).collect();
-        if keys.iter().any(|key| key.is_empty()) {
-            return error("a key is empty".to_string(), syntax_help);
+        if keys.contains(&"") {
+            return Err(UnitError::new("a key is empty", SYNTAX_HELP));
         }
-        let values = match parse_values(values.trim()) {
-            Ok(values) => values,
-            Err((message, help)) => return error(message, &help),
-        };
-        let numbers: Option<Vec<Quantity>> =
-            values.iter().map(|value| Quantity::parse(value)).collect();
-        let numbers = numbers.filter(|all| all.iter().all(|n| n.kind == all[0].kind));
-        let unit = numbers.as_ref().map_or(Unit::Number, |numbers| numbers[0].kind.unit());
-        let number = |at: usize| numbers.as_ref().map(|numbers| numbers[at].number());
-        let points = values.iter().enumerate().map(|(at, value)| GridPoint {
-            label: value.clone(),
-            number: number(at),
-            settings: keys.iter().map(|key| format!("{key}={value}")).collect(),
-        });
-        let axis = GridAxis { name: keys[0].to_string(), unit, points: points.collect() };
-        match axis.duplicate_label() {
-            Some(label) => error(format!("`{label}` is there twice"), "write each value once"),
-            None => Ok(axis),
+        let values = parse_values(values.trim())?;
+        let dimension = |value: &AxisValue| value.quantity.map(|quantity| quantity.kind);
+        let first = dimension(&values[0]);
+        let common = first.filter(|_| values.iter().all(|value| dimension(value) == first));
+        let mut points: Vec<GridPoint> = Vec::new();
+        for value in values {
+            if points.iter().any(|point| point.label == value.label) {
+                let message = format!("`{}` is there twice", value.label);
+                return Err(UnitError::new(message, "write each value once"));
+            }
+            let number = common.and(value.quantity).map(Quantity::number);
+            let settings = keys.iter().map(|key| value.setting(key)).collect();
+            points.push(GridPoint { label: value.label, number, settings });
         }
+        let unit = common.map_or(Unit::Number, Dimension::unit);
+        Ok(GridAxis { name: keys[0].to_string(), unit, points })
     }
 
     /// Formats the axis as `KEYS=VALUES`. A renamed axis uses its name in place of the keys.
@@ -157,69 +164,79 @@ impl GridAxis {
         }
     }
 
-    /// Returns a label that occurs more than once, if any.
-    pub fn duplicate_label(&self) -> Option<&str> {
-        let labels = self.points.iter().map(|point| point.label.as_str());
-        let mut seen = std::collections::BTreeSet::new();
-        labels.into_iter().find(|label| !seen.insert(*label))
-    }
-
     /// Whether at least two points are numeric, so that the axis can be plotted.
     pub fn is_numeric(&self) -> bool {
         self.points.iter().filter(|point| point.number.is_some()).count() > 1
     }
 }
 
-/// Expands a list or range into its values. The error is a message and a remedy.
-fn parse_values(text: &str) -> Result<Vec<String>, (String, String)> {
+struct AxisValue {
+    label: String,
+    quantity: Option<Quantity>,
+    /// The value of a step of a range; `None` if the user has typed the label.
+    computed: Option<TreeNode>,
+}
+
+impl AxisValue {
+    fn setting(&self, key: &str) -> Override {
+        match &self.computed {
+            // Only the parser of `--set` knows keys in quotes.
+            Some(value) if !key.contains(['"', '\'', ' ']) => Override::new(key, value.clone()),
+            _ => format!("{key}={}", self.label).into(),
+        }
+    }
+}
+
+/// Expands a list or a range into its values.
+fn parse_values(text: &str) -> Result<Vec<AxisValue>, UnitError> {
     let list = split_list(text);
     if list.iter().any(String::is_empty) {
-        return Err(("a value is empty".to_string(), "write values as a,b,c".to_string()));
+        return Err(UnitError::new("a value is empty", "write values as a,b,c"));
     }
-    let [only] = &list[..] else { return Ok(list) };
-    let Some((ends, spacing)) = only.rsplit_once(':').filter(|(ends, _)| ends.contains(".."))
-    else {
-        return match parse_range(only) {
-            Some(_) => Err((
-                "how many values of this range are meant is not said".to_string(),
-                format!("write {only}:log12 for twelve in even ratios, or {only}:lin12"),
-            )),
-            None => Ok(list),
-        };
-    };
-    let count = ["log", "lin"].iter().find_map(|how| spacing.strip_prefix(how));
-    let count = count.and_then(|count| count.parse::<u64>().ok());
+    if let [only] = &list[..] {
+        if let Some((ends, spacing)) = only.rsplit_once(':').filter(|(ends, _)| ends.contains(".."))
+        {
+            return range_values(ends, spacing);
+        }
+        if parse_range(only).is_some() {
+            let help = format!("write {only}:log12 for twelve in even ratios, or {only}:lin12");
+            return Err(UnitError::new(
+                "how many values of this range are meant is not said",
+                help,
+            ));
+        }
+    }
+    let typed =
+        |label: String| AxisValue { quantity: Quantity::parse(&label), label, computed: None };
+    Ok(list.into_iter().map(typed).collect())
+}
+
+fn range_values(ends: &str, spacing: &str) -> Result<Vec<AxisValue>, UnitError> {
+    let error = |message: String, help: &str| Err(UnitError::new(message, help));
+    let count = ["log", "lin"].iter().find_map(|how| spacing.strip_prefix(how)?.parse().ok());
     let Some(count) = count.filter(|count| (2..=MAX_RANGE_VALUES).contains(count)) else {
-        return Err((
-            format!("`{spacing}` says not how values are spaced"),
-            format!(
-                "write log or lin and a number from 2 to {MAX_RANGE_VALUES}, such as {ends}:log12"
-            ),
-        ));
+        let help = format!(
+            "write log or lin and a number from 2 to {MAX_RANGE_VALUES}, such as {ends}:log12"
+        );
+        return error(format!("`{spacing}` says not how values are spaced"), &help);
     };
     let Some((from, to)) = parse_range(ends) else {
-        return Err((
-            format!("`{ends}` is not a range of one unit"),
-            "write both ends with units of the same kind, such as 500ms..60s".to_string(),
-        ));
+        let help = "write both ends with units of the same kind, such as 500ms..60s";
+        return error(format!("`{ends}` is not a range of one unit"), help);
     };
     if to.base <= from.base {
-        return Err((
-            format!("the range `{ends}` ends before it begins"),
-            "write the smaller value first".to_string(),
-        ));
+        let help = "write the smaller value first";
+        return error(format!("the range `{ends}` ends before it begins"), help);
     }
     let is_log = spacing.starts_with("log");
     if is_log && from.base == 0 {
         let help = format!("begin above zero, or write {ends}:lin{count}");
-        return Err(("no ratio leads away from zero".to_string(), help));
+        return error("no ratio leads away from zero".to_string(), &help);
     }
     let values = spaced_values(from, to, count, is_log);
     if (values.len() as u64) < count {
-        return Err((
-            format!("there are only {} different values", values.len()),
-            format!("write {ends}:{}{}", &spacing[..3], values.len()),
-        ));
+        let help = format!("write {ends}:{}{}", &spacing[..3], values.len());
+        return error(format!("there are only {} different values", values.len()), &help);
     }
     Ok(values)
 }
@@ -233,7 +250,7 @@ fn parse_range(text: &str) -> Option<(Quantity, Quantity)> {
 
 /// Returns up to `count` distinct values from `from` to `to` inclusive. Inner values are rounded to
 /// three significant digits.
-fn spaced_values(from: Quantity, to: Quantity, count: u64, is_log: bool) -> Vec<String> {
+fn spaced_values(from: Quantity, to: Quantity, count: u64, is_log: bool) -> Vec<AxisValue> {
     let (low, high) = (from.base as f64, to.base as f64);
     let interpolate = |at: u64| {
         let fraction = at as f64 / (count - 1) as f64;
@@ -250,7 +267,7 @@ fn spaced_values(from: Quantity, to: Quantity, count: u64, is_log: bool) -> Vec<
     });
     let mut all: Vec<u64> = all.collect();
     all.dedup();
-    all.into_iter().map(|base| Quantity { kind: from.kind, base }.format()).collect()
+    all.into_iter().map(|base| Quantity { kind: from.kind, base }.value()).collect()
 }
 
 /// Rounds to three significant digits.
@@ -282,7 +299,6 @@ fn split_list(text: &str) -> Vec<String> {
     parts.iter().map(|part| part.trim().to_string()).collect()
 }
 
-/// Dimension of a quantity.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Dimension {
     Time,
@@ -344,6 +360,15 @@ impl Quantity {
         self.base as f64 / self.kind.scale()
     }
 
+    fn value(self) -> AxisValue {
+        let computed = match self.kind {
+            Dimension::Unitless if self.base.is_multiple_of(1_000) => (self.base / 1_000).into(),
+            Dimension::Unitless => SettingsTree::Real(self.number()).into(),
+            _ => self.format().into(),
+        };
+        AxisValue { label: self.format(), quantity: Some(self), computed: Some(computed) }
+    }
+
     fn format(self) -> String {
         match self.kind {
             Dimension::Time => Span::nanos(self.base).print(),
@@ -354,10 +379,7 @@ impl Quantity {
             }
             Dimension::Rate => Rate { records: self.base, per: Span::secs(60) }.print(),
             Dimension::Share => Share(self.base as u32).print(),
-            Dimension::Unitless => match (self.base / 1_000, self.base % 1_000) {
-                (whole, 0) => whole.to_string(),
-                (whole, rest) => format!("{whole}.{rest:03}").trim_end_matches('0').to_string(),
-            },
+            Dimension::Unitless => self.number().to_string(),
         }
     }
 }

@@ -15,11 +15,8 @@ pub struct Summary {
     /// Standard error of the mean; 0 for fewer than two samples.
     pub error: f64,
     pub min: f64,
-    /// 5th percentile.
     pub p5: f64,
-    /// Median.
     pub p50: f64,
-    /// 95th percentile.
     pub p95: f64,
     pub max: f64,
 }
@@ -123,7 +120,6 @@ fn sign_test_cutoff(n: usize) -> Option<usize> {
     unlikely.count().checked_sub(1)
 }
 
-/// A data point for curve fitting.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct DataPoint {
     /// Invariant: greater than 0.
@@ -172,7 +168,6 @@ impl Cubic {
         Some(Cubic { coefficients, centre, scale, x_range: (libm::exp(low), libm::exp(high)) })
     }
 
-    /// Evaluates the curve at `x`.
     pub fn value_at(&self, x: f64) -> f64 {
         let z = (libm::log(x) - self.centre) / self.scale;
         let [a, b, c, d] = self.coefficients;

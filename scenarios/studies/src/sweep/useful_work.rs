@@ -14,7 +14,7 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Instant;
 
 use super::CellResults;
-use super::facts::{Measure, SweepFacts, fault_times};
+use super::facts::{Measure, SweepFacts};
 use super::statistics::{Cubic, DataPoint, mean};
 
 #[cfg(test)]
@@ -79,7 +79,8 @@ pub(super) fn model_ppm(outcome: &RunOutcome, scenario: &Scenario) -> Option<u64
     }
     let available = outcome.useful_work.available.as_secs_f64();
     let (mut from, mut done) = (0.0, 0.0);
-    for at in fault_times(outcome).map(Instant::as_secs_f64).filter(|at| *at <= available) {
+    let fault_times = outcome.faults.iter().filter_map(|fault| fault.at).map(Instant::as_secs_f64);
+    for at in fault_times.filter(|at| *at <= available) {
         if at >= from {
             done += libm::floor((at - from) / interval) * (interval - cost);
             from = at + restart;

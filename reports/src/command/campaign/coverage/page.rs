@@ -10,7 +10,7 @@ use stormglass_sim::time::Span;
 
 use super::JobCoverage;
 use crate::command::campaign::fault_matrix;
-use crate::page::{Align, Style, Table, Terminal, labelled};
+use crate::page::{Style, Table, Terminal, labelled};
 use crate::text::words::{self, count, percent, plural};
 
 #[cfg(test)]
@@ -65,16 +65,13 @@ pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> St
         proofs.iter().for_each(|proof| line("", Some(proof.clone())));
     }
     if !job.drew.is_empty() {
-        out.push('\n');
-        out.push_str(&alternatives_table(job, terminal));
+        out += &format!("\n{}", alternatives_table(job, terminal));
     }
     if !job.faults.is_empty() {
-        out.push('\n');
-        out.push_str(&fault_table(job, tally, terminal));
+        out += &format!("\n{}", fault_table(job, tally, terminal));
     }
     if !job.coverage.is_empty() {
-        out.push('\n');
-        out.push_str(&fault_matrix::render(&job.coverage, terminal));
+        out += &format!("\n{}", fault_matrix::render(&job.coverage, terminal));
     }
     out
 }
@@ -120,13 +117,8 @@ fn join_or_none(texts: impl Iterator<Item = String>) -> String {
 
 /// Renders the results for each alternative that the seeds drew.
 fn alternatives_table(job: &JobCoverage, terminal: Terminal) -> String {
-    let mut table = Table::new(&[
-        ("drawn", Align::Left),
-        ("", Align::Left),
-        ("runs", Align::Right),
-        ("holds", Align::Right),
-        ("with faults", Align::Right),
-    ]);
+    let mut table =
+        Table::default().texts(&["drawn", ""]).numbers(&["runs", "holds", "with faults"]);
     for (name, labels) in &job.drew {
         for (at, (label, counts)) in labels.iter().enumerate() {
             let style = if counts.holds < counts.runs { Style::Red } else { Style::Plain };
@@ -145,19 +137,11 @@ fn alternatives_table(job: &JobCoverage, terminal: Terminal) -> String {
 /// Formats the number of runs for each number of coordinators; `None` if all runs had one
 /// coordinator.
 fn coordinator_counts(seeds: &BTreeMap<u16, u64>) -> Option<String> {
-    let always_one = seeds.keys().all(|coordinators| *coordinators == 1);
-    if always_one {
-        return None;
-    }
-    let all: Vec<String> = seeds
-        .iter()
-        .enumerate()
-        .map(|(at, (coordinators, seeds))| match at {
-            0 => format!("{coordinators} in {}", plural(*seeds, "run")),
-            _ => format!("{coordinators} in {}", count(*seeds)),
-        })
-        .collect();
-    Some(all.join(", "))
+    let all = seeds.iter().enumerate().map(|(at, (coordinators, seeds))| match at {
+        0 => format!("{coordinators} in {}", plural(*seeds, "run")),
+        _ => format!("{coordinators} in {}", count(*seeds)),
+    });
+    seeds.keys().any(|coordinators| *coordinators != 1).then(|| Vec::from_iter(all).join(", "))
 }
 
 /// With more kinds of faults than this, their table is omitted.
@@ -170,13 +154,10 @@ fn fault_table(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> String {
         let (all, effective) = (count(job.faults.len() as u64), count(effective as u64));
         return format!("  {effective} of {all} kinds of faults took effect: see --json\n");
     }
-    let mut table = Table::new(&[
-        ("kind of fault", Align::Left),
-        ("runs", Align::Right),
-        ("took effect", Align::Right),
-        ("of all", Align::Right),
-        ("", Align::Left),
-    ]);
+    let mut table = Table::default()
+        .texts(&["kind of fault"])
+        .numbers(&["runs", "took effect", "of all"])
+        .texts(&[""]);
     for (kind, counts) in &job.faults {
         let style = if counts.effective == 0 { Style::Yellow } else { Style::Plain };
         table.styled_row([

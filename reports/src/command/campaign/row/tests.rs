@@ -2,7 +2,6 @@ use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::scenario::Role;
-use stormglass_harness::campaign::folder::FolderRow;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::Cause;
 use stormglass_scenarios::run::Setup;
@@ -27,12 +26,13 @@ fn broken_run() -> (Setup, RunOutcome) {
 fn a_row_is_read_as_it_was_written() {
     let (setup, outcome) = broken_run();
     let row = run_row(&outcome, &setup.scenario, &Registry::default());
-    let line = row.to_line();
+    let to_line = |row: &RunRow| serde_json::to_string(row).unwrap() + "\n";
+    let line = to_line(&row);
     assert_eq!(line.matches('\n').count(), 1);
     assert!(line.starts_with(r#"{"scenario":"flight-delays","seed":"7","verdict":"broken","#));
     let again: RunRow = serde_json::from_str(&line).unwrap();
     assert_eq!(again, row);
-    assert_eq!(again.to_line(), line);
+    assert_eq!(to_line(&again), line);
     let unjudged = RowVerdict::CouldNotJudge(UnjudgedReason {
         cause: Cause::OutOfBudget.name().to_string(),
         reason: "outputs-destroyed".to_string(),
@@ -41,7 +41,7 @@ fn a_row_is_read_as_it_was_written() {
     });
     for verdict in [RowVerdict::Holds, unjudged] {
         let row = RunRow { verdict, ..row.clone() };
-        assert_eq!(serde_json::from_str::<RunRow>(&row.to_line()).unwrap(), row);
+        assert_eq!(serde_json::from_str::<RunRow>(&to_line(&row)).unwrap(), row);
     }
 }
 

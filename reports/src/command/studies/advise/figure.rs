@@ -44,12 +44,8 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
         }
         let intervals = curve.iter().chain([today]).map(TriedSettings::interval);
         let x = Axis::covering("checkpoint interval", Unit::Seconds, true, intervals);
-        let y = Axis::covering(
-            label,
-            Unit::Seconds,
-            false,
-            layers.iter().flat_map(Layer::y_values).chain([0.0, 0.001]),
-        );
+        let heights = layers.iter().flat_map(Layer::y_values).chain([0.0, 0.001]);
+        let y = Axis::covering(label, Unit::Seconds, false, heights);
         Panel { title: String::new(), x, y, layers }
     };
     let recovery: [Series; 2] = [

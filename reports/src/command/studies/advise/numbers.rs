@@ -65,16 +65,8 @@ pub(super) fn require_positive(values: &[(&str, u64, &str)]) -> Result<(), Diagn
 impl JobNumbers {
     /// Returns the settings of a scenario with a source and one keyed vertex.
     pub(super) fn scenario(&self) -> Result<TreeNode, Diagnostic> {
-        let &JobNumbers {
-            state: Some(state),
-            rate: Some(rate),
-            bandwidth: Some(bandwidth),
-            interval,
-            workers,
-            replacement,
-            ..
-        } = self
-        else {
+        let &JobNumbers { state, rate, bandwidth, interval, workers, replacement, .. } = self;
+        let (Some(state), Some(rate), Some(bandwidth)) = (state, rate, bandwidth) else {
             return Err(Diagnostic::new("", "there is no job to advise on")
                 .help("name a scenario, or give all of --state, --rate and --bandwidth"));
         };

@@ -13,7 +13,7 @@ use stormglass_studies::failover::{
 };
 use stormglass_studies::sweep::grid::Unit;
 
-use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
+use crate::page::{Style, Table, Terminal, labelled};
 use crate::plot::quantity;
 use crate::text::words::{self, plural};
 
@@ -31,15 +31,9 @@ pub(super) struct AdvicePage<'a> {
 
 impl AdvicePage<'_> {
     pub(super) fn render(&self, terminal: Terminal) -> String {
-        let title = wrap(&self.title(), terminal.width());
-        let mut out: String =
-            title.iter().map(|line| terminal.styled(Style::Bold, line) + "\n").collect();
-        out += &wrap(&self.job(), terminal.width()).join("\n");
-        out += &format!(
-            "\n\n{}\n{}\n",
-            self.comparison().render(0, terminal),
-            self.tried().render(0, terminal)
-        );
+        let mut out = terminal.wrapped(Style::Bold, &self.title());
+        out += &(terminal.wrapped(Style::Plain, &self.job()) + "\n");
+        out.extend([self.comparison(), self.tried()].map(|table| table.render(0, terminal) + "\n"));
         let mut entries = Vec::from_iter(self.remedies().map(|text| ("to change", text)));
         entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));
         entries.push(("simulated", self.method()));
@@ -87,11 +81,7 @@ impl AdvicePage<'_> {
         let mut changes: Vec<String> =
             kept.map(|trial| change(trial.lever, &trial.result)).collect();
         changes.extend((machines(today) != machines(advised)).then(|| machines(advised)));
-        let with = if changes.is_empty() {
-            String::new()
-        } else {
-            format!(", with {}", words::join_with_and(&changes))
-        };
+        let with = words::unless_empty(", with ", &words::join_with_and(&changes), "");
         format!("Take a checkpoint every {}{with}", format_duration(advised.interval()))
     }
 
@@ -111,20 +101,12 @@ impl AdvicePage<'_> {
 
     fn comparison(&self) -> Table {
         let has_goals = self.goals.max_recovery.or(self.goals.max_latency).is_some();
-        let mut table = Table::new(&[
-            ("", Align::Left),
-            ("today", Align::Right),
-            (self.advised_label(), Align::Right),
-            (if has_goals { "goal" } else { "" }, Align::Right),
-        ]);
+        let columns = ["today", self.advised_label(), if has_goals { "goal" } else { "" }];
+        let mut table = Table::default().texts(&[""]).numbers(&columns);
         let mut row = |label: &str, goal: Option<Span>, cell: &dyn Fn(&TriedSettings) -> String| {
             let goal = goal.map_or(String::new(), |goal| format_duration(goal.as_secs_f64()));
-            table.row([
-                label.to_string(),
-                cell(&self.advice.today),
-                cell(&self.advice.advised),
-                goal,
-            ]);
+            let Advice { today, advised, .. } = self.advice;
+            table.row([label.to_string(), cell(today), cell(advised), goal]);
         };
         let known = |seconds: Option<f64>| format_duration(seconds.unwrap_or(f64::INFINITY));
         row("checkpoint interval", None, &|settings| format_duration(settings.interval()));
@@ -163,11 +145,8 @@ impl AdvicePage<'_> {
     }
 
     fn tried(&self) -> Table {
-        let numbers = ["interval", "worst recovery", "latency", "checkpoint"]
-            .map(|name| (name, Align::Right));
-        let mut table = Table::new(
-            &[&[("tried in turn", Align::Left)], &numbers[..], &[("", Align::Left)]].concat(),
-        );
+        let numbers = ["interval", "worst recovery", "latency", "checkpoint"];
+        let mut table = Table::default().texts(&["tried in turn"]).numbers(&numbers).texts(&[""]);
         let mut row = |label: String, settings: &TriedSettings, is_kept: bool| {
             table.row([
                 label,
@@ -261,12 +240,10 @@ impl AdvicePage<'_> {
         let (old, new, limit) =
             (&today.scenario, &advised.scenario, self.goals.transaction_timeout);
         let timeout = format_duration(limit.as_secs_f64());
-        let mut all = Vec::from_iter(
-            today
-                .worst
-                .err()
-                .map(|why| format!("Today the job does not recover: {}.", no_recovery(why))),
-        );
+        let mut all = Vec::new();
+        if let Err(why) = today.worst {
+            all.push(format!("Today the job does not recover: {}.", no_recovery(why)));
+        }
         for (label, settings) in [("today's", today), ("the new", advised)] {
             let age = settings
                 .transaction_age()
@@ -310,13 +287,9 @@ impl AdvicePage<'_> {
              the backend by a savepoint, and measure again."
                 .into(),
         );
+        let mut stateful = new.topology.vertices.values().filter(|vertex| vertex.state.0 > 0);
         warn(
-            new.state.incremental
-                && new
-                    .topology
-                    .vertices
-                    .values()
-                    .any(|vertex| vertex.state.0 > 0 && vertex.changes.is_none()),
+            new.state.incremental && stateful.any(|vertex| vertex.changes.is_none()),
             format!("Each record is assumed to change {CHANGED_BYTES} bytes of state (`changes`)."),
         );
         warn(
@@ -385,16 +358,11 @@ impl AdvicePage<'_> {
         text.extend(changed.map(|(option, value)| format!("{option}: {value}\n")));
         if tasks(advised) != tasks(today) {
             text += &format!("parallelism.default: {}\n", tasks(advised));
-            let others = advised
-                .scenario
-                .vertex_flows()
-                .into_iter()
-                .filter(|(_, flow)| flow.tasks != tasks(advised));
-            text.extend(
-                others.map(|(name, flow)| {
-                    format!("# {name}: {}\n", plural(flow.tasks.into(), "task"))
-                }),
-            );
+            for (name, flow) in advised.scenario.vertex_flows() {
+                if flow.tasks != tasks(advised) {
+                    text += &format!("# {name}: {}\n", plural(flow.tasks.into(), "task"));
+                }
+            }
         }
         if advised.scenario.cluster.spares > today.scenario.cluster.spares {
             text += "slotmanager.redundant-taskmanager-num: 1 # standalone: start one more\n";

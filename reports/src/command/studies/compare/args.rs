@@ -12,7 +12,6 @@ use stormglass_sim::units::Share;
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
 
-/// Arguments of `compare`.
 #[derive(Clone, Debug, Args)]
 pub struct CompareArgs {
     /// A shipped scenario (see `list`), or the path of a .toml file; several are compared with each
@@ -44,7 +43,6 @@ pub struct CompareArgs {
     /// Change a key of each variant, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<Override>,
-    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Plant a bug in every run (see `list --bugs`); may be repeated

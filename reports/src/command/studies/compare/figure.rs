@@ -1,40 +1,38 @@
 //! Figure of a comparison. The title states the conclusion that the data supports.
 
-use stormglass_studies::compare::{COMPARISON_METRICS, ComparisonMetric};
+use stormglass_studies::sweep::facts::{Measure, SweepVerdict};
 
 use super::page::{describe_scope, short_names};
-use super::results::Results;
+use super::results::{COMPARED_MEASURES, Results};
 use crate::figure::titles::capitalize;
 use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle, quantity};
-use crate::text::words::{count, plural};
+use crate::text::words::{count, plural, unless_empty};
 
-/// Metrics that the title can mention, each with the phrase for the best variant.
-const HEADLINE_METRICS: [(&str, &str); 2] =
-    [("recovery-time", "the job is back to normal soonest"), ("latency-p50", "latency is lowest")];
+/// Measures that the title can mention, each with the phrase for the best variant.
+const HEADLINES: [(Measure, &str); 2] = [
+    (Measure::RecoveryTime, "the job is back to normal soonest"),
+    (Measure::LatencyMedian, "latency is lowest"),
+];
 
 /// Minimum number of pairs for a confidence interval.
 pub(super) const MIN_PAIRS: u64 = 6;
 
-/// Plots one panel per metric in which the variants differ, with a bar for each variant.
+/// Plots one panel per measure in which the variants differ, with a bar for each variant.
 pub(super) fn plot(results: &Results) -> Plot {
     let (variants, names) = (0..results.verdicts.len(), short_names(results));
-    let median = |metric: &ComparisonMetric, variant| {
-        let summary = results.summary(metric, variant);
-        (summary.samples > 0).then(|| quantity(summary.p50, metric.measure.unit()))
+    let median = |measure: Measure, variant| {
+        let summary = results.summary(measure, variant);
+        (summary.samples > 0).then(|| quantity(summary.p50, measure.unit()))
     };
-    let (differing, equal): (Vec<&ComparisonMetric>, Vec<&ComparisonMetric>) = COMPARISON_METRICS
-        .iter()
-        .partition(|metric| variants.clone().any(|at| median(metric, at) != median(metric, 0)));
-    let equal = Vec::from_iter(
-        equal
-            .into_iter()
-            .filter_map(|metric| Some(format!("{} {}", metric.label, median(metric, 0)?))),
-    );
-    let equal = if equal.is_empty() {
-        String::new()
-    } else {
-        format!(" Equal for all: {}.", equal.join(", "))
-    };
+    let (mut panels, mut equal) = (Vec::new(), Vec::new());
+    for measure in COMPARED_MEASURES {
+        if variants.clone().any(|at| median(measure, at) != median(measure, 0)) {
+            panels.push(panel(results, &names, measure));
+        } else if let Some(value) = median(measure, 0) {
+            equal.push(format!("{} {value}", measure.label()));
+        }
+    }
+    let equal = unless_empty(" Equal for all: ", &equal.join(", "), ".");
     let legend = variants.map(|at| {
         let (label, guarantee) = (results.label(at), results.verdicts[at].guarantee);
         let name =
@@ -42,10 +40,7 @@ pub(super) fn plot(results: &Results) -> Plot {
         format!("{name}{label} ({guarantee})")
     });
     let legend = Vec::from_iter(legend).join("; ");
-    let settings = match &results.settings[..] {
-        [] => String::new(),
-        settings => format!(" with {}", settings.join(", ")),
-    };
+    let settings = unless_empty(" with ", &results.settings.join(", "), "");
     Plot {
         title: title(results),
         subtitle: format!(
@@ -55,15 +50,14 @@ pub(super) fn plot(results: &Results) -> Plot {
             results.runs.grid.axes[0].name
         ),
         legend: Vec::new(),
-        panels: differing.into_iter().map(|metric| panel(results, &names, metric)).collect(),
+        panels,
         columns: 2,
         notes: vec![
             format!("Variants: {legend}."),
             format!(
-                "Scenario {}{settings}. Seeds {}..{}. Stormglass {}. {}",
+                "Scenario {}{settings}. Seeds {:?}. Stormglass {}. {}",
                 results.name,
-                results.seeds.start,
-                results.seeds.end,
+                results.seeds,
                 env!("CARGO_PKG_VERSION"),
                 results.calibration
             ),
@@ -71,20 +65,15 @@ pub(super) fn plot(results: &Results) -> Plot {
     }
 }
 
-fn panel(results: &Results, names: &[String], metric: &ComparisonMetric) -> Panel {
-    let summaries = (0..names.len()).map(|variant| results.summary(metric, variant));
-    let x = Axis::covering(
-        "",
-        metric.measure.unit(),
-        false,
-        summaries.clone().map(|summary| summary.p95),
-    );
+fn panel(results: &Results, names: &[String], measure: Measure) -> Panel {
+    let summaries = (0..names.len()).map(|variant| results.summary(measure, variant));
+    let x = Axis::covering("", measure.unit(), false, summaries.clone().map(|summary| summary.p95));
     let bars = summaries.zip(names).enumerate().map(|(variant, (summary, name))| Layer::NamedBar {
         name: name.clone(),
         value: (summary.samples > 0).then_some((summary.p50, summary.p5, summary.p95)),
         look: SeriesStyle::nth(variant),
     });
-    Panel { title: capitalize(metric.label), y: x.clone(), x, layers: bars.collect() }
+    Panel { title: capitalize(measure.label()), y: x.clone(), x, layers: bars.collect() }
 }
 
 /// Returns a title that names the variants that break their guarantee or, if none does, the best
@@ -95,7 +84,8 @@ pub(super) fn title(results: &Results) -> String {
         .map(|(variant, verdicts)| {
             let (label, runs) = (results.label(variant), plural(verdicts.runs, "run"));
             let all = results.runs.points[variant].runs.iter();
-            let hazards = all.filter(|run| run.facts.verdict == "hazard").count() as u64;
+            let hazards =
+                all.filter(|run| run.facts.verdict == SweepVerdict::Hazard).count() as u64;
             let (failure, times) = match verdicts.broken - hazards {
                 0 => ("a hazard occurs".to_string(), hazards),
                 broken => (format!("{} is broken", verdicts.guarantee), broken),
@@ -115,15 +105,14 @@ pub(super) fn title(results: &Results) -> String {
             (label, _) if same_guarantee => label.to_string(),
             (label, guarantee) => format!("{label} ({guarantee})"),
         };
-    let best = HEADLINE_METRICS.iter().filter_map(|(name, phrase)| {
-        let metric = COMPARISON_METRICS.iter().find(|aspect| aspect.name == *name)?;
+    let best = HEADLINES.into_iter().filter_map(|(measure, phrase)| {
         let best =
-            (0..results.verdicts.len()).find(|variant| is_best(results, metric, *variant))?;
-        let value = results.summary(metric, best).p50;
-        if value == 0.0 && metric.measure.phases().is_some() {
+            (0..results.verdicts.len()).find(|variant| is_best(results, measure, *variant))?;
+        let value = results.summary(measure, best).p50;
+        if value == 0.0 && measure.phases().is_some() {
             return Some((display_name(best), "faults delay no output".to_string()));
         }
-        let value = quantity(value, metric.measure.unit());
+        let value = quantity(value, measure.unit());
         Some((display_name(best), format!("{phrase} ({value})")))
     });
     match &best.collect::<Vec<_>>()[..] {
@@ -139,10 +128,10 @@ pub(super) fn title(results: &Results) -> String {
     }
 }
 
-/// Whether the metric is significantly lower for `variant` than for all others.
-fn is_best(results: &Results, metric: &ComparisonMetric, variant: usize) -> bool {
+/// Whether the measure is significantly lower for `variant` than for all others.
+fn is_best(results: &Results, measure: Measure, variant: usize) -> bool {
     let others = (0..results.verdicts.len()).filter(|other| *other != variant);
     others
-        .map(|other| results.difference(metric, other, variant))
+        .map(|other| results.difference(measure, other, variant))
         .all(|difference| difference.is_significant() && difference.median > 0.0)
 }

@@ -1,12 +1,13 @@
 //! The report of a comparison: a table, and notes on the differences.
 
-use stormglass_studies::compare::{COMPARISON_METRICS, ComparisonMetric};
+use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::statistics::PairedDifference;
 
 use super::figure;
-use super::results::{ExampleRun, Results, VariantVerdicts};
+use super::results::{COMPARED_MEASURES, ExampleRun, Results, VariantVerdicts};
+use crate::figure::table::median_cell;
 use crate::html::document::{Document, Section};
-use crate::page::{Align, Style, Table, Terminal, columns, labelled, wrap};
+use crate::page::{Style, Table, Terminal, columns, labelled};
 use crate::plot::{Plot, quantity};
 use crate::text::recovery::unknown_runs_note;
 use crate::text::words::{count, plural};
@@ -17,9 +18,7 @@ const LABEL_WIDTH: usize = 15;
 const MAX_HEADING_WIDTH: usize = 20;
 
 pub(super) fn page(results: &Results, terminal: Terminal) -> String {
-    let title = wrap(&figure::title(results), terminal.width());
-    let mut out: String =
-        title.iter().map(|line| terminal.styled(Style::Bold, line) + "\n").collect();
+    let mut out = terminal.wrapped(Style::Bold, &figure::title(results));
     out += &format!("{}\n\n", describe_scope(results));
     let headings = short_names(results);
     if column_headings(results).is_none() {
@@ -49,12 +48,8 @@ pub(super) fn html(results: &Results, plot: &Plot) -> String {
     let labels =
         Vec::from_iter((0..results.verdicts.len()).map(|at| results.label(at).to_string()));
     let mut notes = notes(results);
-    notes.extend(
-        results
-            .verdicts
-            .iter()
-            .filter_map(|verdict| Some(("replay", verdict.first_broken.as_ref()?.replay.clone()))),
-    );
+    let broken = results.verdicts.iter().filter_map(|verdict| verdict.first_broken.as_ref());
+    notes.extend(broken.map(|example| ("replay", example.replay.clone())));
     let document = Document {
         title: plot.title.clone(),
         headline: format!("Comparison by {}", results.runs.grid.axes[0].name),
@@ -107,10 +102,8 @@ fn table(results: &Results, headings: &[String]) -> Table {
     let is_pair = results.verdicts.len() == 2;
     let extra_columns: &[&str] = if is_pair { &["difference", "95 % interval"] } else { &[] };
     let varied_key = results.runs.grid.axes[0].name.as_str();
-    let numbers = headings.iter().map(String::as_str).chain(extra_columns.iter().copied());
-    let numbers = numbers.map(|head| (head, Align::Right));
-    let mut table =
-        Table::new(&[(varied_key, Align::Left)].into_iter().chain(numbers).collect::<Vec<_>>());
+    let headings = Vec::from_iter(headings.iter().map(String::as_str));
+    let mut table = Table::default().texts(&[varied_key]).numbers(&headings).numbers(extra_columns);
     let mut row = |label: &str, cells: &dyn Fn(&VariantVerdicts) -> (String, Style)| {
         let label = (label.to_string(), Style::Plain);
         let rest = extra_columns.iter().map(|_| (String::new(), Style::Plain));
@@ -129,26 +122,20 @@ fn table(results: &Results, headings: &[String]) -> Table {
     row("faults with effect", &|verdict| {
         (format_fraction(verdict.effective_faults, verdict.faults), Style::Plain)
     });
-    for aspect in &COMPARISON_METRICS {
-        let unit = aspect.measure.unit();
-        let values = (0..results.verdicts.len()).map(|variant| {
-            let summary = results.summary(aspect, variant);
-            let unknown = results.runs.points[variant].unknown_recoveries();
-            match (summary.samples, unknown.and(aspect.measure.phases())) {
-                (0, Some(_)) => "unknown".to_string(),
-                (0, None) => "-".to_string(),
-                _ => quantity(summary.p50, unit),
-            }
-        });
-        let mut cells = vec![aspect.label.to_string()];
+    for measure in COMPARED_MEASURES {
+        let values =
+            results.runs.points.iter().enumerate().map(|(variant, runs)| {
+                median_cell(measure, &results.summary(measure, variant), runs)
+            });
+        let mut cells = vec![measure.label().to_string()];
         cells.extend(values);
         if is_pair {
-            let PairedDifference { pairs, median, interval } = results.difference(aspect, 1, 0);
-            cells.push(if pairs > 0 { format_signed(aspect, median) } else { "-".to_string() });
+            let PairedDifference { pairs, median, interval } = results.difference(measure, 1, 0);
+            cells.push(if pairs > 0 { format_signed(measure, median) } else { "-".to_string() });
             cells.push(match interval {
-                Some((low, high)) if low == high => format_signed(aspect, low),
+                Some((low, high)) if low == high => format_signed(measure, low),
                 Some((low, high)) => {
-                    format!("{} to {}", format_signed(aspect, low), format_signed(aspect, high))
+                    format!("{} to {}", format_signed(measure, low), format_signed(measure, high))
                 }
                 None => "-".to_string(),
             });
@@ -162,13 +149,13 @@ fn format_fraction(part: u64, whole: u64) -> String {
     format!("{} of {}", count(part), count(whole))
 }
 
-fn format_signed(aspect: &ComparisonMetric, value: f64) -> String {
+fn format_signed(measure: Measure, value: f64) -> String {
     let sign = match value {
         value if value > 0.0 => "+",
         value if value < 0.0 => "-",
         _ => "",
     };
-    format!("{sign}{}", quantity(value.abs(), aspect.measure.unit()))
+    format!("{sign}{}", quantity(value.abs(), measure.unit()))
 }
 
 /// Returns the labelled notes below the table: significant differences, failures and warnings.
@@ -207,19 +194,20 @@ fn notes(results: &Results) -> Vec<(&'static str, String)> {
 
 /// Describes the statistically significant differences of the second variant from the first.
 fn significant_differences(results: &Results) -> String {
-    let differences =
-        || COMPARISON_METRICS.iter().map(|aspect| (aspect, results.difference(aspect, 1, 0)));
+    let differences = || {
+        COMPARED_MEASURES.into_iter().map(|measure| (measure, results.difference(measure, 1, 0)))
+    };
     if differences().all(|(_, difference)| difference.interval.is_none()) {
         return format!("unknown: that takes at least {} seeds", figure::MIN_PAIRS);
     }
-    let significant_aspects = |matches: &dyn Fn(f64) -> bool| {
+    let significant = |matches: &dyn Fn(f64) -> bool| {
         let found = differences()
             .filter(|(_, difference)| difference.is_significant() && matches(difference.median));
-        let labels: Vec<&str> = found.map(|(aspect, _)| aspect.label).collect();
+        let labels: Vec<&str> = found.map(|(measure, _)| measure.label()).collect();
         Some(labels.join(", ")).filter(|labels| !labels.is_empty())
     };
     let (lower, higher) =
-        (significant_aspects(&|median| median < 0.0), significant_aspects(&|median| median > 0.0));
+        (significant(&|median| median < 0.0), significant(&|median| median > 0.0));
     let (label, first) = (results.label(1), results.label(0));
     let direction = match (lower, higher) {
         (None, None) => return format!("{label} and {first} do not differ"),

@@ -9,13 +9,12 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_sim::units::Share;
-use stormglass_studies::compare::{COMPARISON_METRICS, ComparedRun, ComparisonMetric};
+use stormglass_studies::compare::ComparedRun;
 use stormglass_studies::failure::case::Case;
-use stormglass_studies::sweep::facts::SweepFacts;
+use stormglass_studies::sweep::facts::{Measure, SweepFacts, SweepVerdict};
 use stormglass_studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 use stormglass_studies::sweep::statistics::{PairedDifference, Summary};
 use stormglass_studies::sweep::{SweepResults, SweepRow};
-use stormglass_verdict::layout::ClusterLayout;
 
 use super::variants::Variants;
 use crate::command::result::ExitStatus;
@@ -23,6 +22,19 @@ use crate::figure::calibration_note;
 use crate::figure::table::csv_line;
 use crate::text::words::Names;
 use crate::{files, shell};
+
+/// In table order. Lower is better for each.
+pub(super) const COMPARED_MEASURES: [Measure; 9] = [
+    Measure::RecoveryTime,
+    Measure::LatencyMedian,
+    Measure::Latency99,
+    Measure::Duplicates,
+    Measure::ReadAgain,
+    Measure::Network,
+    Measure::Disk,
+    Measure::Cpu,
+    Measure::Memory,
+];
 
 pub(super) struct Results {
     /// Name of the first scenario.
@@ -32,7 +44,6 @@ pub(super) struct Results {
     /// Sentence that states whether the cluster's costs are calibrated.
     pub(super) calibration: String,
     pub(super) seeds: Range<u64>,
-    /// Reason for stopping before all seeds ran, if any.
     pub(super) stop_reason: Option<&'static str>,
     /// Variants that could not be compared, each with the reason.
     pub(super) skipped: Vec<String>,
@@ -51,9 +62,7 @@ pub(super) struct VariantVerdicts {
     pub(super) holds: u64,
     pub(super) broken: u64,
     pub(super) not_judged: u64,
-    /// Number of faults in all runs.
     pub(super) faults: u64,
-    /// Number of faults that took effect.
     pub(super) effective_faults: u64,
     /// Number of runs with an unknown recovery time, by reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -106,10 +115,7 @@ impl Results {
         let first = &compared[0].scenario;
         Results {
             name: first.name.clone(),
-            settings: first
-                .origin
-                .text_and_settings()
-                .map_or(Vec::new(), |(_, settings)| settings.to_vec()),
+            settings: first.origin.text_and_settings().unwrap_or_default().1.to_vec(),
             calibration: calibration_note(first),
             seeds,
             stop_reason: None,
@@ -141,7 +147,7 @@ impl Results {
         if let Some(why) = outcome.recovery_time.unknown() {
             *verdicts.recovery_time_unknown.entry(why.name()).or_default() += 1;
         }
-        let names = Names { places: ClusterLayout::new(scenario), topology, trace: None };
+        let names = Names::new(scenario, topology);
         for (name, sentence) in names.warnings(outcome) {
             verdicts
                 .warnings
@@ -155,10 +161,8 @@ impl Results {
             Verdict::Broken { violations } => {
                 verdicts.broken += 1;
                 if verdicts.first_broken.is_none() {
-                    let replay = match save_case(run, &label, folder) {
-                        Ok(replay) => replay,
-                        Err(problem) => problem.to_string(),
-                    };
+                    let replay =
+                        save_case(run, &label, folder).unwrap_or_else(|why| why.to_string());
                     verdicts.first_broken = example(names.finding(&violations[0].finding), replay);
                 }
             }
@@ -192,22 +196,31 @@ impl Results {
         }
     }
 
-    /// Returns the statistics of one aspect over the runs of a variant.
-    pub(super) fn summary(&self, aspect: &ComparisonMetric, variant: usize) -> Summary {
-        aspect.summary(&self.runs.points[variant])
+    /// Returns the value of each seed; `None` if it was not judged or had nothing to measure.
+    fn values(&self, measure: Measure, variant: usize) -> impl Iterator<Item = Option<f64>> {
+        self.runs.points[variant].runs.iter().map(move |SweepRow { facts, .. }| {
+            measure.samples(facts).pop().filter(|_| facts.verdict != SweepVerdict::CouldNotJudge)
+        })
     }
 
-    /// Returns the difference `variant - baseline` in one aspect.
+    pub(super) fn summary(&self, measure: Measure, variant: usize) -> Summary {
+        Summary::of(&Vec::from_iter(self.values(measure, variant).flatten()))
+    }
+
+    /// Returns the difference `variant - base`, seed by seed.
     pub(super) fn difference(
         &self,
-        aspect: &ComparisonMetric,
+        measure: Measure,
         variant: usize,
-        baseline: usize,
+        base: usize,
     ) -> PairedDifference {
-        aspect.difference(&self.runs.points[variant], &self.runs.points[baseline])
+        let pairs = self.values(measure, variant).zip(self.values(measure, base));
+        PairedDifference::of(&Vec::from_iter(
+            pairs.filter_map(|(value, base)| Some(value? - base?)),
+        ))
     }
 
-    /// Returns one CSV line per variant and aspect, with the difference from the first variant.
+    /// Returns one CSV line per variant and measure, with the difference from the first variant.
     /// Cells without a value are empty.
     pub(super) fn csv(&self) -> String {
         let columns = "measure,unit,runs,p5,p50,p95,difference,difference_low,difference_high";
@@ -215,11 +228,11 @@ impl Results {
         let mut out =
             csv_line([varied_key.clone()].into_iter().chain(columns.split(',').map(String::from)));
         for variant in 0..self.verdicts.len() {
-            for aspect in &COMPARISON_METRICS {
-                let Summary { samples, p5, p50, p95, .. } = self.summary(aspect, variant);
+            for measure in COMPARED_MEASURES {
+                let Summary { samples, p5, p50, p95, .. } = self.summary(measure, variant);
                 let PairedDifference { pairs, median, interval } =
-                    self.difference(aspect, variant, 0);
-                let labels = [self.label(variant), aspect.name, aspect.measure.unit().name()];
+                    self.difference(measure, variant, 0);
+                let labels = [self.label(variant), measure.name(), measure.unit().name()];
                 let numbers = [p5, p50, p95].map(|value| Some(value).filter(|_| samples > 0));
                 let has_pairs = pairs > 0 && variant > 0;
                 let (low, high) = interval.filter(|_| has_pairs).unzip();
@@ -233,22 +246,16 @@ impl Results {
         out
     }
 
-    /// Returns the statistics and the verdicts as JSON.
     pub(super) fn json(&self) -> String {
-        let variants = (0..self.verdicts.len()).map(|variant| VariantJson {
-            name: self.label(variant),
-            verdicts: &self.verdicts[variant],
-            measures: (COMPARISON_METRICS.iter())
-                .map(|aspect| {
-                    let difference = self.difference(aspect, variant, 0);
-                    let measure = AspectJson {
-                        unit: aspect.measure.unit(),
-                        summary: self.summary(aspect, variant),
-                        difference: Some(difference).filter(|_| variant > 0),
-                    };
-                    (aspect.name, measure)
-                })
-                .collect(),
+        let json = |measure: Measure, variant| MeasureJson {
+            unit: measure.unit(),
+            summary: self.summary(measure, variant),
+            difference: (variant > 0).then(|| self.difference(measure, variant, 0)),
+        };
+        let variants = (0..self.verdicts.len()).map(|at| VariantJson {
+            name: self.label(at),
+            verdicts: &self.verdicts[at],
+            measures: COMPARED_MEASURES.map(|measure| (measure.name(), json(measure, at))).into(),
         });
         crate::command::to_json(&ResultsJson {
             title: super::figure::title(self),
@@ -295,11 +302,11 @@ struct VariantJson<'a> {
     name: &'a str,
     #[serde(flatten)]
     verdicts: &'a VariantVerdicts,
-    measures: BTreeMap<&'static str, AspectJson>,
+    measures: BTreeMap<&'static str, MeasureJson>,
 }
 
 #[derive(Serialize)]
-struct AspectJson {
+struct MeasureJson {
     unit: Unit,
     #[serde(flatten)]
     summary: Summary,

@@ -12,7 +12,6 @@ use stormglass_topologies::Registry;
 use crate::command::studies::compare::args::CompareArgs;
 use crate::files::{self, Files};
 
-/// Validated variants, ready to run.
 pub(super) struct Variants {
     /// Dimension in which the variants differ: `recovery`, `scenario`, `settings`, or a key.
     pub(super) dimension: String,
@@ -45,23 +44,14 @@ pub(super) fn read(args: &CompareArgs, registry: &Registry) -> Result<Variants, 
         return Err(Diagnostic::new("", message).help("name one scenario"));
     }
     let (scenario, files) = all.remove(0);
-    let (dimension, variants, skipped) = match args.recovery.is_empty() {
-        true => {
-            let (by, variants) = setting_variants(args, &scenario, registry)?;
-            (by, variants, Vec::new())
-        }
-        false => {
-            let (variants, left_out) = recovery_variants(&args.recovery, &scenario, registry)?;
-            ("recovery".to_string(), variants, left_out)
-        }
+    let mut skipped = Vec::new();
+    let (dimension, variants) = match &args.recovery[..] {
+        [] => setting_variants(args, &scenario, registry)?,
+        names => ("recovery".into(), recovery_variants(names, &scenario, registry, &mut skipped)?),
     };
     let files = vec![files; variants.len()];
-    Ok(Variants {
-        dimension,
-        comparison: ScenarioComparison::new(scenario, variants),
-        files,
-        skipped,
-    })
+    let comparison = ScenarioComparison::new(scenario, variants);
+    Ok(Variants { dimension, comparison, files, skipped })
 }
 
 /// Builds one variant per scenario, labelled by scenario name, or by file if two names are equal.
@@ -127,8 +117,9 @@ fn recovery_variants(
     names: &[String],
     scenario: &Scenario,
     registry: &Registry,
-) -> Result<(Vec<Variant>, Vec<String>), Diagnostic> {
-    let (mut variants, mut skipped) = (Vec::new(), Vec::new());
+    skipped: &mut Vec<String>,
+) -> Result<Vec<Variant>, Diagnostic> {
+    let mut variants = Vec::new();
     if names.iter().any(|name| name == "all") {
         for mechanism in RecoveryMechanism::ALL {
             match Variant::recovery(scenario, *mechanism, registry) {
@@ -155,5 +146,5 @@ fn recovery_variants(
         };
         return Err(Diagnostic::new("--recovery", message).help(help));
     }
-    Ok((variants, skipped))
+    Ok(variants)
 }

@@ -16,22 +16,18 @@ use super::{StoredRow, SweepRequest};
 use crate::cli::values;
 use crate::figure::Drawing;
 
-/// The request that the folder belongs to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Manifest {
-    /// Version of the folder format.
     pub(super) version: u32,
     /// Name and version of the program that ran the sweep.
     pub(super) program: String,
     /// Name of the shipped figure, if one was requested.
     pub(super) figure: Option<String>,
     pub(super) scenario: SavedScenario,
-    /// Grid of the varied settings.
     pub(super) grid: Grid,
     /// The seeds of each cell, e.g. `0..20`.
     pub(super) seeds: String,
-    /// Kind of plot.
     pub(super) drawing: Drawing,
     /// Command that repeats the sweep.
     pub(super) command: String,
@@ -54,12 +50,10 @@ impl Manifest {
         })
     }
 
-    /// Whether the plot needs the recovery time.
     pub(super) fn needs_recovery_time(&self) -> bool {
         super::show::measures(&self.drawing).iter().any(|measure| measure.phases().is_some())
     }
 
-    /// Returns the parsed seed range of each cell.
     pub(super) fn seeds(&self) -> Range<u64> {
         values::seeds(&self.seeds).unwrap_or(0..0)
     }
@@ -96,8 +90,7 @@ impl Manifest {
             (ours != theirs).then(|| format!("{what} {ours}, not {theirs}"))
         };
         let axes = |manifest: &Manifest| {
-            let axes = manifest.grid.axes.iter().map(|axis| axis.to_spec());
-            axes.collect::<Vec<_>>().join(" and ")
+            Vec::from_iter(manifest.grid.axes.iter().map(|axis| axis.to_spec())).join(" and ")
         };
         let figure = |manifest: &Manifest| manifest.figure.clone().unwrap_or("none".to_string());
         mismatch("its figure is", &figure(self), &figure(other))

@@ -1,5 +1,7 @@
 //! `merge` for sweeps: combines the run folders of the shards into one.
 
+use std::path::Path;
+
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_harness::campaign::args::MergeArgs;
@@ -8,7 +10,6 @@ use stormglass_harness::campaign::folder::{self, Manifest as _, RunFolder};
 use super::{Manifest, StoredRow, show};
 use crate::command::result::{CommandResult, Error};
 
-/// Whether the first folder belongs to a sweep.
 pub(in crate::command) fn is_sweep(args: &MergeArgs) -> bool {
     args.folders.first().is_some_and(|folder| folder.join("sweep.json").exists())
 }
@@ -18,19 +19,15 @@ pub(in crate::command) fn is_sweep(args: &MergeArgs) -> bool {
 /// # Errors
 /// If the folders belong to different sweeps, disagree on a run, or cannot be read or written.
 pub(in crate::command) fn merge(args: &MergeArgs) -> Result<CommandResult, Error> {
-    let mut manifest: Option<Manifest> = None;
+    let read =
+        |path: &Path| Manifest::read(path).map(|one| Manifest { shard: "1/1".into(), ..one });
+    let manifest = read(&args.folders[0])?;
     for path in &args.folders {
-        let problem = |message: String| Diagnostic::new(&path.display().to_string(), message);
-        let mut shard_manifest = Manifest::read(path)?;
-        shard_manifest.shard = "1/1".to_string();
-        if let Some(difference) =
-            manifest.as_ref().and_then(|first| shard_manifest.differs_from(first))
-        {
-            return Err(problem(format!("not of the same sweep as the first: {difference}")).into());
+        if let Some(difference) = read(path)?.differs_from(&manifest) {
+            let message = format!("not of the same sweep as the first: {difference}");
+            return Err(Diagnostic::new(&path.display().to_string(), message).into());
         }
-        manifest.get_or_insert(shard_manifest);
     }
-    let manifest = manifest.expect("the command line requires a folder");
     let _locked = RunFolder::merge(&args.out, &manifest, &args.folders)?;
     let mut merged_rows = Vec::new();
     folder::read_rows(&args.out, |StoredRow(row), _| {

@@ -1,5 +1,6 @@
 //! Output of a sweep: the files in its folder, and a summary.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::Serialize;
@@ -9,22 +10,15 @@ use stormglass_studies::sweep::grid::Grid;
 use stormglass_studies::sweep::statistics::Summary;
 use stormglass_studies::sweep::{SweepResults, SweepRow};
 
-use super::{Manifest, group_rows};
+use super::Manifest;
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::figure::{self, Drawing, FigureInput, page, table, work};
 use crate::files as disk;
-use crate::page::{self as text_page, Align, Style, Table, Terminal};
-use crate::plot::{Plot, png, quantity, svg};
+use crate::html::document::{Document, Section};
+use crate::page::{self as text_page, Style, Table, Terminal};
+use crate::plot::{Plot, png, svg};
 use crate::text::words;
 
-/// A figure and its output files. The contents do not depend on the machine.
-pub(super) struct FigureFiles {
-    pub(super) plot: Plot,
-    pub(super) work: Option<work::MeasuredWork>,
-    pub(super) files: Vec<(&'static str, Vec<u8>)>,
-}
-
-/// Lists the shipped figures.
 pub(super) fn list_figures() -> String {
     let presets = figure::presets();
     let widest = presets.iter().map(|preset| preset.name.len()).max().unwrap_or(0);
@@ -39,11 +33,15 @@ pub(super) fn list_figures() -> String {
 pub(super) fn write_results(
     manifest: &Manifest,
     scenario: &Scenario,
-    rows: Vec<SweepRow>,
+    mut rows: Vec<SweepRow>,
     path: &Path,
     json: bool,
 ) -> Result<CommandResult, Error> {
-    let swept = group_rows(&manifest.grid, rows);
+    let mut seen = BTreeSet::new();
+    rows.retain(|row| seen.insert((row.cell, row.seed)));
+    let is_broken = rows.iter().any(|row| row.facts.verdict.is_failure());
+    let exit = if is_broken { ExitStatus::Broken } else { ExitStatus::Holds };
+    let swept = &SweepResults::new(&manifest.grid, rows);
     let missing = manifest.total_runs() - swept.runs();
     if missing > 0 {
         let text = format!(
@@ -53,62 +51,50 @@ pub(super) fn write_results(
             words::count(manifest.total_runs()),
             path.display()
         );
-        return Ok(CommandResult::new(text, exit_status(&swept)));
+        return Ok(CommandResult::new(text, exit));
     }
-    let FigureFiles { plot, work, files } = render_files(manifest, scenario, &swept);
+
+    let input = FigureInput { swept, scenario, notes: &footnotes(manifest, scenario, swept) };
+    let plot = manifest.drawing.plot(&input);
+    let work = (manifest.drawing == Drawing::Work).then(|| work::analyse(&input)).flatten();
+    let work = work.as_ref();
+    let files = render_files(manifest, swept, &plot, work);
     let written = files.iter().try_for_each(|(name, bytes)| disk::write(&path.join(name), bytes));
     let text = match json {
-        true => files
-            .iter()
-            .find(|(name, _)| *name == "figure.json")
-            .map_or(String::new(), |f| String::from_utf8_lossy(&f.1).into_owned()),
-        false => terminal_summary(manifest, &swept, &plot, work.as_ref(), path),
+        true => figure_json(manifest, swept, &plot, work),
+        false => terminal_summary(manifest, swept, &plot, work, path),
     };
-    let mut result = CommandResult::new(text, exit_status(&swept));
+    let mut result = CommandResult::new(text, exit);
     result.record_write_error(written);
     Ok(result)
 }
 
-fn exit_status(swept: &SweepResults) -> ExitStatus {
-    let mut runs = swept.points.iter().flat_map(|point| &point.runs);
-    match runs.any(|run| ["broken", "hazard"].contains(&&*run.facts.verdict)) {
-        true => ExitStatus::Broken,
-        false => ExitStatus::Holds,
-    }
-}
-
-/// Renders the figure and all its output files.
+/// Returns names and contents, which do not depend on the machine.
 pub(super) fn render_files(
     manifest: &Manifest,
-    scenario: &Scenario,
     swept: &SweepResults,
-) -> FigureFiles {
-    let notes = footnotes(manifest, scenario, swept);
-    let input = FigureInput { swept, scenario, notes: &notes };
-    let plot = manifest.drawing.plot(&input);
-    let work = match manifest.drawing {
-        Drawing::Work => work::analyse(&input),
-        _ => None,
-    };
+    plot: &Plot,
+    work: Option<&work::MeasuredWork>,
+) -> Vec<(&'static str, Vec<u8>)> {
     let preset = manifest.figure.as_ref().and_then(|name| figure::find(name).ok());
-    let formula_comparison = work.as_ref().map_or(String::new(), |work| work.page());
-    let page = page::Page {
-        question: preset.as_ref().map(|preset| preset.asks.as_str()),
-        plot: &plot,
-        swept,
-        measures: &measures(&manifest.drawing),
-        formula_comparison: &formula_comparison,
-        command: &manifest.command,
+    let formulas = Section::new("formulas", "Comparison with the formulas", "")
+        .with_text(&work.map_or(String::new(), |work| work.page()));
+    let numbers = page::numbers(swept, &measures(&manifest.drawing));
+    let document = Document {
+        title: plot.title.clone(),
+        headline: preset.map_or(plot.title.clone(), |preset| preset.asks),
+        command: manifest.command.clone(),
+        sections: vec![Section::figure(svg(plot)), formulas, numbers],
+        ..Document::default()
     };
-    let files = vec![
+    vec![
         ("runs.csv", table::runs_csv(swept).into_bytes()),
         ("points.csv", table::points_csv(swept).into_bytes()),
-        ("figure.json", figure_json(manifest, swept, &plot, work.as_ref()).into_bytes()),
-        ("figure.svg", svg(&plot).into_bytes()),
-        ("figure.png", png(&plot)),
-        ("index.html", page::html(&page).into_bytes()),
-    ];
-    FigureFiles { plot, work, files }
+        ("figure.json", figure_json(manifest, swept, plot, work).into_bytes()),
+        ("figure.svg", svg(plot).into_bytes()),
+        ("figure.png", png(plot)),
+        ("index.html", document.html().into_bytes()),
+    ]
 }
 
 /// Returns the measures that the figure's table shows.
@@ -127,17 +113,13 @@ pub(super) fn measures(drawing: &Drawing) -> Vec<Measure> {
     }
 }
 
-/// Returns the footnotes of the figure.
 fn footnotes(manifest: &Manifest, scenario: &Scenario, swept: &SweepResults) -> Vec<String> {
     let failed: usize = swept.points.iter().map(|point| point.failed()).sum();
     let verdicts = match failed {
         0 => "all of which hold".to_string(),
         failed => format!("{failed} of which did not hold"),
     };
-    let settings_text = match &manifest.scenario.settings[..] {
-        [] => String::new(),
-        settings => format!(" with {}", settings.join(", ")),
-    };
+    let settings_text = words::unless_empty(" with ", &manifest.scenario.settings.join(", "), "");
     let varied = manifest.grid.axes.iter().map(|axis| {
         let labels: Vec<&str> = axis.points.iter().map(|point| point.label.as_str()).collect();
         format!("{}: {}", axis.name, labels.join(", "))
@@ -160,14 +142,12 @@ fn footnotes(manifest: &Manifest, scenario: &Scenario, swept: &SweepResults) -> 
     notes
 }
 
-/// Describes the runs with an unknown recovery time, if there are any.
 fn unknown_recovery_note(swept: &SweepResults) -> Option<String> {
     let per_cell = swept.points.iter().filter_map(|point| point.unknown_recoveries());
     let total = per_cell.reduce(|(runs, first), (more, _)| (runs + more, first))?;
     Some(format!("The {}.", crate::text::recovery::unknown_runs_note(total, swept.runs())))
 }
 
-/// Contents of `figure.json`.
 #[derive(Serialize)]
 struct FigureJson<'a> {
     title: &'a str,
@@ -189,7 +169,7 @@ struct PointJson {
     at: Vec<String>,
     runs: usize,
     failed: usize,
-    measures: std::collections::BTreeMap<&'static str, Summary>,
+    measures: BTreeMap<&'static str, Summary>,
 }
 
 fn figure_json(
@@ -258,16 +238,11 @@ fn terminal_summary(
 fn median_table(swept: &SweepResults, measures: &[Measure]) -> String {
     let names = swept.grid.axes.iter().map(|axis| axis.name.as_str());
     let header = names.chain(measures.iter().map(|measure| measure.name()));
-    let mut table = Table::new(&header.map(|name| (name, Align::Right)).collect::<Vec<_>>());
+    let mut table = Table::default().numbers(&Vec::from_iter(header));
     for (cell, point) in swept.points.iter().enumerate() {
-        let values = measures.iter().map(|measure| {
-            let summary = point.summary(*measure);
-            match summary.samples {
-                0 if point.unknown_recoveries().and(measure.phases()).is_some() => "unknown".into(),
-                0 => "-".to_string(),
-                _ => quantity(summary.p50, measure.unit()),
-            }
-        });
+        let values = measures
+            .iter()
+            .map(|&measure| table::median_cell(measure, &point.summary(measure), point));
         table.row(swept.grid.labels(cell).into_iter().chain(values));
     }
     table.render(0, Terminal::NONE)

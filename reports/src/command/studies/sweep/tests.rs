@@ -85,7 +85,9 @@ fn the_same_sweep_gives_the_same_bytes() {
             Next::Continue
         };
         sweep.run(&Registry::default(), &load, jobs, &|_| true, on_row).unwrap();
-        show::render_files(&manifest, &asked.scenario, &group_rows(&asked.grid, rows)).files
+        let swept = &stormglass_studies::sweep::SweepResults::new(&asked.grid, rows);
+        let input = figure::FigureInput { swept, scenario: &asked.scenario, notes: &[] };
+        show::render_files(&manifest, swept, &manifest.drawing.plot(&input), None)
     };
     let single = files(1);
     assert_eq!(single, files(3));

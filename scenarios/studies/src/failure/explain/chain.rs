@@ -37,7 +37,6 @@ pub struct CausalChain {
     pub omitted: usize,
 }
 
-/// One event of a causal chain.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ChainLink {
     /// True simulated time, not the reading of a node's clock.
@@ -52,7 +51,6 @@ pub struct ChainLink {
     pub message: Option<CausingMessage>,
 }
 
-/// Content of a chain link.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum ChainEvent {
     /// A fault, by its index in the plan.
@@ -60,10 +58,8 @@ pub enum ChainEvent {
     Observed(Observation),
 }
 
-/// Message that caused a chain link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CausingMessage {
-    /// Sender of the message.
     pub from: NodeId,
     /// Name of the message type, such as `Deploy`.
     pub name: String,
@@ -153,26 +149,18 @@ impl CausalGraph<'_> {
         if targets.is_empty() {
             targets.extend(self.past.all().map(|(event, _)| event).last());
         }
-        let before = self.causal_past(&targets);
+        let is_before = self.causal_past(&targets);
         let mut latest: Vec<usize> = Vec::new();
         let mut kinds = Vec::new();
         let observations = self.outcome.control_events.iter().enumerate().rev();
         // The start of the cluster explains nothing, unless a fault or a witness falls into it.
-        let running = self
-            .outcome
-            .control_events
-            .iter()
-            .find(|(_, event)| matches!(event, Observation::Running { .. }));
-        let first = self
-            .outcome
-            .faults
-            .iter()
-            .filter_map(|fault| fault.at)
-            .chain(rows.iter().map(|row| row.at))
-            .fold(violation.at, Ord::min);
+        let mut events = self.outcome.control_events.iter();
+        let running = events.find(|(_, event)| matches!(event, Observation::Running { .. }));
+        let fault_times = self.outcome.faults.iter().filter_map(|fault| fault.at);
+        let first = fault_times.chain(rows.iter().map(|row| row.at)).fold(violation.at, Ord::min);
         let started = running.map(|(stamp, _)| stamp.time).filter(|at| !all && *at <= first);
         let preceding = observations
-            .filter(|(_, (stamp, _))| before.contains(stamp.event) && Some(stamp.time) > started);
+            .filter(|(_, (stamp, _))| is_before(stamp.event) && Some(stamp.time) > started);
         let mut omitted = Vec::new();
         for (index, (stamp, observation)) in preceding {
             if rows.iter().any(|row| row.content == ChainEvent::Observed(*observation)) {
@@ -236,19 +224,19 @@ impl CausalGraph<'_> {
         retained
     }
 
-    /// Returns `targets` and all events that happened before any of them.
-    fn causal_past(&self, targets: &[u64]) -> EventSet {
+    /// Returns a test for whether an event is one of `targets`, or happened before any of them.
+    fn causal_past(&self, targets: &[u64]) -> impl Fn(u64) -> bool {
         let earlier = self.previous_on_node();
-        let last = targets.iter().copied().max().unwrap_or(0);
-        let mut past = EventSet { bits: vec![false; last as usize + 1] };
-        targets.iter().for_each(|event| past.insert(*event));
-        for event in (1..=last).rev().filter(|event| self.past.get(*event).is_some()) {
-            if past.contains(event) {
-                let cause = self.past.get(event).and_then(|event| event.cause);
-                cause.into_iter().chain([earlier[event as usize]]).for_each(|e| past.insert(e));
+        let last = targets.iter().copied().max().unwrap_or(0) as usize;
+        let mut is_before = vec![false; last + 1];
+        targets.iter().for_each(|event| is_before[*event as usize] = true);
+        for number in (1..=last).rev() {
+            if let Some(event) = self.past.get(number as u64).filter(|_| is_before[number]) {
+                let causes = event.cause.into_iter().chain([earlier[number]]);
+                causes.for_each(|cause| is_before[cause as usize] = true);
             }
         }
-        past
+        move |event| is_before.get(event as usize) == Some(&true)
     }
 
     /// Returns, for each event number, the previous event of the same process, or 0 if there is
@@ -317,22 +305,6 @@ impl CausalGraph<'_> {
                 _ => return None,
             }
         }
-    }
-}
-
-/// Set of kernel event numbers.
-struct EventSet {
-    bits: Vec<bool>,
-}
-
-impl EventSet {
-    fn insert(&mut self, event: u64) {
-        if let Some(bit) = self.bits.get_mut(event as usize) {
-            *bit = true;
-        }
-    }
-    fn contains(&self, event: u64) -> bool {
-        self.bits.get(event as usize).copied().unwrap_or(false)
     }
 }
 

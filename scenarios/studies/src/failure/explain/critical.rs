@@ -3,8 +3,9 @@
 
 use serde::Serialize;
 use stormglass_format::plan::{Plan, Trigger};
+use stormglass_runner::trial::ForkableRun;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::run::{Run, Setup};
+use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::Invariant;
 
@@ -23,13 +24,17 @@ pub struct FaultSensitivity {
     pub later: Option<RerunResult>,
 }
 
-/// Repeats the run without any faults.
 pub fn run_without_faults(setup: &Setup, invariant: Invariant) -> RerunResult {
-    let mut plan = setup.plan.clone();
-    plan.faults.clear();
-    let setup = Setup { plan, ..setup.clone() }
-        .recording(|record| (record.control_events, record.causes) = (false, false));
-    RerunResult::from_run(Run::new(setup), invariant)
+    rerun(setup, Plan { faults: Vec::new(), ..setup.plan.clone() }, invariant)
+}
+
+/// Runs another plan up to its first violation, and compares that with the original `invariant`.
+fn rerun(setup: &Setup, plan: Plan, invariant: Invariant) -> RerunResult {
+    match super::unrecorded(Setup { plan, ..setup.clone() }).first_failure() {
+        None => RerunResult::Passes,
+        Some(broken) if broken == invariant => RerunResult::Same,
+        Some(broken) => RerunResult::Other(broken),
+    }
 }
 
 /// Amount by which faults with a fixed time are moved.
@@ -61,9 +66,7 @@ pub fn test_faults(
 ) -> Vec<FaultSensitivity> {
     let mut rerun = |plan: Plan| {
         on_run();
-        let setup = Setup { plan, ..setup.clone() }
-            .recording(|record| (record.control_events, record.causes) = (false, false));
-        RerunResult::from_run(Run::new(setup), invariant)
+        rerun(setup, plan, invariant)
     };
     let effective = outcome.own_faults().filter(|fault| fault.took_effect);
     let results = effective.map(|fault| {

@@ -5,7 +5,7 @@ pub use stormglass_runner::likelihood::{ForkResults, inevitable_from};
 use stormglass_sim::time::Instant;
 
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::run::{Run, Setup};
+use stormglass_scenarios::run::Setup;
 use stormglass_verdict::finding::Invariant;
 
 /// Returns the times at which to fork a run; see [`likelihood::points`].
@@ -23,8 +23,5 @@ pub fn failure_curve(
     forks: u64,
     on_run: impl FnMut(),
 ) -> Vec<ForkResults> {
-    let run = Run::new(
-        setup.clone().recording(|record| (record.control_events, record.causes) = (false, false)),
-    );
-    curve(run, &broken, points, forks, on_run)
+    curve(super::unrecorded(setup.clone()), &broken, points, forks, on_run)
 }

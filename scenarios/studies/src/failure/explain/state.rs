@@ -25,9 +25,7 @@ const SHORT_VALUE_LEN: usize = 40;
 /// # Errors
 /// If there is no process of that name.
 pub fn state(setup: &Setup, until: Instant, name: &str) -> Result<Option<String>, Diagnostic> {
-    let mut run = Run::new(
-        setup.clone().recording(|record| (record.control_events, record.causes) = (false, false)),
-    );
+    let mut run = super::unrecorded(setup.clone());
     let node = find_process(&run, name)?;
     let text = |run: &Run| run.world().process(node).map(|process| format!("{process:?}"));
     let mut first = None;
@@ -72,7 +70,6 @@ impl DebugTree {
         DebugParser { chars: &chars, position: 0 }.parse_value()
     }
 
-    /// Formats the value on one line.
     fn to_line(&self) -> String {
         let mut out = self.head.clone();
         let Some(open) = self.open else { return out };
@@ -145,7 +142,6 @@ const fn closing_bracket(open: char) -> char {
     }
 }
 
-/// Parser of `Debug` output.
 struct DebugParser<'a> {
     chars: &'a [char],
     position: usize,

@@ -13,7 +13,6 @@ const LAST_FAULT_COUNTS: [usize; 4] = [1, 2, 3, 5];
 
 /// Forks are tried only while the plan has more faults than this.
 const FEW_FAULTS: usize = 3;
-/// Number of forks tried for each removed fault.
 const FORKS_PER_FAULT: u64 = 32;
 
 /// Settings that are never removed, because they define the claim under test or are counts that
@@ -45,16 +44,10 @@ impl Shrinker<'_> {
     /// Tries quick guesses before delta debugging: no faults, the last few that took effect before
     /// the failure, and all that did.
     pub(super) fn guess_faults(&mut self, outcome: &RunOutcome) {
-        let Some(violation_time) = outcome.violations().first().map(|violation| violation.at)
-        else {
-            return;
-        };
+        let Some(violation) = outcome.violations().first() else { return };
         let effective = outcome.own_faults().filter(|fault| fault.took_effect);
-        let mut before: Vec<_> = effective
-            .filter_map(|fault| {
-                Some((fault.at.filter(|at| *at <= violation_time)?, fault.number - 1))
-            })
-            .collect();
+        let injected = effective.filter_map(|fault| Some((fault.at?, fault.number - 1)));
+        let mut before = Vec::from_iter(injected.filter(|(at, _)| *at <= violation.at));
         before.sort_unstable();
         let guess = |last: usize| {
             let mut numbers: Vec<usize> = before.iter().rev().take(last).map(|(_, n)| *n).collect();
@@ -91,14 +84,6 @@ impl Shrinker<'_> {
         }
     }
 
-    pub(super) fn shrink_forks(&mut self) {
-        self.shrink_field(|candidate| &mut candidate.plan.forks);
-    }
-
-    pub(super) fn shrink_rare_events(&mut self) {
-        self.shrink_field(|candidate| &mut candidate.plan.rare_events);
-    }
-
     pub(super) fn shrink_operations(&mut self) {
         self.search.shrink_list(
             |candidate| candidate.plan.operations.clone(),
@@ -114,12 +99,8 @@ impl Shrinker<'_> {
         );
     }
 
-    pub(super) fn shrink_bugs(&mut self) {
-        self.shrink_field(|candidate| &mut candidate.bugs);
-    }
-
     /// Removes elements from the list that `field` selects.
-    fn shrink_field<T: Clone>(&mut self, field: fn(&mut Candidate) -> &mut Vec<T>) {
+    pub(super) fn shrink_field<T: Clone>(&mut self, field: fn(&mut Candidate) -> &mut Vec<T>) {
         self.search.shrink_list(
             |candidate| field(&mut candidate.clone()).clone(),
             |candidate, remaining| {
@@ -150,21 +131,18 @@ impl Shrinker<'_> {
             let table = ATOMIC_TABLES.iter().find(|table| is_within(&path, table));
             table.map_or(path.clone(), |table| table.to_string())
         };
-        self.search.shrink_list(
-            |candidate| {
-                let paths = candidate.text.paths().into_iter().filter(|path| !is_protected(path));
-                let mut paths: Vec<String> = paths.map(removal_unit).collect();
-                paths.dedup();
-                paths
-            },
-            |candidate, remaining| {
-                let mut next = candidate.clone();
-                let paths = candidate.text.paths().into_iter().filter(|path| !is_protected(path));
-                let removed = paths.map(removal_unit).filter(|path| !remaining.contains(path));
-                removed.for_each(|path| next.text.remove(&path));
-                next
-            },
-        );
+        let removable = |candidate: &Candidate| {
+            let paths = candidate.text.paths().into_iter().filter(|path| !is_protected(path));
+            let mut paths: Vec<String> = paths.map(removal_unit).collect();
+            paths.dedup();
+            paths
+        };
+        self.search.shrink_list(removable, |candidate, remaining| {
+            let mut next = candidate.clone();
+            let removed = removable(candidate).into_iter().filter(|path| !remaining.contains(path));
+            removed.for_each(|path| next.text.remove(&path));
+            next
+        });
     }
 }
 

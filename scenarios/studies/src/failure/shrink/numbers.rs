@@ -2,7 +2,7 @@
 
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{InputSource, Role, Target};
-use stormglass_format::units::Drawn;
+use stormglass_format::units::{Drawn, Pick, Quantum, rounded};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Rate, Text as _};
 
@@ -44,9 +44,7 @@ impl Shrinker<'_> {
 
     fn truncate_topic(&mut self, topic: &Topic) {
         self.minimize(topic.records, |best, count| {
-            let mut next = best.clone();
-            next.text.set(&topic.count_key, count);
-            Some(next)
+            Some(best.with_setting(&topic.count_key, count))
         });
     }
 
@@ -83,8 +81,7 @@ impl Shrinker<'_> {
                 }
                 Some(next)
             });
-            let earlier = candidates.collect();
-            self.search.accept_first(earlier);
+            self.search.accept_first(candidates.collect());
         }
     }
 
@@ -97,24 +94,18 @@ impl Shrinker<'_> {
     ) {
         let (mut floor, mut current) = (0, from);
         loop {
-            let numbers = round_numbers_between(floor, current);
-            let candidates: Vec<(u64, Candidate)> = numbers
-                .into_iter()
-                .filter_map(|n| Some((n, make_candidate(&self.search.best, n)?)))
-                .collect();
-            let Some(at) =
-                self.search.accept_first(candidates.iter().map(|(_, next)| next.clone()).collect())
-            else {
-                return;
-            };
-            floor = at.checked_sub(1).map_or(floor, |before| candidates[before].0);
-            current = candidates[at].0;
+            let numbers = round_numbers_between(floor, current).into_iter();
+            let tried = numbers.filter_map(|n| Some((n, make_candidate(&self.search.best, n)?)));
+            let (numbers, candidates): (Vec<u64>, _) = tried.unzip();
+            let Some(at) = self.search.accept_first(candidates) else { return };
+            floor = at.checked_sub(1).map_or(floor, |before| numbers[before]);
+            current = numbers[at];
         }
     }
 
     /// Reduces the number of processes and machines.
     pub(super) fn shrink_machines(&mut self) {
-        let Some(scenario) = self.scenario() else { return };
+        let Ok(scenario) = self.search.failure.scenario(&self.search.best) else { return };
         let cluster = &scenario.cluster;
         let (stores, replication) = (cluster.stores, scenario.store.replication);
         self.lower_setting("cluster.clients", 0, cluster.clients);
@@ -124,10 +115,8 @@ impl Shrinker<'_> {
             for copies in
                 (1..=replication.min(nodes)).filter(|n| (nodes, *n) < (stores, replication))
             {
-                let mut next = self.search.best.clone();
-                next.text.set("cluster.stores", u64::from(nodes));
-                next.text.set("store.replication", u64::from(copies));
-                candidates.push(next);
+                let next = self.search.best.with_setting("cluster.stores", nodes.into());
+                candidates.push(next.with_setting("store.replication", copies.into()));
             }
         }
         self.accept_first_clamped(candidates);
@@ -162,20 +151,12 @@ impl Shrinker<'_> {
     /// Tries a few values in `min..current` for the key at `path`, smallest first.
     fn lower_setting(&mut self, path: &str, min: u16, current: u16) {
         let mut numbers: Vec<u16> = (min..current).take(3).collect();
-        numbers.extend(
-            [current / 2, current - current.min(1)]
-                .into_iter()
-                .filter(|n| *n >= min && *n < current),
-        );
+        numbers.extend([current / 2, current.saturating_sub(1)]);
+        numbers.retain(|number| (min..current).contains(number));
         numbers.sort_unstable();
         numbers.dedup();
-        let candidates = numbers.into_iter().map(|number| {
-            let mut next = self.search.best.clone();
-            next.text.set(path, u64::from(number));
-            next
-        });
-        let made = candidates.collect();
-        self.accept_first_clamped(made);
+        let with_number = |number: u16| self.search.best.with_setting(path, number.into());
+        self.accept_first_clamped(numbers.into_iter().map(with_number).collect());
     }
 
     /// Accepts the first candidate that reproduces the failure, after retargeting its faults from
@@ -267,8 +248,8 @@ impl Candidate {
 /// Identity mapping of quantities.
 struct Unchanged;
 
-impl stormglass_format::units::Pick<Drawn, Drawn> for Unchanged {
-    fn pick<T: stormglass_format::units::Quantum>(&mut self, _: &'static str, from: &T) -> T {
+impl Pick<Drawn, Drawn> for Unchanged {
+    fn pick<T: Quantum>(&mut self, _: &'static str, from: &T) -> T {
         *from
     }
 }
@@ -288,18 +269,10 @@ fn clamp(target: &mut Target, members: &dyn Fn(Role) -> u32) {
 /// Returns round numbers strictly between `floor` and `current`, in ascending order.
 pub(super) fn round_numbers_between(floor: u64, current: u64) -> Vec<u64> {
     let span = current.saturating_sub(floor);
-    let mut numbers = Vec::new();
-    for divisor in [64, 16, 6, 3, 2] {
-        numbers.push(round(floor + span / divisor));
-    }
-    numbers.push(round(floor + span * 3 / 4));
-    numbers.retain(|n| *n > floor && *n < current && *n > 0);
+    let steps = [span / 64, span / 16, span / 6, span / 3, span / 2, span * 3 / 4];
+    let mut numbers = steps.map(|step| rounded(floor + step, 1)).to_vec();
+    numbers.retain(|n| *n > floor && *n < current);
     numbers.sort_unstable();
     numbers.dedup();
     numbers
-}
-
-/// Rounds to one significant digit.
-fn round(n: u64) -> u64 {
-    stormglass_format::units::rounded(n, 1)
 }

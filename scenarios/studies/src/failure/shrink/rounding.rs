@@ -1,7 +1,7 @@
 //! Shrink pass that makes times, quantities and triggers easier to read: `1s` instead of `1.3746s`,
 //! the first occurrence of an event instead of the seventeenth.
 
-use stormglass_format::plan::{PlannedFault, Trigger};
+use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{EventTrigger, PlannedEventTrigger};
 use stormglass_format::units::{Drawn, Pick, Quantum};
 use stormglass_sim::time::{Instant, Span};
@@ -56,14 +56,9 @@ impl Shrinker<'_> {
             }
             next
         };
-        let candidates: Vec<Candidate> =
-            (DURATION_LIMITS.iter())
-                .map(|most| rounded_with(Rounding { digits: 1, max_duration: *most }))
-                .chain(DIGITS.iter().map(|digits| {
-                    rounded_with(Rounding { digits: *digits, max_duration: NO_LIMIT })
-                }))
-                .collect();
-        self.search.accept_first(candidates);
+        let shorter = DURATION_LIMITS.map(|max_duration| Rounding { digits: 1, max_duration });
+        let rounder = DIGITS.map(|digits| Rounding { digits, max_duration: NO_LIMIT });
+        self.search.accept_first(shorter.into_iter().chain(rounder).map(rounded_with).collect());
     }
 
     /// Rounds the times of the selected faults and operations. The indices of operations follow
@@ -85,8 +80,7 @@ impl Shrinker<'_> {
             next.plan.operations.sort_by_key(|operation| operation.at);
             next
         });
-        let rounder = candidates.collect();
-        self.search.accept_first(rounder);
+        self.search.accept_first(candidates.collect());
     }
 
     /// Removes conditions from a fault's trigger and lowers its numbers. If several conditions
@@ -94,11 +88,9 @@ impl Shrinker<'_> {
     fn simplify_trigger(&mut self, fault: usize) {
         loop {
             let Trigger::On(on) = &self.search.best.plan.faults[fault].trigger else { return };
-            let simpler: Vec<Candidate> = simpler_triggers(on)
-                .into_iter()
-                .map(|on| self.with_trigger(fault, Trigger::On(on)))
-                .collect();
-            if self.search.accept_first(simpler).is_none() {
+            let simpler = simpler_triggers(on).into_iter().map(Trigger::On);
+            let simpler = simpler.map(|trigger| self.with_trigger(fault, trigger));
+            if self.search.accept_first(simpler.collect()).is_none() {
                 break;
             }
         }
@@ -108,19 +100,14 @@ impl Shrinker<'_> {
         }
         let Some(outcome) = self.search.failure.run(&self.search.best) else { return };
         let Some(resolved) = &outcome.plan.faults[fault].resolved else { return };
-        let times = TIME_STEPS
-            .iter()
-            .take(3)
-            .map(|step| self.with_trigger(fault, Trigger::At(round_to_step(resolved.at, *step))));
-        let times = times.collect();
-        self.search.accept_first(times);
+        let times = TIME_STEPS[..3].iter().map(|step| round_to_step(resolved.at, *step));
+        let candidates = times.map(|at| self.with_trigger(fault, Trigger::At(at)));
+        self.search.accept_first(candidates.collect());
     }
 
-    /// Returns the best candidate with the trigger of one fault replaced.
     fn with_trigger(&self, fault: usize, trigger: Trigger) -> Candidate {
         let mut next = self.search.best.clone();
-        let fault: &mut PlannedFault = &mut next.plan.faults[fault];
-        fault.trigger = trigger;
+        next.plan.faults[fault].trigger = trigger;
         next
     }
 }

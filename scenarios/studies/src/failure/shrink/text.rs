@@ -10,7 +10,6 @@ const LEADING_KEYS: [&str; 5] = ["name", "guarantee", "topology", "input", "clus
 const DROPPED_KEYS: [&str; 6] =
     ["summary", "fault", "chaos", "draw", "rare-events", "unusual-settings"];
 
-/// The keys of a scenario, with their values.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ScenarioKeys(TreeNode);
 

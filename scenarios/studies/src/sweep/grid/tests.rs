@@ -41,7 +41,7 @@ fn numbers_are_in_base_units() {
 fn keys_move_together_and_lists_may_hold_lists() {
     let axis = GridAxis::parse("a.b+c=1s,2s").unwrap();
     assert_eq!(axis.name, "a.b");
-    assert_eq!(axis.points[1].settings, ["a.b=2s", "c=2s"]);
+    assert_eq!(axis.points[1].settings, ["a.b=2s", "c=2s"].map(Override::from));
     assert_eq!(labels("a=[1, 2],{b = 3, c = 4},\"x,y\""), ["[1, 2]", "{b = 3, c = 4}", "\"x,y\""]);
     assert_eq!(labels("a=1..3,5"), ["1..3", "5"]);
 }
@@ -72,6 +72,6 @@ fn the_last_axis_changes_from_cell_to_cell() {
     assert_eq!(grid.cells(), 6);
     let all: Vec<String> = (0..6).map(|cell| grid.labels(cell).join("")).collect();
     assert_eq!(all, ["1x", "1y", "1z", "2x", "2y", "2z"]);
-    assert_eq!(grid.settings(4), ["a=2", "b=y"]);
+    assert_eq!(grid.settings(4), ["a=2", "b=y"].map(Override::from));
     assert_eq!(Grid { axes: Vec::new() }.cells(), 1);
 }
