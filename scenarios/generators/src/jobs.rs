@@ -27,6 +27,7 @@ mod cluster;
 mod connectors;
 mod draft;
 mod faults;
+mod fragment;
 mod query;
 mod records;
 mod script;
@@ -56,9 +57,8 @@ impl GeneratedJob {
     ) -> Result<GeneratedJob, Diagnostic> {
         let (registry, mut refused, mut last) = (Registry::default(), 0, None);
         for attempt in 0..100 {
-            let (features, offered, probes, settings, accepted) = Default::default();
             let mut draft = Draft {
-                job: GeneratedJob { seed, features, offered, probes, refused, settings, accepted },
+                job: GeneratedJob { seed, refused, ..GeneratedJob::default() },
                 turn: seed,
                 is_first_attempt: attempt == 0,
                 drawn: Default::default(),
@@ -70,14 +70,8 @@ impl GeneratedJob {
                 repeats_keys: false,
             };
             draft.set("name", "'general'");
-            draft.weighted(
-                "run",
-                &[
-                    ("any faults", 5, ()),
-                    ("faults of services only", 2, ()),
-                    ("long and calm", 1, ()),
-                ],
-            );
+            let runs = [("any faults", 5), ("faults of services only", 2), ("long and calm", 1)];
+            draft.weighted("run", &runs.map(|(name, weight)| (name, weight, ())));
             type Kind = fn(&mut Draft<'_>);
             let kinds: [(&str, u64, Kind); 4] = [
                 ("topology", 6, topology::draw),

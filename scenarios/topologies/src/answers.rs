@@ -25,11 +25,7 @@ fn visitor(tuple: &Tuple<'_>) -> i64 {
 fn request(tuple: &Tuple<'_>) -> Vec<Vec<Value>> {
     let time = &tuple.values[2];
     let has_request = time.as_int().is_some_and(|time| time % REQUEST_EVERY == 0);
-    if has_request {
-        vec![vec![time.clone(), Value::Int(visitor(tuple) % EDITORS)]]
-    } else {
-        vec![]
-    }
+    Vec::from_iter(has_request.then(|| vec![time.clone(), Value::Int(visitor(tuple) % EDITORS)]))
 }
 
 /// `visits` -> `with-editor`, with the table `editors` -> `views` by editor, which answers

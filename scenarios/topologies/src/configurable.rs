@@ -97,7 +97,8 @@ impl Vertex {
         } else if kind == "spout" && self.from.len() != 1 {
             Some("a spout reads one topic: name it in `from`".into())
         } else {
-            (kind.ends_with("pattern") == self.stages.is_empty())
+            let is_pattern = has_property(kind, PATTERN);
+            (is_pattern == self.stages.is_empty())
                 .then(|| "a pattern needs `stages`, and no other operator has them".into())
         }
     }
@@ -106,10 +107,8 @@ impl Vertex {
 const WATERMARKS: &[&str] = &["bounded", "idle", "aligned", "counted", "untimed"];
 
 fn known_kind<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    one_of(
-        from,
-        OPERATORS.iter().map(|kind| kind.name).chain(["spout", "sink", "narrow"]).collect(),
-    )
+    let operators = OPERATORS.iter().map(|kind| kind.name);
+    one_of(from, operators.chain(["spout", "sink", "narrow"]).collect())
 }
 
 fn known_grouping<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
@@ -135,8 +134,23 @@ pub struct BoltKind {
     pub name: &'static str,
     pub inputs: BoltInputs,
     /// Bitwise OR of the property constants below.
-    pub is: u8,
+    pub is: u16,
+    pub hints: DrawHints,
     add: for<'b> fn(&'b mut TopologyBuilder, &Vertex) -> &'b mut ComponentBuilder,
+}
+
+impl BoltKind {
+    pub fn has(&self, property: u16) -> bool {
+        self.is & property == property
+    }
+}
+
+/// Special treatment of an operator by the generator of jobs.
+pub struct DrawHints {
+    /// Replaces the usual weight. With 0, the operator only prepares the input of others.
+    pub weight: Option<u64>,
+    /// The operators that prepare its input, in order.
+    pub after: &'static [&'static str],
 }
 
 /// Number and grouping of an operator's inputs.
@@ -153,26 +167,39 @@ pub enum BoltInputs {
 }
 
 /// Each output depends on one input tuple only.
-pub const PURE: u8 = 1 | ORDER_FREE;
+pub const PURE: u16 = 1 | ORDER_FREE;
 /// Outputs do not depend on the order of tuples.
-pub const ORDER_FREE: u8 = 2;
+pub const ORDER_FREE: u16 = 2;
 /// The bolt emits fields other than key, value and time.
-pub const WIDE: u8 = 4;
+pub const WIDE: u16 = 4;
 /// The bolt has the stream `late`.
-pub const HAS_LATE: u8 = 8;
+pub const HAS_LATE: u16 = 8;
 /// The bolt needs watermarks.
-pub const TIMED: u8 = 16;
-const WINDOW: u8 = WIDE | HAS_LATE | TIMED;
+pub const TIMED: u16 = 16;
+/// The bolt aggregates windows in event time, with any function, of integers or floats.
+pub const AGGREGATES: u16 = 32;
+/// The bolt needs `stages`.
+pub const PATTERN: u16 = 64;
+/// The bolt emits directly to tasks 1 and 2.
+pub const DIRECT: u16 = 128;
+/// The bolt updates a distributed table.
+pub const REMOTE: u16 = 256;
+/// The bolt has the stream [`ODD`].
+pub const HAS_ODD: u16 = 512;
+const WINDOW: u16 = WIDE | HAS_LATE | TIMED;
+const PLAIN_WINDOW: u16 = WINDOW | AGGREGATES | ORDER_FREE;
 
 const KEY: &[&str] = &["key"];
 const SECOND: Span = Span::secs(1);
 
 macro_rules! operators {
-    ($component:ident; $($name:literal, $inputs:ident, $is:expr, $bolt:expr;)*) => {
+    ($component:ident;
+     $($name:literal, $inputs:ident, $is:expr, $bolt:expr $(, $hint:ident: $value:expr)?;)*) => {
         &[$(BoltKind {
             name: $name,
             inputs: BoltInputs::$inputs,
             is: $is,
+            hints: DrawHints { $($hint: $value,)? ..DrawHints { weight: None, after: &[] } },
             add: |builder, $component| builder.bolt(&$component.name, $bolt, $component.tasks),
         }),*]
     };
@@ -185,49 +212,54 @@ pub const OPERATORS: &[BoltKind] = operators! {
     "flat-map", Any, PURE, Transform::flat_map(&FIELDS, |tuple| {
         (0..event(tuple)[1] % 3).map(|by| rekeyed(tuple, by)).collect()
     });
-    "split", Any, PURE, CustomBolt::Split;
-    "route", Any, PURE, CustomBolt::Route;
+    "split", Any, PURE | HAS_ODD, CustomBolt::Split;
+    "route", Any, PURE | DIRECT, CustomBolt::Route;
     "sample", Any, 0, CustomBolt::Sample;
     "buffer", Any, 0, CustomBolt::Buffer;
-    "remote-counter", Any, 0, RemoteCounter(vertex.name.clone());
+    "remote-counter", Any, REMOTE, RemoteCounter(vertex.name.clone());
     "enrich", Broadcast, WIDE, Enrich::new(&["key", "time"], "key", &["value"]);
     "sum", Keyed, WIDE, RunningAggregate::new(KEY, ("value", SUM));
-    "collections", Keyed, 0, CheckedCollections;
-    "quarters", Any, PURE | WIDE, Transform::map(&FIELDS, |tuple| quartered(event(tuple)));
-    "any-key", Any, PURE | WIDE, Transform::map(KEY, |tuple| vec![any_key(event(tuple))]);
-    "count", Keyed, WIDE, RunningAggregate::new(KEY, ("value", COUNT));
-    "keys", Keyed, WIDE, Deduplicate::new(KEY, &[]);
+    "collections", Keyed, 0, CheckedCollections, weight: Some(4);
+    "quarters", Any, PURE | WIDE, Transform::map(&FIELDS, |tuple| quartered(event(tuple))),
+        weight: Some(0);
+    "any-key", Any, PURE | WIDE, Transform::map(KEY, |tuple| vec![any_key(event(tuple))]),
+        weight: Some(0);
+    "count", Keyed, WIDE, RunningAggregate::new(KEY, ("value", COUNT)), after: &["any-key"];
+    "keys", Keyed, WIDE, Deduplicate::new(KEY, &[]), after: &["any-key"];
     "event-sourced", Keyed, WIDE, {
         let count = |state: &Value, _: &Value| (state.as_int().unwrap_or(0) + 1).into();
         EventSourced::new(KEY, "value", |_, _| vec![true.into()], count).snapshot_every(3)
-    };
-    "to-retract", Keyed, WIDE, ToRetract::new(KEY, &["value"]);
-    "to-upsert", Keyed, WIDE, ToUpsert::new(KEY, &["value"]);
+    }, after: &["any-key"];
+    "to-retract", Keyed, WIDE, ToRetract::new(KEY, &["value"]), weight: Some(0);
+    "to-upsert", Keyed, WIDE, ToUpsert::new(KEY, &["value"]), after: &["count", "to-retract"];
     "deduplicate", Keyed, 0, CustomBolt::Deduplicate;
     "throttle", Keyed, 0, CustomBolt::Throttle;
     "rank", Keyed, 0, CustomBolt::Rank;
     "event-timer", Keyed, TIMED, CustomBolt::Silence;
     "processing-timer", Keyed, 0, CustomBolt::Reminder;
-    "tumbling", Keyed, WINDOW | ORDER_FREE, vertex.windows(Window::tumbling(SECOND));
-    "sliding", Keyed, WINDOW | ORDER_FREE, vertex.windows(Window::sliding(SECOND * 2, SECOND));
-    "offset", Keyed, WINDOW | ORDER_FREE, vertex.windows(Window::tumbling(SECOND).offset(300));
+    "tumbling", Keyed, PLAIN_WINDOW, vertex.windows(Window::tumbling(SECOND));
+    "sliding", Keyed, PLAIN_WINDOW, vertex.windows(Window::sliding(SECOND * 2, SECOND));
+    "offset", Keyed, PLAIN_WINDOW, vertex.windows(Window::tumbling(SECOND).offset(300));
     "continuous", Keyed, WINDOW, {
         let trigger = WindowTrigger::Continuous(SECOND);
         vertex.windows(Window::tumbling(SECOND * 2).trigger(trigger).purging())
     };
-    "evicting", Keyed, WINDOW | ORDER_FREE, {
+    "evicting", Keyed, PLAIN_WINDOW, {
         vertex.windows(Window::tumbling(SECOND).evictor(Evictor::Time(Span::millis(400))))
     };
     "sliding-count", Keyed, WINDOW, vertex.windows(Window::sliding_count(4, 2));
-    "session", Keyed, WINDOW, vertex.windows(Window::session(SessionGap::Fixed(Span::millis(400))));
+    "session", Keyed, WINDOW | AGGREGATES,
+        vertex.windows(Window::session(SessionGap::Fixed(Span::millis(400)))), weight: Some(4);
     "counted-session", Keyed, WINDOW, {
         let gap = SessionGap::Fixed(Span::millis(200));
         vertex.windows(Window::session(gap).trigger(WindowTrigger::Count(2)).lateness(SECOND))
     };
-    "pattern", Keyed, WINDOW, patterns::build(&vertex.stages, Skip::None);
-    "skipping-pattern", Keyed, WINDOW, patterns::build(&vertex.stages, Skip::PastLast);
+    "pattern", Keyed, WINDOW | PATTERN, patterns::build(&vertex.stages, Skip::None),
+        weight: Some(8);
+    "skipping-pattern", Keyed, WINDOW | PATTERN, patterns::build(&vertex.stages, Skip::PastLast);
     "co-group", Pair, WIDE | TIMED, join(JoinKind::Inner).co_group(Window::tumbling(SECOND));
-    "lateness", Keyed, WINDOW, vertex.windows(Window::tumbling(SECOND).lateness(SECOND));
+    "lateness", Keyed, WINDOW | AGGREGATES,
+        vertex.windows(Window::tumbling(SECOND).lateness(SECOND));
     "count-window", Keyed, WINDOW, Window::count(3).aggregate(KEY, "time", ("value", COUNT));
     "processing-window", Keyed, WINDOW, vertex.windows(Window::tumbling(SECOND).processing_time());
     "sequence", Keyed, WINDOW | ORDER_FREE, {
@@ -252,9 +284,6 @@ pub const OPERATORS: &[BoltKind] = operators! {
     "look-up-join", Pair, WIDE, join(JoinKind::Inner).look_up();
     "table-join", Pair, WIDE, join(JoinKind::Left).tables();
 };
-
-/// The operators that aggregate windows in event time.
-pub const WINDOWS: &[&str] = &["tumbling", "lateness", "offset", "sliding", "evicting", "session"];
 
 pub const GROUPINGS: &[&str] = &[
     "shuffle",
@@ -308,6 +337,10 @@ fn narrow(tuple: &Tuple<'_>) -> Vec<Value> {
 
 fn operator(name: &str) -> Option<&'static BoltKind> {
     OPERATORS.iter().find(|operator| operator.name == name)
+}
+
+fn has_property(kind: &str, property: u16) -> bool {
+    operator(kind).is_some_and(|bolt| bolt.has(property))
 }
 
 /// Builds the topology that a scenario lists.

@@ -43,32 +43,28 @@ pub(super) fn add(
     if !rng.random_bool("chance", spec.chance.0) {
         return;
     }
-    let fault_window = FaultWindow::new(scenario, duration);
+    let storm = &FaultWindow::new(scenario, duration);
     let mut faults = match &spec.generator {
-        Generator::Steady(mean) => steady::faults(&fault_window, rng, mean),
+        Generator::Steady(mean) => steady::faults(storm, rng, mean),
         Generator::Attrition { who, kill, leave, down, live, backoff } => {
             let limits = correlated::AttritionLimits { role: *who, min_up: *leave, down: *down };
-            correlated::attrition(&fault_window, rng, &limits, kill, *live, *backoff)
+            correlated::attrition(storm, rng, &limits, kill, *live, *backoff)
         }
         Generator::Burst { mean, faults, within } => {
-            correlated::bursts(&fault_window, rng, *mean, faults, *within)
+            correlated::bursts(storm, rng, *mean, faults, *within)
         }
         Generator::Cascade { mean, spread, within } => {
-            correlated::cascades(&fault_window, rng, *mean, *spread, *within)
+            correlated::cascades(storm, rng, *mean, *spread, *within)
         }
-        Generator::Swizzle { share, window } => {
-            correlated::swizzle(&fault_window, rng, *share, window)
-        }
+        Generator::Swizzle { share, window } => correlated::swizzle(storm, rng, *share, window),
         Generator::Rolling { who, down, every } => {
-            correlated::rolling(&fault_window, rng, *who, down, every)
+            correlated::rolling(storm, rng, *who, down, every)
         }
-        Generator::Handover { times } => {
-            handover::faults(&fault_window, rng, times, &plan.operations)
-        }
+        Generator::Handover { times } => handover::faults(storm, rng, times, &plan.operations),
         Generator::Swarm { kinds, each, triggered } => {
-            swarm::faults(&fault_window, rng, kinds, each, *triggered)
+            swarm::faults(storm, rng, kinds, each, *triggered)
         }
-        Generator::Aimed {} => aimed::faults(&fault_window, rng, plan.seed),
+        Generator::Aimed {} => aimed::faults(storm, rng, plan.seed),
     };
     // Sort by time for readability. Event-triggered faults come last.
     faults.sort_by_key(|fault| fault.at().unwrap_or(Instant::FAR));

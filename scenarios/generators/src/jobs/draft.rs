@@ -15,7 +15,7 @@ use stormglass_topologies::Registry;
 pub type Feature = (&'static str, &'static str);
 
 /// Randomly generated scenario that Stormglass accepts.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct GeneratedJob {
     /// Seed of the job and of its run.
     pub seed: u64,
@@ -195,24 +195,21 @@ impl Draft<'_> {
         is_checked: bool,
     ) -> Result<(), Diagnostic> {
         let fitting = all.iter().filter(|option| self.fits_overrides(option, all));
-        let mut remaining = self.offer(
-            dimension,
-            &Vec::from_iter(fitting.map(|option| (option.name, option.weight, option))),
-        );
+        let fitting = Vec::from_iter(fitting.map(|option| (option.name, option.weight, option)));
+        let mut remaining = self.offer(dimension, &fitting);
         let mut result = Ok(());
         while let Some((name, _, option)) = self.take(dimension, &mut remaining) {
             let before = is_checked.then(|| self.job.clone());
             self.job.features.insert((dimension, name));
-            self.job
-                .probes
-                .extend((!option.probe.is_empty()).then_some(((dimension, name), option.probe)));
+            if !option.probe.is_empty() {
+                self.job.probes.insert(((dimension, name), option.probe));
+            }
             self.set_all(option.settings);
             (option.apply)(self);
-            let Some(before) = before
-                .filter(|option| dimension == "recovery" || option.settings != self.job.settings)
-            else {
+            let Some(before) = before else { return Ok(()) };
+            if dimension != "recovery" && before.settings == self.job.settings {
                 return Ok(());
-            };
+            }
             result = self.validate(self.overrides);
             if result.is_ok() {
                 break;
@@ -226,10 +223,9 @@ impl Draft<'_> {
     fn fits_overrides(&self, option: &ClusterOption, all: &[ClusterOption]) -> bool {
         self.overrides.iter().filter_map(|setting| setting.split_once('=')).all(|(key, value)| {
             let agrees = |option: &ClusterOption| {
-                let own = option
-                    .settings
-                    .iter()
-                    .find_map(|setting| setting.strip_prefix(key)?.strip_prefix(" = "));
+                let mut settings = option.settings.iter();
+                let own =
+                    settings.find_map(|setting| setting.strip_prefix(key)?.strip_prefix(" = "));
                 own.map(|own| own.trim_matches('\'') == value.trim_matches('"'))
             };
             agrees(option).unwrap_or_else(|| !all.iter().any(|option| agrees(option) == Some(true)))

@@ -89,11 +89,8 @@ pub(super) const CONSENSUS: &[ClusterOption] = options! {
 
 /// Returns the systems of the job that have a disk. Those that few jobs have come several times.
 fn systems(draft: &Draft<'_>) -> Vec<String> {
-    let keys = draft
-        .job
-        .settings
-        .keys()
-        .filter_map(|key| key.strip_prefix("services.")?.split('.').next());
+    let keys = draft.job.settings.keys();
+    let keys = keys.filter_map(|key| key.strip_prefix("services.")?.split('.').next());
     let mut rare = Vec::from_iter(keys.map(String::from));
     rare.dedup();
     let roles = [
@@ -146,10 +143,8 @@ fn lose_power(draft: &mut Draft<'_>, event: &str) {
     let all = systems(draft);
     // A system may never take the step.
     let who = draft.pick(&all);
-    draft.add(
-        "fault",
-        &format!("{{ at = 'storm', crash-machine = {{ who = '{who}', down = '1s' }} }}"),
-    );
+    let fault = format!("{{ at = 'storm', crash-machine = {{ who = '{who}', down = '1s' }} }}");
+    draft.add("fault", &fault);
     for by in [draft.pick(&all), draft.pick(&all)] {
         let (since, nth) = (draft.between(20, 70), draft.between(1, 4));
         let first =

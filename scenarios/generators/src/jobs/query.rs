@@ -3,271 +3,188 @@
 use stormglass_topologies::configurable::DISORDER;
 
 use super::draft::Draft;
+use super::fragment::{Fragment, Property, fragments};
 use super::records;
 
 /// Operators on insert-only rows `(k, v, ts)`, where `ts` is event time. `{x}` is the input, and
 /// `{y}` a second input.
-const TIMED: &[(&str, &str)] = &[
-    ("filter", "SELECT k, v, ts FROM {x} WHERE {condition}"),
-    ("projection", "SELECT MOD(k + v, 5) AS k, {value} AS v, ts FROM {x}"),
-    ("union all", "SELECT k, v, ts FROM {x} UNION ALL SELECT k, v, ts FROM {y}"),
-    ("unnest", "SELECT k, e AS v, ts FROM {x} LEFT JOIN UNNEST(ARRAY[k, v]) AS u (e) ON e > 1"),
-    (
-        "named window",
-        "SELECT k, {over} OVER w AS v, ts FROM {x} WINDOW w AS (PARTITION BY k ORDER BY ts)",
-    ),
-    (
-        "window with grouping sets",
+const TIMED: &[Fragment] = fragments! {
+    "filter", property: Property::TakesUpdates => "SELECT k, v, ts FROM {x} WHERE {condition}";
+    "projection" => "SELECT MOD(k + v, 5) AS k, {value} AS v, ts FROM {x}";
+    "union all" => "SELECT k, v, ts FROM {x} UNION ALL SELECT k, v, ts FROM {y}";
+    "unnest" => "SELECT k, e AS v, ts FROM {x} LEFT JOIN UNNEST(ARRAY[k, v]) AS u (e) ON e > 1";
+    "named window" =>
+        "SELECT k, {over} OVER w AS v, ts FROM {x} WINDOW w AS (PARTITION BY k ORDER BY ts)";
+    "window with grouping sets" =>
         "SELECT COALESCE(k, 0) AS k, {aggregate} AS v, window_time AS ts
     FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))
-    GROUP BY window_start, window_end, window_time, ROLLUP (k)",
-    ),
-    (
-        "tumbling window",
+    GROUP BY window_start, window_end, window_time, ROLLUP (k)";
+    "tumbling window", property: Property::TakesUpdates =>
         "SELECT k, {aggregate} AS v, window_time AS ts
     FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND{offset}))
-    GROUP BY k, window_start, window_end, window_time",
-    ),
-    (
-        "sliding window",
+    GROUP BY k, window_start, window_end, window_time";
+    "sliding window", property: Property::TakesUpdates =>
         "SELECT k, {aggregate} AS v, window_time AS ts
     FROM TABLE(HOP(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND, INTERVAL '2' SECOND{offset}))
-    GROUP BY k, window_start, window_end, window_time",
-    ),
-    (
-        "cumulating window",
+    GROUP BY k, window_start, window_end, window_time";
+    "cumulating window", property: Property::TakesUpdates =>
         "SELECT k, {aggregate} AS v, window_time AS ts
     FROM TABLE(CUMULATE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND, INTERVAL '3' SECOND))
-    GROUP BY k, window_start, window_end, window_time",
-    ),
-    (
-        "interval join",
+    GROUP BY k, window_start, window_end, window_time";
+    "interval join", property: Property::DelaysWatermark =>
         "SELECT x.k, y.v, x.ts FROM {x} x JOIN {y} y ON x.k = y.k AND x.v <= y.v
-    AND y.ts BETWEEN x.ts AND x.ts + INTERVAL '0.2' SECOND",
-    ),
-    (
-        "over",
+    AND y.ts BETWEEN x.ts AND x.ts + INTERVAL '0.2' SECOND";
+    "over" =>
         "SELECT k, {over} OVER (PARTITION BY k ORDER BY ts
-    {frame} PRECEDING AND CURRENT ROW) AS v, ts FROM {x}",
-    ),
-    (
-        "ordinality",
+    {frame} PRECEDING AND CURRENT ROW) AS v, ts FROM {x}";
+    "ordinality" =>
         "SELECT n AS k, e AS v, ts FROM {x} CROSS JOIN UNNEST(ARRAY[k, v]) WITH ORDINALITY AS u
-    (e, n)",
-    ),
-    (
-        "unnest of pairs",
+    (e, n)";
+    "unnest of pairs" =>
         "SELECT e AS k, f AS v, ts FROM {x}, UNNEST(<<ARRAY[ROW(k, v)]|MAP[1, v, 2, k]>>) AS u
-    (e, f)",
-    ),
-    (
-        "group window",
+    (e, f)";
+    "group window" =>
         "SELECT k, {aggregate} AS v, <<TUMBLE_ROWTIME(ts, INTERVAL '1' SECOND) AS ts FROM {x}
     GROUP BY k, TUMBLE|SESSION_ROWTIME(ts, INTERVAL '1' SECOND) AS ts FROM {x} GROUP BY k,
-    SESSION>>(ts, INTERVAL '1' SECOND)",
-    ),
-    (
-        "named arguments",
+    SESSION>>(ts, INTERVAL '1' SECOND)";
+    "named arguments" =>
         "SELECT k, {aggregate} AS v, window_time AS ts FROM TABLE(HOP(DATA => TABLE {x}, TIMECOL
     => DESCRIPTOR(ts), SIZE => INTERVAL '1.5' SECOND, SLIDE => INTERVAL '0.5' SECOND))
-    WHERE {condition} GROUP BY window_start, window_end, window_time, k",
-    ),
-    (
-        "earlier rows",
+    WHERE {condition} GROUP BY window_start, window_end, window_time, k";
+    "earlier rows" =>
         "SELECT k, CAST(<<LAG(v)|LAG(v, 2)|ROW_NUMBER()|RANK()|DENSE_RANK()|\
          FIRST_VALUE(v)|LAST_VALUE(v)>> OVER (PARTITION BY k
-    ORDER BY ts) AS INT) AS v, ts FROM {x}",
-    ),
-];
+    ORDER BY ts) AS INT) AS v, ts FROM {x}";
+};
 
 /// Operators from rows `(k, v, ts)` to rows `(k, v)` without event time.
-const DROPPING_TIME: &[(&str, &str)] = &[
-    ("none", "SELECT k, v FROM {x}"),
-    (
-        "session window",
+const DROPPING_TIME: &[Fragment] = fragments! {
+    "none", property: Property::TakesUpdates => "SELECT k, v FROM {x}";
+    "session window", property: Property::TakesUpdates =>
         "SELECT k, {aggregate} AS v
     FROM TABLE(SESSION(TABLE {x} PARTITION BY k, DESCRIPTOR(ts), INTERVAL '0.4' SECOND))
-    GROUP BY k, window_start, window_end",
-    ),
-    (
-        "first row",
+    GROUP BY k, window_start, window_end";
+    "first row" =>
         "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k, v ORDER BY ts) AS n
-    FROM {x}) WHERE n = 1",
-    ),
-    (
-        "last row",
+    FROM {x}) WHERE n = 1";
+    "last row" =>
         "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n
-    FROM {x}) WHERE n = 1",
-    ),
-    (
-        "outer interval join",
+    FROM {x}) WHERE n = 1";
+    "outer interval join", property: Property::DelaysWatermark =>
         "SELECT x.k, y.v FROM {x} x {outer} JOIN {y} y ON x.k = y.k
     AND y.ts BETWEEN x.ts - INTERVAL '0.1' SECOND AND x.ts + INTERVAL '0.1' SECOND
-    <<|AND x.v < y.v>>",
-    ),
-    (
-        "window join",
+    <<|AND x.v < y.v>>";
+    "window join" =>
         "SELECT x.k, y.v
     FROM (SELECT * FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '0.3' SECOND))) x
     {join} (SELECT * FROM TABLE(TUMBLE(TABLE {y}, DESCRIPTOR(ts), INTERVAL '0.3' SECOND))) y
     ON x.k = y.k AND x.window_start = y.window_start AND x.window_end = y.window_end
-    <<|AND x.v <> y.v>>",
-    ),
-    (
-        "window ranking",
+    <<|AND x.v <> y.v>>";
+    "window ranking" =>
         "SELECT k, v FROM (SELECT k, v, ROW_NUMBER() OVER (PARTITION BY window_start, window_end
     ORDER BY v {direction}, k) AS n
-    FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))) WHERE {ranks}",
-    ),
-    (
-        "temporal join",
-        "SELECT x.k, y.v FROM {x} x LEFT JOIN {versions} FOR SYSTEM_TIME AS OF x.ts y ON x.k = y.k",
-    ),
-    (
-        "pattern",
+    FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND))) WHERE {ranks}";
+    "temporal join" =>
+        "SELECT x.k, y.v FROM {x} x LEFT JOIN {versions} FOR SYSTEM_TIME AS OF x.ts y ON x.k = y.k";
+    "pattern", property: Property::Pattern =>
         "SELECT k, v FROM {x} MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES {measure} AS
     v AFTER MATCH SKIP {skip} PATTERN (A<<|+|{2}|{1,3}|+?>> B) <<|WITHIN INTERVAL '1'
-    SECOND>> DEFINE A AS A.v < 5, B AS B.v >= 5)",
-    ),
-    (
-        "long pattern",
+    SECOND>> DEFINE A AS A.v < 5, B AS B.v >= 5)";
+    "long pattern", property: Property::Pattern =>
         "SELECT k, v FROM {x} MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES {measure} AS
     v AFTER MATCH SKIP {skip} PATTERN (A C<<|*|?|*?|{2,}>> B<<|{2}>>) DEFINE C AS C.v <
-    A.v, B AS v >= <<A.v|FIRST(A.v)|MAX(A.v)>>)",
-    ),
-    ("sort by time", "SELECT k, v FROM (SELECT * FROM {x} ORDER BY ts<<|, v DESC>>)"),
-    (
-        "window without aggregate",
+    A.v, B AS v >= <<A.v|FIRST(A.v)|MAX(A.v)>>)";
+    "sort by time" => "SELECT k, v FROM (SELECT * FROM {x} ORDER BY ts<<|, v DESC>>)";
+    "window without aggregate" =>
         "SELECT k, v FROM TABLE(<<SESSION(TABLE {x} PARTITION BY k|TUMBLE(TABLE {x}>>,
-    DESCRIPTOR(ts), INTERVAL '0.4' SECOND)) WHERE ts < window_start + INTERVAL '0.2' SECOND",
-    ),
-    (
-        "first row of a window",
+    DESCRIPTOR(ts), INTERVAL '0.4' SECOND)) WHERE ts < window_start + INTERVAL '0.2' SECOND";
+    "first row of a window" =>
         "SELECT k, v FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '1' SECOND)) QUALIFY
     ROW_NUMBER() OVER (PARTITION BY window_start, window_end, k ORDER BY ts <<ASC|DESC>>) =
-    1",
-    ),
-    (
-        "equal times",
+    1";
+    "equal times" =>
         "SELECT x.k, y.v FROM {x} x, {y} y WHERE x.k = y.k AND <<x.ts = y.ts|x.ts > y.ts -
-    INTERVAL '0.2' SECOND AND y.ts >= x.ts>>",
-    ),
-    (
-        "window semi join",
+    INTERVAL '0.2' SECOND AND y.ts >= x.ts>>";
+    "window semi join" =>
         "SELECT k, v FROM TABLE(TUMBLE(TABLE {x}, DESCRIPTOR(ts), INTERVAL '0.3' SECOND)) x
     WHERE <<|NOT >>EXISTS (SELECT * FROM TABLE(TUMBLE(TABLE {y}, DESCRIPTOR(ts), INTERVAL
     '0.3' SECOND)) y WHERE x.k = y.v AND x.window_start = y.window_start AND x.window_end =
-    y.window_end)",
-    ),
-];
+    y.window_end)";
+};
 
 /// The latest row of each key of `{y}`, for a temporal join.
 const VERSIONS: &str = "SELECT k, v, ts
     FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM {y}) WHERE n = 1";
 
 /// Operators on rows `(k, v)` that may be updated and deleted.
-const UPDATING: &[(&str, &str)] = &[
-    ("group", "SELECT k, {aggregate} AS v FROM {x} GROUP BY k"),
-    ("having", "SELECT v AS k, MAX(k) AS v FROM {x} GROUP BY v HAVING COUNT(*) % 3 <> 0"),
-    ("cube", "SELECT k, {aggregate} AS v FROM {x} GROUP BY CUBE (k, v)"),
-    ("qualify", "SELECT k, v FROM {x} QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) <= 2"),
-    ("global aggregate", "SELECT 0 AS k, {aggregate} AS v FROM {x}"),
-    ("expression", "SELECT k, {value} AS v FROM {x} WHERE {condition}"),
-    ("limit", "SELECT k, v FROM {x} ORDER BY v {direction}, k LIMIT 3"),
-    (
-        "ranking of groups",
+const UPDATING: &[Fragment] = fragments! {
+    "group" => "SELECT k, {aggregate} AS v FROM {x} GROUP BY k";
+    "having" => "SELECT v AS k, MAX(k) AS v FROM {x} GROUP BY v HAVING COUNT(*) % 3 <> 0";
+    "cube" => "SELECT k, {aggregate} AS v FROM {x} GROUP BY CUBE (k, v)";
+    "qualify" => "SELECT k, v FROM {x} QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) <= 2";
+    "global aggregate" => "SELECT 0 AS k, {aggregate} AS v FROM {x}";
+    "expression" => "SELECT k, {value} AS v FROM {x} WHERE {condition}";
+    "limit" => "SELECT k, v FROM {x} ORDER BY v {direction}, k LIMIT 3";
+    "ranking of groups" =>
         "SELECT k, CAST(n AS INT) AS v FROM (SELECT *, ROW_NUMBER() OVER
     (ORDER BY v {direction}, k) AS n FROM (SELECT k, {over} AS v FROM {x} GROUP BY k))
-    WHERE {ranks}",
-    ),
-    (
-        "leaders",
+    WHERE {ranks}";
+    "leaders" =>
         "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY c {direction}, k) AS n
-    FROM (SELECT k, COUNT(DISTINCT v) AS c, {over} AS v FROM {x} GROUP BY k)) WHERE n <= 3",
-    ),
-    ("distinct", "SELECT DISTINCT k, v FROM {x}"),
-    ("union all of tables", "SELECT k, v FROM {x} UNION ALL SELECT k, v FROM {y}"),
-    ("except", "SELECT k, v FROM {x} EXCEPT {all} SELECT v, k FROM {y}"),
-    ("intersect", "SELECT k, v FROM {x} INTERSECT {all} SELECT k, v FROM {y}"),
-    ("semi join", "SELECT k, v FROM {x} o WHERE {subquery}"),
-    (
-        "join",
+    FROM (SELECT k, COUNT(DISTINCT v) AS c, {over} AS v FROM {x} GROUP BY k)) WHERE n <= 3";
+    "distinct" => "SELECT DISTINCT k, v FROM {x}";
+    "union all of tables" => "SELECT k, v FROM {x} UNION ALL SELECT k, v FROM {y}";
+    "except" => "SELECT k, v FROM {x} EXCEPT {all} SELECT v, k FROM {y}";
+    "intersect" => "SELECT k, v FROM {x} INTERSECT {all} SELECT k, v FROM {y}";
+    "semi join" => "SELECT k, v FROM {x} o WHERE {subquery}";
+    "join" =>
         "SELECT x.k, y.v FROM {x} x JOIN (SELECT DISTINCT k, v FROM {y}) y
-    ON x.k = y.k AND x.v = y.v + 1",
-    ),
-    (
-        "outer join",
+    ON x.k = y.k AND x.v = y.v + 1";
+    "outer join" =>
         "SELECT x.k, y.v FROM (SELECT DISTINCT k, v FROM {x}) x
-    {outer} JOIN (SELECT DISTINCT k, v FROM {y}) y ON x.k = y.v AND x.v = y.k",
-    ),
-    (
-        "ranking",
+    {outer} JOIN (SELECT DISTINCT k, v FROM {y}) y ON x.k = y.v AND x.v = y.k";
+    "ranking" =>
         "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v {direction}) AS n
-    FROM {x}) WHERE {ranks}",
-    ),
-    (
-        "grouping",
+    FROM {x}) WHERE {ranks}";
+    "grouping" =>
         "SELECT CAST(GROUPING(k, v) AS INT) AS k, {aggregate} AS v FROM {x} GROUP BY GROUPING
-    SETS ((k), (v), ())",
-    ),
-    (
-        "group by expression",
-        "SELECT MOD(k, 3) + 1 AS k, {aggregate} - {over} AS v FROM {x} GROUP BY MOD(k, 3)",
-    ),
-    (
-        "union",
+    SETS ((k), (v), ())";
+    "group by expression" =>
+        "SELECT MOD(k, 3) + 1 AS k, {aggregate} - {over} AS v FROM {x} GROUP BY MOD(k, 3)";
+    "union" =>
         "SELECT k, CAST(v AS INT) AS v FROM (SELECT k, v FROM {x} UNION SELECT k, COUNT(*) FROM
-    {y} GROUP BY k)",
-    ),
-    (
-        "using",
+    {y} GROUP BY k)";
+    "using" =>
         "SELECT k, COALESCE(w, v) AS v FROM (SELECT k, v FROM {x}) {outer} JOIN (SELECT k,
-    {over} AS w FROM {y} GROUP BY k) USING (k)",
-    ),
-    (
-        "natural join",
+    {over} AS w FROM {y} GROUP BY k) USING (k)";
+    "natural join" =>
         "WITH g (k, w) AS (SELECT v, MAX(k) FROM {y} GROUP BY v) SELECT w AS k, v FROM {x}
-    NATURAL JOIN g WHERE {condition}",
-    ),
-    (
-        "scalar subquery",
+    NATURAL JOIN g WHERE {condition}";
+    "scalar subquery" =>
         "SELECT k, (SELECT {over} FROM {y} i<<| WHERE i.k = o.k>>) AS v FROM (SELECT DISTINCT k
-    FROM {x}) o",
-    ),
-    (
-        "filter after a join",
+    FROM {x}) o";
+    "filter after a join" =>
         "SELECT x.k, w AS v FROM {x} x {outer} JOIN (SELECT k, {over} AS w FROM {y} GROUP BY k)
     y ON x.k <<=|IS NOT DISTINCT FROM>> y.k AND <<v < w|v > 2|w > 2>> WHERE <<w IS NULL|w
-    <> 3|v > 1 AND w > 0|v IS NULL OR v < 7>>",
-    ),
-    (
-        "values",
+    <> 3|v > 1 AND w > 0|v IS NULL OR v < 7>>";
+    "values" =>
         "SELECT k, w AS v FROM {x} <<LEFT |>>JOIN (VALUES (0, 1), (1, NULL), (1, 2 + 3)) AS c
-    (n, w) ON k = n",
-    ),
-    ("offset", "SELECT k, v FROM {x} ORDER BY <<v DESC, k|2, 1|k + v, k, v>> LIMIT 40 OFFSET 2"),
-    (
-        "over by value",
+    (n, w) ON k = n";
+    "offset" => "SELECT k, v FROM {x} ORDER BY <<v DESC, k|2, 1|k + v, k, v>> LIMIT 40 OFFSET 2";
+    "over by value" =>
         "SELECT k, CAST(<<SUM(v)|COUNT(*)|RANK()|LAG(v)>> OVER (PARTITION BY k ORDER BY v
-    {direction}) AS INT) AS v FROM (SELECT <<|DISTINCT>> k, v FROM {x})",
-    ),
-    (
-        "lateral",
+    {direction}) AS INT) AS v FROM (SELECT <<|DISTINCT>> k, v FROM {x})";
+    "lateral" =>
         "SELECT o.k, l.v FROM (SELECT DISTINCT k FROM {x}) o, LATERAL (SELECT <<MAX(v) AS v FROM
-    {y} i WHERE i.k = o.k|v FROM {y} i WHERE i.k = o.k ORDER BY v LIMIT 2>>) l",
-    ),
-    (
-        "subquery in a condition",
+    {y} i WHERE i.k = o.k|v FROM {y} i WHERE i.k = o.k ORDER BY v LIMIT 2>>) l";
+    "subquery in a condition" =>
         "SELECT o.* FROM (SELECT DISTINCT k, v FROM {x}) o WHERE v < (SELECT <<COUNT(*)|MAX(v)>>
-    FROM {y} i WHERE i.k = o.k)",
-    ),
-    (
-        "best groups",
+    FROM {y} i WHERE i.k = o.k)";
+    "best groups" =>
         "SELECT k, CAST(c AS INT) AS v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY c DESC, k) AS
     n FROM (SELECT k, <<COUNT(*)|MAX(v)|SUM(v)>> AS c FROM {x} GROUP BY k)) WHERE n <=
-    <<2|3>>",
-    ),
-];
+    <<2|3>>";
+};
 
 /// The texts that can stand for `{NAME}` in an operator.
 const OPTIONS: &[(&str, &[&str])] = &[
@@ -348,6 +265,8 @@ pub(super) struct Script {
     timed: Vec<String>,
     /// Tables with updates.
     updating: Vec<String>,
+    /// Whether the last operator holds back the watermark, so that no pattern can follow.
+    is_delayed: bool,
 }
 
 impl Script {
@@ -375,20 +294,15 @@ impl Script {
     }
 
     /// Applies one of the operators to `x` and returns the new view.
-    fn apply(
-        &mut self,
-        draft: &mut Draft<'_>,
-        all: &[(&'static str, &'static str)],
-        x: &str,
-    ) -> String {
-        // A pattern cannot follow an operator that holds back the watermark.
-        let is_delayed =
-            self.statements.last().is_some_and(|statement| statement.contains("y.ts BETWEEN"));
-        let fitting = all.iter().filter(|entry| !(is_delayed && entry.0.ends_with("pattern")));
-        let operators = Vec::from_iter(
-            fitting.map(|(name, query)| (*name, 1 + u64::from(name.ends_with("pattern")), *query)),
-        );
-        let mut query = draft.weighted("clause", &operators).replace("{x}", x);
+    fn apply(&mut self, draft: &mut Draft<'_>, all: &[Fragment], x: &str) -> String {
+        let operators = all.iter().filter_map(|operator| match operator.property {
+            Property::Pattern if self.is_delayed => None,
+            Property::Pattern => Some((operator.name, 2, operator)),
+            _ => Some((operator.name, 1, operator)),
+        });
+        let operator = draft.weighted("clause", &Vec::from_iter(operators));
+        self.is_delayed = operator.property == Property::DelaysWatermark;
+        let mut query = operator.sql.replace("{x}", x);
         for (name, texts) in OPTIONS {
             let place = format!("{{{name}}}");
             if query.contains(&place) {
@@ -407,14 +321,13 @@ impl Script {
 
     /// Draws one to four operators over the tables. Returns the view `(k, v)` of their result.
     pub(super) fn draw_views(&mut self, draft: &mut Draft<'_>) -> String {
+        self.is_delayed = false;
         let mut last = self.table(draft, true);
         let mut updating = *draft.pick(&[0, 0, 1, 1, 2]);
         if self.updating.contains(&last) {
-            let windows = TIMED.iter().chain(&DROPPING_TIME[..2]).copied();
-            let takes_updates = |(name, _): &(&str, _)| {
-                name.ends_with("ing window") || ["none", "filter", "session window"].contains(name)
-            };
-            last = self.apply(draft, &Vec::from_iter(windows.filter(takes_updates)), &last);
+            let mut operators = [TIMED, DROPPING_TIME].concat();
+            operators.retain(|operator| operator.property == Property::TakesUpdates);
+            last = self.apply(draft, &operators, &last);
             updating = updating.max(1);
         } else {
             let shapes: [&[&[_]]; 5] =

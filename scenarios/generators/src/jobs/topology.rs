@@ -2,8 +2,8 @@
 
 use stormglass_api::operators::window::LATE;
 use stormglass_topologies::configurable::{
-    BoltInputs, BoltKind, GROUPINGS, HAS_LATE, ODD, OPERATORS, ORDER_FREE, PURE, TIMED, WIDE,
-    WINDOWS,
+    AGGREGATES, BoltInputs, BoltKind, DIRECT, GROUPINGS, HAS_LATE, HAS_ODD, ODD, OPERATORS,
+    ORDER_FREE, PATTERN, PURE, REMOTE, TIMED, WIDE,
 };
 
 use super::draft::Draft;
@@ -21,8 +21,9 @@ const STAGES: &str = "stages = [{ except = 0<<||, repeats = 1>> }, \
 struct GraphDraft {
     /// The components in TOML.
     components: Vec<String>,
-    /// The streams of operators and spouts.
+    /// The streams of the spouts, then those of the operators.
     streams: Vec<Stream>,
+    spouts: usize,
 }
 
 struct Stream {
@@ -61,8 +62,8 @@ impl GraphDraft {
     /// Chooses a stream of events, most often one of a spout. Results that come through few
     /// operators can be compared more often.
     fn input(&mut self, draft: &mut Draft<'_>, is_direct: bool) -> String {
-        let spouts = self.streams.iter().take_while(|stream| stream.name.starts_with('s')).count();
-        let among = if is_direct || draft.between(0, 1) == 0 { spouts } else { self.streams.len() };
+        let is_direct = is_direct || draft.between(0, 1) == 0;
+        let among = if is_direct { self.spouts } else { self.streams.len() };
         let at = draft.between(1, among as u64) as usize - 1;
         let Stream { name, wide, .. } = &self.streams[at];
         let mut name = name.clone();
@@ -79,7 +80,7 @@ impl GraphDraft {
     fn add_operator(&mut self, draft: &mut Draft<'_>, number: u64, operator: &BoltKind) {
         let name = format!("b{number}");
         // Matches grow too fast for a dense stream.
-        let is_pattern = operator.name.ends_with("pattern");
+        let is_pattern = operator.has(PATTERN);
         let mut from = vec![self.input(draft, is_pattern)];
         let needs_two = matches!(operator.inputs, BoltInputs::Pair | BoltInputs::Broadcast);
         if needs_two
@@ -98,15 +99,10 @@ impl GraphDraft {
             BoltInputs::Broadcast => "shuffle",
             BoltInputs::Keyed | BoltInputs::Pair => "fields",
         };
-        let is_window = WINDOWS.contains(&operator.name);
-        let before: &[&str] = match operator.name {
-            "count" | "keys" | "event-sourced" => &["any-key"],
-            "to-upsert" => &["count", "to-retract"],
-            _ if is_window && draft.choose("numbers", &["integers", "floats"]) == "floats" => {
-                &["quarters"]
-            }
-            _ => &[],
-        };
+        let is_window = operator.has(AGGREGATES);
+        let numbers = [("integers", 1, &[][..]), ("floats", 1, &["quarters"])];
+        let before =
+            if is_window { draft.weighted("numbers", &numbers) } else { operator.hints.after };
         let from = before.iter().fold(from, |from, kind| self.prepare(&name, kind, &from));
         self.add(&name, operator.name, draft.between(1, 3), &from, by);
         if is_window {
@@ -114,23 +110,23 @@ impl GraphDraft {
         } else if is_pattern {
             self.extend(&draft.expand(STAGES));
         }
-        match operator.name {
+        if operator.has(DIRECT) {
             // Tasks are numbered in the order of names, so this component has tasks 1 and 2.
-            "route" => {
-                self.add("a-target", "map", 2, &[name], "direct");
-                return self.add_stream("a-target".to_string(), false);
-            }
-            "remote-counter" => {
-                draft.set("services.counters", "{ kind = 'cassandra', nodes = 3 }");
-                draft.set(&format!("topology.services.{name}"), "'counters'");
-            }
-            "split" => self.add_stream(format!("{name}:{ODD}"), false),
-            _ => {}
+            self.add("a-target", "map", 2, &[name], "direct");
+            return self.add_stream("a-target".to_string(), false);
         }
-        if operator.is & HAS_LATE != 0 && draft.choose("late", &["dropped", "sink"]) == "sink" {
+        if operator.has(REMOTE) {
+            draft.set("services.counters", "{ kind = 'cassandra', nodes = 3 }");
+            draft.set(&format!("topology.services.{name}"), "'counters'");
+        }
+        if operator.has(HAS_ODD) {
+            self.add_stream(format!("{name}:{ODD}"), false);
+        }
+        let late = [("dropped", 1, false), ("sink", 1, true)];
+        if operator.has(HAS_LATE) && draft.weighted("late", &late) {
             self.add(&format!("late-{number}"), "sink", 1, &[format!("{name}:{LATE}")], "shuffle");
         }
-        self.add_stream(name, operator.is & WIDE != 0);
+        self.add_stream(name, operator.has(WIDE));
     }
 }
 
@@ -155,25 +151,20 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
             if excluded == 0 { draft.weighted("watermarks", &strategies) } else { "untimed" };
         graph.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], watermarks);
         graph.add_stream(name, false);
+        graph.spouts += 1;
     }
-    let mut common = u8::MAX;
+    let mut common = u16::MAX;
     for number in 1..=draft.between(3, 10) {
-        let weight = |kind: &BoltKind| match kind.name {
-            _ if kind.is & wanted != wanted || kind.is & excluded != 0 => 0,
-            "route" if draft.has(("operator", "route")) => 0,
-            "quarters" | "any-key" | "to-retract" => 0,
-            "pattern" => 8,
-            "session" | "collections" => 4,
-            _ if kind.inputs == BoltInputs::Pair => 3,
-            _ if kind.is & WIDE != 0 => 2,
-            _ => 1,
+        let weight = |kind: &BoltKind| match kind.hints.weight {
+            _ if !kind.has(wanted) || kind.is & excluded != 0 => 0,
+            _ if kind.has(DIRECT) && draft.has(("operator", kind.name)) => 0,
+            Some(weight) => weight,
+            None if kind.inputs == BoltInputs::Pair => 3,
+            None if kind.has(WIDE) => 2,
+            None => 1,
         };
-        let available = Vec::from_iter(
-            OPERATORS
-                .iter()
-                .map(|kind| (kind.name, weight(kind), kind))
-                .filter(|entry| entry.1 > 0),
-        );
+        let all = OPERATORS.iter().map(|kind| (kind.name, weight(kind), kind));
+        let available = Vec::from_iter(all.filter(|(_, weight, _)| *weight > 0));
         let operator = draft.weighted("operator", &available);
         graph.add_operator(draft, number, operator);
         common &= operator.is;

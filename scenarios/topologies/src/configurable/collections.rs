@@ -38,11 +38,9 @@ impl Bolt for CheckedCollections {
             _ => Vec::new(),
         };
         let expiry = Some(now - TTL.as_nanos() as i64);
-        model
-            .iter_mut()
-            .step_by(2)
-            .filter(|time| time.as_int() <= expiry)
-            .for_each(|time| *time = Value::Null);
+        for time in model.iter_mut().step_by(2).filter(|time| time.as_int() <= expiry) {
+            *time = Value::Null;
+        }
         compare(&model, &value, cx);
         if value == Value::Int(9) || model.len() > 40 {
             MODEL.clear(cx);
@@ -70,27 +68,23 @@ impl Bolt for CheckedCollections {
 }
 
 fn compare(model: &[Value], value: &Value, cx: &mut dyn BoltContext) {
-    let (all, is_alive) = (model.chunks(2), |entry: &&[Value]| entry[0] != Value::Null);
-    assert!(
-        LIST.get(cx).eq(all.clone().filter(is_alive).map(|entry| &entry[1])),
-        "the list differs"
-    );
+    let all = model.as_chunks().0.iter().map(|[time, value]| (value, time));
+    let is_alive = |(_, time): &(&Value, &Value)| **time != Value::Null;
+    let alive = all.clone().filter(is_alive).map(|(value, _)| value);
+    assert!(LIST.get(cx).eq(alive), "the list differs");
     let mut map = std::collections::BTreeMap::new();
-    all.clone().for_each(|entry| _ = map.insert(&entry[1], &entry[0]));
+    map.extend(all.clone());
     map.retain(|_, time| **time != Value::Null);
     assert_eq!(MAP.get(cx, value), map.get(value).copied(), "an entry of the map differs");
     assert!(MAP.entries(cx).eq(map), "the map differs");
-    let latest = all.clone().next_back().filter(is_alive).map(|entry| &entry[1]);
+    let latest = all.clone().next_back().filter(is_alive).map(|(value, _)| value);
     assert_eq!(LATEST.get(cx), latest, "the value differs");
     let is_renewed = match value.as_int() < Some(5) {
         true => RENEWED.entries(cx).len() == 1,
         false => RENEWED.get(cx, &Value::Null).is_some(),
     };
     assert_eq!(is_renewed, latest.is_some(), "reads renew another time to live");
-    assert_eq!(HIGHEST.get(cx), all.clone().map(|entry| &entry[1]).max(), "the maximum differs");
-    assert_eq!(
-        NUMBER.get(cx).and_then(|value| value.as_int()).unwrap_or(0),
-        all.len() as i64,
-        "the count differs"
-    );
+    assert_eq!(HIGHEST.get(cx), all.clone().map(|(value, _)| value).max(), "the maximum differs");
+    let count = NUMBER.get(cx).and_then(|value| value.as_int()).unwrap_or(0);
+    assert_eq!(count, all.len() as i64, "the count differs");
 }

@@ -8,7 +8,7 @@ use stormglass_api::value::{Value, fingerprint};
 
 use super::patterns::FoundMatch;
 use super::{
-    DISORDER, Graph, ODD, TIMED, Vertex, WIDE, WINDOWS, WindowFunction, any_key, operator,
+    AGGREGATES, DISORDER, Graph, ODD, TIMED, Vertex, WIDE, WindowFunction, any_key, has_property,
     patterns, quartered, records,
 };
 
@@ -95,17 +95,13 @@ impl WholeInput for Graph {
     }
 }
 
-fn has_timers(kind: &str) -> bool {
-    operator(kind).is_some_and(|bolt| bolt.is & TIMED != 0)
-}
-
 impl Graph {
     fn follows_timers(&self, vertex: &Vertex) -> bool {
         let mut inputs = self.components.iter().filter(|other| {
             vertex.from.iter().any(|from| from.split(':').next() == Some(&other.name))
         });
         vertex.kind != "spout"
-            && inputs.any(|input| has_timers(&input.kind) || self.follows_timers(input))
+            && inputs.any(|input| has_property(&input.kind, TIMED) || self.follows_timers(input))
     }
 
     /// Returns the rows of `component` or `component:stream`. With `is_timed`, an operator in event
@@ -129,7 +125,7 @@ impl Graph {
         }
         let mut inputs: Vec<Vec<TimedRow>> = Vec::new();
         for from in &vertex.from {
-            let rows = self.stream(from, is_timed || has_timers(kind), run)?;
+            let rows = self.stream(from, is_timed || has_property(kind, TIMED), run)?;
             inputs.push(rows.into_iter().flat_map(|row| deliver(vertex, row)).collect());
         }
         if kind == "sink" {
@@ -140,9 +136,8 @@ impl Graph {
         let sources = self.components.iter().filter(|other| vertex.from.contains(&other.name));
         let sources: Vec<&str> = sources.map(|source| source.kind.as_str()).collect();
         let has_quarters =
-            sources == ["quarters"] && vertex.from.len() == 1 && WINDOWS.contains(&kind);
-        let has_events =
-            sources.iter().all(|source| operator(source).is_none_or(|bolt| bolt.is & WIDE == 0));
+            sources == ["quarters"] && vertex.from.len() == 1 && has_property(kind, AGGREGATES);
+        let has_events = !sources.iter().any(|source| has_property(source, WIDE));
         let rows = if !["", ODD, "late"].contains(&stream) {
             None
         } else if BY_KEY.contains(&kind) {

@@ -147,7 +147,7 @@ pub(super) fn swizzle(
     let half = length.as_nanos() / 2;
     let isolate = |target: Target| {
         let keyed = rng.named(&target.to_string());
-        if target.kind() == Role::Supervisor.name() || !keyed.random_bool("there", share.0) {
+        if target.role() == Some(Role::Supervisor) || !keyed.random_bool("there", share.0) {
             return None;
         }
         let from = begins + Span::nanos(keyed.stream("from").between(0, half));
@@ -179,11 +179,8 @@ pub(super) fn rolling(
         }
         let keyed = rng.named(&target.to_string());
         let down = (role != Role::Worker).then_some(*down);
-        window.fault_at(
-            &FaultTemplate { action: Action::Crash { down }, target },
-            begins + every * number,
-            &keyed,
-        )
+        let template = FaultTemplate { action: Action::Crash { down }, target };
+        window.fault_at(&template, begins + every * number, &keyed)
     };
     (0..).zip(members).filter_map(crash).collect()
 }

@@ -21,14 +21,10 @@ pub(super) struct FaultWindow<'a> {
 }
 
 impl<'a> FaultWindow<'a> {
-    pub(super) fn new(scenario: &'a Scenario, duration: Span) -> Self {
-        let Between { min, max } = scenario.phases.fault_window(duration);
-        FaultWindow {
-            scenario,
-            input_duration: duration,
-            start: Instant::ZERO + min,
-            end: Instant::ZERO + max,
-        }
+    pub(super) fn new(scenario: &'a Scenario, input_duration: Span) -> Self {
+        let Between { min, max } = scenario.phases.fault_window(input_duration);
+        let [start, end] = [min, max].map(|offset| Instant::ZERO + offset);
+        FaultWindow { scenario, input_duration, start, end }
     }
 
     pub(super) fn length(&self) -> Span {

@@ -172,8 +172,6 @@ fn since(at: Instant) -> Option<Time> {
 
 /// Returns a trigger that fires after the job has executed a few tuples.
 fn after_few_tuples() -> EventTriggerSpec {
-    EventTriggerSpec::new(
-        TriggerEvent::Observed(EventKind::Executed),
-        Between { min: 1, max: MAX_TUPLES_BETWEEN },
-    )
+    let nth = Between { min: 1, max: MAX_TUPLES_BETWEEN };
+    EventTriggerSpec::new(TriggerEvent::Observed(EventKind::Executed), nth)
 }

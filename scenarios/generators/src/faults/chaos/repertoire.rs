@@ -193,15 +193,10 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
         ActionKind::Rewind => {
             let (records, lasting) = ((1..=1_000).into(), millis(100, 4_000));
             let action = Action::Rewind { records, lasting };
-            let has_offsets = !matches!(
-                for_each.0.broker_medium(),
-                Medium::Queue | Medium::GrowingFiles | Medium::Database
-            );
-            let is_supported = for_each.0.cluster.brokers == 1 && has_offsets;
-            is_supported
-                .then_some(FaultTemplate { action, target: Target::Any(Role::Broker) })
-                .into_iter()
-                .collect()
+            let without_offsets = [Medium::Queue, Medium::GrowingFiles, Medium::Database];
+            let has_offsets = !without_offsets.contains(&scenario.broker_medium());
+            let template = FaultTemplate { action, target: Target::Any(Role::Broker) };
+            Vec::from_iter((scenario.cluster.brokers == 1 && has_offsets).then_some(template))
         }
         // The broker has the only copy of the input, so a trim always exceeds the budget.
         ActionKind::Trim => Vec::new(),

@@ -81,13 +81,11 @@ fn retarget(template: &FaultTemplate, on: &EventTriggerSpec, rng: &KeyedRng) -> 
     let Some(role) = template.target.role().filter(|_| rng.random_bool("it", HALF)) else {
         return template.clone();
     };
-    let target = trigger_points::participants(on)
-        .into_iter()
-        .find(|(participant, _)| *participant == role)
-        .map(|(_, target)| target);
-    match target.filter(|target| template.applies_to(role, target)) {
-        Some(target) => FaultTemplate { target, ..template.clone() },
-        None => template.clone(),
+    match trigger_points::participants(on).into_iter().find(|(other, _)| *other == role) {
+        Some((_, target)) if template.applies_to(role, &target) => {
+            FaultTemplate { target, ..template.clone() }
+        }
+        _ => template.clone(),
     }
 }
 

@@ -128,20 +128,19 @@ fn can_occur(phase: Phase, scenario: &Scenario) -> bool {
             Precondition::LeaderLost | Precondition::CoordinatorLags => {
                 scenario.cluster.coordinators.min > 1
             }
-            Precondition::Transfer => has_operation("transfer", scenario),
-            Precondition::MembershipChange => has_operation("coordinators", scenario),
-            Precondition::Rebalance => has_operation("rebalance", scenario),
-            Precondition::StopWithSavepoint => has_operation("stop-with-savepoint", scenario),
+            needed => has_operation(needed, scenario),
         }
 }
 
-/// Whether the scenario has an operation of this name.
-fn has_operation(name: &str, scenario: &Scenario) -> bool {
-    scenario
-        .operations
-        .iter()
-        .map(|spec| &spec.operation)
-        .any(|operation: &Operation| operation.name() == name)
+/// Whether an operation of the scenario meets a precondition.
+fn has_operation(needed: Precondition, scenario: &Scenario) -> bool {
+    scenario.operations.iter().any(|spec| match spec.operation {
+        Operation::Transfer {} => needed == Precondition::Transfer,
+        Operation::Coordinators { .. } => needed == Precondition::MembershipChange,
+        Operation::Rebalance { .. } => needed == Precondition::Rebalance,
+        Operation::StopWithSavepoint {} => needed == Precondition::StopWithSavepoint,
+        _ => false,
+    })
 }
 
 /// Returns the events that can occur in a scenario.
@@ -155,6 +154,7 @@ fn event_profile(event: EventKind, scenario: &Scenario) -> (bool, Precondition, 
     let cluster = &scenario.cluster;
     let checkpoints = scenario.recovery.takes_checkpoints();
     let is_replicated = cluster.coordinators.min > 1;
+    let after_operation = |needed| (has_operation(needed, scenario), Precondition::Nothing, 2);
     match event {
         EventKind::Executed => (true, Precondition::Nothing, 300),
         EventKind::Cut
@@ -172,15 +172,9 @@ fn event_profile(event: EventKind, scenario: &Scenario) -> (bool, Precondition, 
         EventKind::JobFailed => {
             (scenario.checkpoint.tolerated_failures.is_some(), Precondition::WorkerLost, 2)
         }
-        EventKind::Stopped => {
-            (has_operation("stop-with-savepoint", scenario), Precondition::Nothing, 2)
-        }
-        EventKind::RaftTransferBegan => {
-            (has_operation("transfer", scenario), Precondition::Nothing, 2)
-        }
-        EventKind::RaftMembershipChanged => {
-            (has_operation("coordinators", scenario), Precondition::Nothing, 2)
-        }
+        EventKind::Stopped => after_operation(Precondition::StopWithSavepoint),
+        EventKind::RaftTransferBegan => after_operation(Precondition::Transfer),
+        EventKind::RaftMembershipChanged => after_operation(Precondition::MembershipChange),
         EventKind::Invoked | EventKind::Responded => {
             (cluster.clients > 0 || !scenario.operations.is_empty(), Precondition::Nothing, 5)
         }
