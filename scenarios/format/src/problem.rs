@@ -23,7 +23,7 @@ mod tests;
 const SNIPPET_WIDTH: usize = 100;
 
 /// An error in a scenario, a plan or an input.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diagnostic {
     /// Name of the source: a file name, `--set`, or empty for values built in Rust.
     pub source: String,
@@ -76,13 +76,7 @@ impl SourceLocation {
 impl Diagnostic {
     /// Creates a diagnostic without a location.
     pub fn new(source: &str, message: impl Into<String>) -> Diagnostic {
-        Diagnostic {
-            source: source.to_string(),
-            location: None,
-            message: message.into(),
-            help: None,
-            others: Vec::new(),
-        }
+        Diagnostic { source: source.to_string(), message: message.into(), ..Default::default() }
     }
     /// Sets the location.
     pub fn at(mut self, location: SourceLocation) -> Diagnostic {

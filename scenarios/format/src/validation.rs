@@ -12,8 +12,8 @@ use stormglass_sim::units::{Bandwidth, Share, Size, Text};
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
 use crate::scenario::{
-    ActionKind, FaultSpec, InputSource, KeyedStateSettings, Medium, Operation, Override, Scenario,
-    SourceText, StateBackend,
+    InputSource, KeyedStateSettings, Medium, Operation, Override, Scenario, SourceText,
+    StateBackend,
 };
 
 mod action;
@@ -36,6 +36,7 @@ mod table;
 mod target;
 mod topology;
 mod trigger;
+mod vertices;
 mod wire;
 
 impl Scenario {
@@ -147,7 +148,7 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_timing(scenario)?;
     check_checkpoints(scenario)?;
     check_scale(scenario)?;
-    crate::vertices::check(scenario)?;
+    vertices::check(scenario)?;
     crate::storm_topology::components::check(scenario)?;
     input::check(&scenario.simulated_input(&scenario.input))
         .map_err(|wrong| wrong.under("input"))?;
@@ -266,13 +267,8 @@ fn check_brokers(scenario: &Scenario) -> Result<(), InvalidValue> {
         let help = format!("write at most {MAX_BROKERS}: each has a copy of the input");
         return invalid("cluster.brokers", format!("{brokers} brokers are too many"), help);
     }
-    let needs_single_broker =
-        |fault: &FaultSpec| matches!(fault.action.kind(), ActionKind::Rewind | ActionKind::Trim);
-    if let Some(at) = scenario.faults.iter().position(needs_single_broker) {
-        let message = "this fault needs the input on a single broker";
-        return invalid(format!("fault.{}", at + 1), message, "remove it, or `cluster.brokers`");
-    }
-    Ok(())
+    let message = "this fault needs the input on a single broker";
+    queue::reject_offset_faults(scenario, message, "cluster.brokers")
 }
 
 /// Checks the additional topics, which inherit some settings from `input`.

@@ -46,11 +46,8 @@ impl YamlNode {
         let (mut anchors, mut copied) = (BTreeMap::<usize, YamlNode>::new(), 0);
         for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
             let (event, span) = event.map_err(|error| {
-                error_at(
-                    source,
-                    error.marker().line(),
-                    format!("this is not YAML: {}", error.info()),
-                )
+                let message = format!("this is not YAML: {}", error.info());
+                error_at(source, error.marker().line(), message)
             })?;
             let line = span.start.line();
             let too_large = || {
@@ -76,15 +73,10 @@ impl YamlNode {
                 Event::SequenceEnd | Event::MappingEnd => {
                     let (line, anchor, children) =
                         open.pop().expect("the parser has seen its start");
-                    (
-                        line,
-                        anchor,
-                        if event == Event::SequenceEnd {
-                            YamlValue::List(children)
-                        } else {
-                            map(&children, source)?
-                        },
-                    )
+                    match event {
+                        Event::SequenceEnd => (line, anchor, YamlValue::List(children)),
+                        _ => (line, anchor, map(&children, source)?),
+                    }
                 }
                 _ => continue,
             };
@@ -106,19 +98,15 @@ impl YamlNode {
 
     /// Returns the number of nodes and bytes; `None` if the node is too deep to stand at `depth`.
     fn size(&self, depth: usize) -> Option<usize> {
-        Some(
-            1 + match &self.value {
-                _ if depth > MAX_DEPTH => return None,
-                YamlValue::Plain(text) | YamlValue::Quoted(text) => text.len(),
-                YamlValue::List(items) => {
-                    items.iter().map(|item| item.size(depth + 1)).sum::<Option<usize>>()?
-                }
-                YamlValue::Map(entries) => entries
-                    .iter()
-                    .map(|(key, value)| Some(key.len() + value.size(depth + 1)?))
-                    .sum::<Option<usize>>()?,
-            },
-        )
+        let add = |sum: usize, child: &YamlNode| Some(sum + child.size(depth + 1)?);
+        match &self.value {
+            _ if depth > MAX_DEPTH => None,
+            YamlValue::Plain(text) | YamlValue::Quoted(text) => Some(1 + text.len()),
+            YamlValue::List(items) => items.iter().try_fold(1, add),
+            YamlValue::Map(entries) => {
+                entries.iter().try_fold(1, |sum, (key, value)| add(sum + key.len(), value))
+            }
+        }
     }
 
     /// Returns the text of a scalar.

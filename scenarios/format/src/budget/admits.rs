@@ -46,19 +46,14 @@ pub fn check_budget(
     let harm = candidate.action.kind().harm();
     for &role in target_roles(candidate) {
         if scenario.media().any(|medium| medium.is_lost_by(candidate.action.kind(), role)) {
-            let why = "the input lies on that disk".to_string();
-            return Err(BudgetExceeded {
-                harm,
-                role,
-                guarantee: BudgetGuarantee::MayStop,
-                reason: why,
-            });
+            let reason = "the input lies on that disk".to_string();
+            return Err(BudgetExceeded { harm, role, guarantee: BudgetGuarantee::MayStop, reason });
         }
         let has_replicas = has_enough_replicas(scenario, plan, candidate, role);
-        let BudgetCell { guarantee: promise, reason: why } =
+        let BudgetCell { guarantee, reason } =
             cell(harm, Service::for_role(role, scenario), has_replicas);
-        if promise != BudgetGuarantee::Survives {
-            return Err(BudgetExceeded { harm, role, guarantee: promise, reason: why.to_string() });
+        if guarantee != BudgetGuarantee::Survives {
+            return Err(BudgetExceeded { harm, role, guarantee, reason: reason.to_string() });
         }
         if role == Role::Coordinator {
             check_lease_drift(scenario, plan, candidate)?;
@@ -168,8 +163,8 @@ fn check_lease_drift(
     let coordinator_faults =
         plan.faults.iter().filter(|fault| target_roles(fault).contains(&Role::Coordinator));
     let drifts: Vec<i64> = coordinator_faults.chain([candidate]).filter_map(drift).collect();
-    let (min, max) = (drifts.iter().min(), drifts.iter().max());
-    let (least, most) = (*min.unwrap_or(&0).min(&0), *max.unwrap_or(&0).max(&0));
+    let least = drifts.iter().copied().fold(0, i64::min);
+    let most = drifts.iter().copied().fold(0, i64::max);
     let spread = most - least + 2 * i64::from(scenario.clock.drift.0);
     let bound = scenario.raft.drift_bound.0;
     if spread <= i64::from(bound) {

@@ -8,11 +8,12 @@ use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
-    SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeForm, TreeKey, TreeNode, settings,
+    SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeForm, TreeNode, settings,
 };
 use stormglass_sim::units::Share;
 
 use super::document::{migrate_keys, parse_shipped};
+use super::overrides::Override;
 
 /// A choice that each seed makes.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,8 +29,8 @@ pub struct DrawSpec {
 pub struct Alternative {
     /// Short label: the scenario's `label` key, or else the values that are set.
     pub label: String,
-    /// Overrides as `key.path=value`.
-    pub settings: Vec<String>,
+    /// Overrides key by key, as cases record them.
+    pub settings: Vec<Override>,
     /// Overrides as a table of keys.
     pub(crate) overrides: TreeNode,
 }
@@ -80,27 +81,21 @@ impl Alternative {
             None => entry.value.to_string(),
         });
         let (mut settings, mut values) = (Vec::new(), Vec::new());
-        flatten(&overrides, "", &mut settings, &mut values);
-        let mut over = TreeNode { tree: SettingsTree::Table(overrides), span: table.span.clone() };
-        migrate_keys(&mut over);
-        Ok(Alternative {
-            label: label.unwrap_or_else(|| values.join(", ")),
-            settings,
-            overrides: over,
-        })
+        flatten(&overrides, &[], &mut settings, &mut values);
+        let mut overrides = TreeNode { span: table.span.clone(), ..TreeNode::table(overrides) };
+        migrate_keys(&mut overrides);
+        Ok(Alternative { label: label.unwrap_or_else(|| values.join(", ")), settings, overrides })
     }
 }
 
-/// Flattens nested tables into `key.path=value` settings, and collects the values for a label.
-fn flatten(table: &[TreeEntry], path: &str, settings: &mut Vec<String>, values: &mut Vec<String>) {
+/// Flattens nested tables into one override per key, and collects the values for a label.
+fn flatten(table: &[TreeEntry], path: &[&str], all: &mut Vec<Override>, values: &mut Vec<String>) {
     for TreeEntry { key, value, .. } in table {
-        let written = TreeKey(key);
+        let path = [path, &[key]].concat();
         match &value.tree {
-            SettingsTree::Table(nested) => {
-                flatten(nested, &format!("{path}{written}."), settings, values)
-            }
+            SettingsTree::Table(nested) => flatten(nested, &path, all, values),
             tree => {
-                settings.push(format!("{path}{written}={value}"));
+                all.push(Override::quoted(&path, value.clone()));
                 values.push(match tree {
                     SettingsTree::Text(text) => text.clone(),
                     SettingsTree::Flag(true) => key.clone(),

@@ -22,6 +22,7 @@ use stormglass_sql_formats::function_calls::{JsonCode, JsonFunctions};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::alternative::Alternative;
 use super::overrides::Override;
 use super::script::{ScenarioScript, flink_version};
 use super::topology::component::FunctionSpec;
@@ -56,16 +57,19 @@ impl JsonFunctions for PythonCode {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct RunPrograms {
     /// The source of their answers, and the seed.
     source: (Programs, u64),
     files: PythonFiles,
 }
 
+#[derive(Clone, Default)]
 struct Document {
     programs: RunPrograms,
     file: Arc<ParsedFile>,
+    /// Overrides of the seed's alternatives.
+    drawn: Vec<Override>,
     /// Overrides as `key=value`. The seed's come before the user's.
     settings: Vec<String>,
     /// Tree of the text with all overrides applied, on top of the keys that its script implies.
@@ -76,8 +80,7 @@ struct Document {
 impl Document {
     fn read(
         file: Arc<ParsedFile>,
-        drawn: &[&TreeNode],
-        settings: Vec<String>,
+        drawn: &[&Alternative],
         earlier: &SourceText,
     ) -> Result<SourceText, Diagnostic> {
         let locate = |mistake| file.diagnostic(mistake);
@@ -94,24 +97,18 @@ impl Document {
             let written = std::mem::replace(&mut tree, parse_shipped(include_str!("swarm.toml")));
             merge(&mut tree, &written, "").map_err(locate)?;
         }
-        let script = match earlier
-            .0
-            .as_ref()
-            .filter(|earlier| script_keys(&earlier.tree) == script_keys(&tree))
-        {
+        let earlier = earlier.0.as_deref();
+        let script = match earlier.filter(|old| script_keys(&old.tree) == script_keys(&tree)) {
             Some(earlier) => earlier.script.clone(),
             None => file.script(&tree, &PythonFiles::new())?.map(Arc::new),
         };
         if let Some(script) = &script {
             tree = with_implied_keys(tree, script).map_err(locate)?;
         }
-        Ok(SourceText(Some(Arc::new(Document {
-            file,
-            settings,
-            tree,
-            script,
-            programs: RunPrograms::default(),
-        }))))
+        let drawn = Vec::from_iter(drawn.iter().flat_map(|chosen| chosen.settings.clone()));
+        let settings = drawn.iter().chain(&file.settings).map(Override::to_string).collect();
+        let document = Document { file, drawn, settings, tree, script, ..Document::default() };
+        Ok(SourceText(Some(Arc::new(document))))
     }
 }
 
@@ -166,11 +163,8 @@ fn with_implied_keys(
             && let Some(other) = named.insert(&table.name, &entry.key)
         {
             let message = format!("`{other}` and `{}` read the same records", entry.key);
-            return Err(SettingsError::new(
-                entry.key_span.clone(),
-                message,
-                "give a file to one of them",
-            ));
+            let help = "give a file to one of them";
+            return Err(SettingsError::new(entry.key_span.clone(), message, help));
         }
         let entry = TreeEntry { key: table.name.clone(), ..entry.clone() };
         merge(&mut topics, &TreeNode::table(vec![entry]), "topics.")?;
@@ -226,23 +220,18 @@ impl SourceText {
     ) -> Result<SourceText, Diagnostic> {
         tree.sort_keys();
         tree.locate(&(0..0));
-        let file = ParsedFile {
-            source: source.into(),
-            text: to_toml(&tree, ""),
-            tree,
-            ..Default::default()
-        };
+        let text = to_toml(&tree, "");
+        let file = ParsedFile { source: source.into(), text, tree, ..Default::default() };
         file.with(settings.to_vec())?.document(&SourceText::default())
     }
 
     /// Returns a copy with more overrides. The seed's alternatives become overrides, too.
     pub(crate) fn with_overrides(&self, more: Vec<Override>) -> Result<SourceText, Diagnostic> {
-        let Some(Document { file, settings, .. }) = self.0.as_deref() else {
+        let Some(Document { file, drawn, .. }) = self.0.as_deref() else {
             let message = "a scenario built in Rust has no keys to set: change its fields";
             return Err(Diagnostic::new("", message));
         };
-        let drawn = settings[..settings.len() - file.settings.len()].iter().map(Override::from);
-        let all = drawn.chain(file.settings.iter().cloned()).chain(more).collect();
+        let all = drawn.iter().chain(&file.settings).cloned().chain(more).collect();
         file.with(all)?.document(&SourceText::default())
     }
 
@@ -308,22 +297,13 @@ impl SourceText {
         source: (Programs, u64),
         files: PythonFiles,
     ) -> Result<SourceText, Diagnostic> {
-        let Some(Document { file, settings, tree, .. }) = self.0.as_deref() else {
-            return Err(Diagnostic::new(
-                "",
-                "a scenario built in Rust has no folder for its programs",
-            )
-            .help("parse it from a text"));
+        let Some(document) = self.0.as_deref() else {
+            let message = "a scenario built in Rust has no folder for its programs";
+            return Err(Diagnostic::new("", message).help("parse it from a text"));
         };
-        let script = file.script(tree, &files)?.map(Arc::new);
-        let (file, settings, tree) = (Arc::clone(file), settings.clone(), tree.clone());
-        Ok(SourceText(Some(Arc::new(Document {
-            file,
-            settings,
-            tree,
-            script,
-            programs: RunPrograms { source, files },
-        }))))
+        let script = document.file.script(&document.tree, &files)?.map(Arc::new);
+        let programs = RunPrograms { source, files };
+        Ok(SourceText(Some(Arc::new(Document { script, programs, ..document.clone() }))))
     }
 
     pub(crate) fn programs(&self) -> (Programs, u64) {
@@ -336,15 +316,9 @@ impl SourceText {
     }
 
     /// Returns a copy with a seed's alternatives applied. The user's overrides take precedence.
-    pub(crate) fn with_drawn(
-        &self,
-        drawn: &[&TreeNode],
-        settings: Vec<String>,
-    ) -> Result<SourceText, Diagnostic> {
+    pub(crate) fn with_drawn(&self, drawn: &[&Alternative]) -> Result<SourceText, Diagnostic> {
         let document = self.0.as_ref().expect("alternatives are written in a text");
-        let file = Arc::clone(&document.file);
-        let settings = settings.into_iter().chain(file.recorded_settings()).collect();
-        Document::read(file, drawn, settings, self)
+        Document::read(Arc::clone(&document.file), drawn, self)
     }
 
     /// Returns all keys but one that the text or an override sets, as `key.path=value`.
@@ -371,13 +345,7 @@ impl SourceText {
     pub fn as_written(&self) -> SourceText {
         SourceText(self.0.as_ref().and_then(|source| {
             let (file, tree) = (Arc::clone(&source.file), source.file.merged_tree(&[]).ok()?);
-            Some(Arc::new(Document {
-                file,
-                settings: Vec::new(),
-                tree,
-                script: None,
-                programs: RunPrograms::default(),
-            }))
+            Some(Arc::new(Document { file, tree, ..Document::default() }))
         }))
     }
 
@@ -401,12 +369,8 @@ impl SourceText {
 
     /// Whether the text or an override sets the key at `path`, such as `flow.batch`.
     pub fn has_key(&self, path: &str) -> bool {
-        let mut node = self.document();
-        for key in path.split('.') {
-            let entry = node.and_then(|node| node.entries().iter().find(|entry| entry.key == key));
-            node = entry.map(|entry| &entry.value);
-        }
-        node.is_some()
+        let Some(tree) = self.document() else { return false };
+        path.split('.').try_fold(tree, |node, key| Some(&node.get(key)?.value)).is_some()
     }
     /// Creates a diagnostic for the value at `path` (such as `fault.2.at`), or for its nearest
     /// existing ancestor.
@@ -418,11 +382,8 @@ impl SourceText {
         self.error_at(path, |found| found.key, message.into())
     }
     /// Converts a validation error to a diagnostic at its key path.
-    pub(crate) fn locate_invalid(
-        &self,
-        InvalidValue { path, message, help }: InvalidValue,
-    ) -> Diagnostic {
-        self.error_at_value(&path, message).help(help)
+    pub(crate) fn locate_invalid(&self, wrong: InvalidValue) -> Diagnostic {
+        self.error_at_value(&wrong.path, wrong.message).help(wrong.help)
     }
     /// Converts an error with a byte range to a diagnostic with line and column.
     pub(crate) fn locate_error(&self, mistake: SettingsError) -> Diagnostic {
@@ -465,14 +426,8 @@ impl SourceText {
         let Some(document) = &self.0 else {
             return Diagnostic::new("", format!("{path}: {message}"));
         };
-        match find(&document.tree, path) {
-            Some(found) => document.file.diagnostic(SettingsError::new(
-                select_range(found).clone(),
-                message,
-                "",
-            )),
-            None => Diagnostic::new(&document.file.source, message),
-        }
+        let range = find(&document.tree, path).map_or(0..0, |found| select_range(found).clone());
+        document.file.diagnostic(SettingsError::new(range, message, ""))
     }
 }
 
@@ -503,19 +458,14 @@ impl ParsedFile {
         Ok(file)
     }
 
-    fn recorded_settings(&self) -> Vec<String> {
-        self.settings.iter().map(Override::to_string).collect()
-    }
-
     fn document(self, earlier: &SourceText) -> Result<SourceText, Diagnostic> {
-        let settings = self.recorded_settings();
-        Document::read(Arc::new(self), &[], settings, earlier)
+        Document::read(Arc::new(self), &[], earlier)
     }
 
     /// Returns the text's tree with the drawn alternatives and then the user's overrides applied.
-    fn merged_tree(&self, drawn: &[&TreeNode]) -> Result<TreeNode, SettingsError> {
+    fn merged_tree(&self, drawn: &[&Alternative]) -> Result<TreeNode, SettingsError> {
         let mut tree = self.tree.clone();
-        for over in drawn.iter().copied().chain(&self.overrides) {
+        for over in drawn.iter().map(|chosen| &chosen.overrides).chain(&self.overrides) {
             merge(&mut tree, over, "")?;
         }
         Ok(tree)
@@ -671,12 +621,9 @@ fn parse(text: &str, start: usize) -> Result<TreeNode, SettingsError> {
 
 fn convert_table(table: DeTable<'_>, start: usize) -> SettingsTree {
     let entry = |(key, value): (Spanned<_>, _)| {
-        let at = start + key.span().start..start + key.span().end;
-        TreeEntry {
-            key: String::from(key.into_inner()),
-            key_span: at,
-            value: convert_value(value, start),
-        }
+        let key_span = start + key.span().start..start + key.span().end;
+        let key = String::from(key.into_inner());
+        TreeEntry { key, key_span, value: convert_value(value, start) }
     };
     SettingsTree::Table(table.into_iter().map(entry).collect())
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
 use toml::de::DeTable;
 
+use super::document::migrate_keys;
 use crate::problem::Diagnostic;
 
 /// An override. It dereferences to `key.path=value`, as cases and commands record it.
@@ -35,10 +36,15 @@ impl Override {
         let is_bare = |text: &&str| {
             !is_toml(text) && text.trim() == *text && !text.contains(char::is_control)
         };
-        let text = match value.as_text().filter(is_bare) {
-            Some(bare) => format!("{}={bare}", dotted(path)),
-            None => format!("{}={value}", dotted(path)),
-        };
+        match value.as_text().filter(is_bare).map(|bare| format!("{}={bare}", dotted(path))) {
+            Some(text) => Override { text, ..Override::quoted(path, value) },
+            None => Override::quoted(path, value),
+        }
+    }
+
+    /// Like [`Override::at`], but the recorded form keeps the quotes of a text.
+    pub(super) fn quoted(path: &[&str], value: TreeNode) -> Override {
+        let text = format!("{}={value}", dotted(path));
         let path = path.iter().map(ToString::to_string).collect();
         Override { text, built: Some((path, value)), origin: None }
     }
@@ -83,10 +89,12 @@ impl Override {
         let key_span = line.start..line.start + dotted(&path).len();
         node.sort_keys();
         node.locate(&(key_span.end + 1..line.end));
-        Some(path.into_iter().rfold(node, |value, key| TreeNode {
+        let mut tree = path.into_iter().rfold(node, |value, key| TreeNode {
             tree: SettingsTree::Table(vec![TreeEntry { key, key_span: key_span.clone(), value }]),
             span: line.clone(),
-        }))
+        });
+        migrate_keys(&mut tree);
+        Some(tree)
     }
 }
 

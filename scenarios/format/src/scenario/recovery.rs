@@ -75,6 +75,11 @@ impl RecoveryMechanism {
         )
     }
 
+    /// Whether tasks save their state in changelogs. Sinks then publish to topics.
+    pub const fn uses_changelogs(self) -> bool {
+        matches!(self, RecoveryMechanism::Changelog | RecoveryMechanism::ActiveReplication)
+    }
+
     /// Whether state is saved in barrier-based checkpoints.
     pub const fn takes_checkpoints(self) -> bool {
         matches!(self, RecoveryMechanism::Checkpoints | RecoveryMechanism::MicroBatches)

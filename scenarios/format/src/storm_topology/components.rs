@@ -118,12 +118,8 @@ impl Scenario {
         let python = |file: &String| {
             self.program(vec![PythonFile::INTERPRETER.into(), file.clone()], BTreeMap::new(), "")
         };
-        let files: BTreeMap<String, ChildProgram> = self
-            .topology
-            .functions
-            .values()
-            .map(|function| (function.file.clone(), python(&function.file)))
-            .collect();
+        let files = self.topology.functions.values().map(|function| &function.file);
+        let files = BTreeMap::from_iter(files.map(|file| (file.clone(), python(file))));
         let shells = self.topology.components.values().filter(|spec| spec.kind.is_program());
         let all = shells.map(|spec| self.component_program(spec)).chain(files.values().cloned());
         let commands: BTreeSet<String> = all.map(|program| format!("\n{program}")).collect();
@@ -131,13 +127,10 @@ impl Scenario {
             return Ok(self);
         }
         if let Programs::Refused = programs {
-            let help = format!(
-                "add --allow-programs if you trust these commands:{}",
-                String::from_iter(commands)
-            );
-            return Err(
-                Diagnostic::new(self.origin.source(), "this job would start programs").help(help)
-            );
+            let commands = String::from_iter(commands);
+            let help = format!("add --allow-programs if you trust these commands:{commands}");
+            let problem = Diagnostic::new(self.origin.source(), "this job would start programs");
+            return Err(problem.help(help));
         }
         let open = |program| {
             Arc::new(PythonFile::new(ChildProgram { programs: programs.clone(), seed, ..program }))
@@ -173,11 +166,8 @@ impl Scenario {
             for stream in spec.declared_streams().into_keys() {
                 if !self.read_streams(builder, name).contains_key(&stream) {
                     let is_main = [DEFAULT_STREAM, ACKED_STREAM].contains(&stream.as_str());
-                    sinks.push([
-                        format!("{name}-{}", if is_main { "out" } else { &stream }),
-                        name.clone(),
-                        stream,
-                    ]);
+                    let suffix = if is_main { "out" } else { &stream };
+                    sinks.push([format!("{name}-{suffix}"), name.clone(), stream]);
                 }
             }
         }
@@ -261,20 +251,16 @@ impl Scenario {
         let (job, sinks) = (Arc::new(self.storm_job(builder)), self.result_sinks(builder));
         for (name, spec) in components {
             let topic = if self.topics.contains_key(name) { name } else { "input" };
+            let shell = || self.shell_spec(name, builder, &job);
             let component = match spec.kind {
-                ComponentRole::Bolt => builder.bolt(
-                    name,
-                    ShellBolt::new(self.shell_spec(name, builder, &job)?),
-                    spec.tasks,
-                ),
-                ComponentRole::Spout => builder
-                    .spout(name, ShellSpout::new(self.shell_spec(name, builder, &job)?), spec.tasks)
-                    .reads(topic),
+                ComponentRole::Bolt => builder.bolt(name, ShellBolt::new(shell()?), spec.tasks),
+                ComponentRole::Spout => {
+                    builder.spout(name, ShellSpout::new(shell()?), spec.tasks).reads(topic)
+                }
                 ComponentRole::KafkaSpout => {
                     let real = spec.conf.0.find(KAFKA_TOPIC).and_then(TreeNode::as_text);
-                    builder
-                        .spout(name, KafkaSpout(real.unwrap_or(topic).into()), spec.tasks)
-                        .reads(topic)
+                    let spout = KafkaSpout(real.unwrap_or(topic).into());
+                    builder.spout(name, spout, spec.tasks).reads(topic)
                 }
                 ComponentRole::Sink => builder.sink(name, spec.tasks).plain(),
             };
@@ -320,36 +306,31 @@ impl Scenario {
                 );
             }
             for (number, input) in (1..).zip(&spec.inputs) {
-                let all = builder.component_names().map(|name| (name, builder.streams_of(name)));
-                let all = all.map(|(name, streams)| {
-                    (
-                        name,
-                        streams
-                            .into_iter()
-                            .map(|stream| {
-                                (
-                                    stream.name.into(),
-                                    stream.fields.0.into_iter().map(String::from).collect(),
-                                )
-                            })
-                            .collect(),
-                    )
-                });
-                input.check(&all.collect()).map_err(|wrong| {
-                    wrong.under(&format!("topology.components.{name}.inputs.{number}"))
-                })?;
+                let path = format!("topology.components.{name}.inputs.{number}");
+                input.check(&declared_fields(builder)).map_err(|wrong| wrong.under(&path))?;
             }
         }
         Ok(())
     }
 }
 
+/// The fields of each stream of each component.
+type DeclaredFields<'a> = BTreeMap<&'a str, BTreeMap<String, Vec<String>>>;
+
+fn declared_fields(builder: &TopologyBuilder) -> DeclaredFields<'_> {
+    let mut all = DeclaredFields::new();
+    for name in builder.component_names() {
+        let streams = all.entry(name).or_default();
+        for stream in builder.streams_of(name) {
+            let fields = stream.fields.0.into_iter().map(String::from);
+            streams.insert(stream.name.into(), fields.collect());
+        }
+    }
+    all
+}
+
 impl ComponentInput {
-    /// Checks the names against the fields of each stream of each component.
-    pub(crate) fn check(
-        &self,
-        all: &BTreeMap<&str, BTreeMap<String, Vec<String>>>,
-    ) -> Result<(), InvalidValue> {
+    pub(crate) fn check(&self, all: &DeclaredFields<'_>) -> Result<(), InvalidValue> {
         let ComponentInput { from, stream, grouping, fields } = self;
         let Some(streams) = all.get(from.as_str()) else {
             return invalid(

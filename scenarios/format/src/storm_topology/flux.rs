@@ -39,17 +39,14 @@ pub struct FluxTopology {
 }
 
 fn read_config(config: &Entry) -> Result<Map<String, Value>, Diagnostic> {
-    let read = |(key, entry): (String, Entry)| match entry.json() {
-        value
-            if key.starts_with("topology.")
-                && NUMERIC.iter().any(|suffix| key.ends_with(suffix))
-                && !(value.is_u64() || value.is_null()) =>
-        {
-            Err(entry
-                .error(format!("`{key}` is {value}"))
-                .help("write a whole number without quotes"))
+    let read = |(key, entry): (String, Entry)| {
+        let value = entry.json();
+        let is_numeric = NUMERIC.iter().any(|suffix| key.ends_with(suffix));
+        if key.starts_with("topology.") && is_numeric && !value.is_u64() && !value.is_null() {
+            let help = "write a whole number without quotes";
+            return Err(entry.error(format!("`{key}` is {value}")).help(help));
         }
-        value => Ok((key, value)),
+        Ok((key, value))
     };
     config.fields()?.into_iter().map(read).collect()
 }
@@ -58,10 +55,9 @@ fn read_config(config: &Entry) -> Result<Map<String, Value>, Diagnostic> {
 fn read_input(stream: &Entry) -> Result<ComponentInput, Diagnostic> {
     let entry = stream.with_keys("name from to grouping")?.require("grouping")?;
     let kind = entry.with_keys("type streamId args customClass")?.require("type")?;
-    let (text, mut fields) = (
-        kind.text()?,
-        entry.get("args").items()?.iter().map(Entry::text).collect::<Result<Vec<_>, _>>()?,
-    );
+    let text = kind.text()?;
+    let arguments = entry.get("args").items()?;
+    let mut fields = arguments.iter().map(Entry::text).collect::<Result<Vec<_>, _>>()?;
     let grouping = match StormGrouping::parse(&text.to_lowercase().replace('_', "-")) {
         _ if text == "CUSTOM" => {
             return Err(classes::refuse(
@@ -108,11 +104,9 @@ impl FluxTopology {
                     false => problem,
                 }
             })?;
-            flux.notes.extend(
-                document
-                    .require("includes")
-                    .map(|includes| includes.note("Flux ignores the includes of an included file")),
-            );
+            if let Ok(nested) = document.require("includes") {
+                flux.notes.push(nested.note("Flux ignores the includes of an included file"));
+            }
             documents.push((document, include.get("override").json() == true));
         }
         let (mut defined, mut streams) = (BTreeMap::new(), Vec::new());
@@ -259,11 +253,8 @@ impl FluxTopology {
             component.conf.get(key).and_then(Value::as_u64).or(number(key))
         };
         let spouts = self.components.values().filter(|component| component.kind.is_spout());
-        if let Some(limit) = spouts
-            .filter_map(|spout| own(spout, "topology.max.spout.pending"))
-            .filter(|limit| *limit > 0)
-            .min()
-        {
+        let limits = spouts.filter_map(|spout| own(spout, "topology.max.spout.pending"));
+        if let Some(limit) = limits.filter(|limit| *limit > 0).min() {
             keys.set("acking.max-pending", limit);
         }
         keys.set("topology.name", name);
@@ -280,10 +271,8 @@ impl FluxTopology {
                 topic.set("partitions", tasks);
                 topic.set("rate", format!("{}/s", TUPLES.1 * tasks));
                 topic.set("words.count", TUPLES.0 * tasks);
-                topic.set(
-                    "words.vocabulary",
-                    if component.kind == ComponentRole::Spout { 1 } else { 20 },
-                );
+                let vocabulary = if component.kind == ComponentRole::Spout { 1 } else { 20 };
+                topic.set("words.vocabulary", vocabulary);
             }
             let mut streams = component.streams.clone();
             streams.retain(|name, fields| {

@@ -2,7 +2,7 @@
 
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
-use stormglass_sim::settings::{SettingsValue, TreeNode};
+use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::units::{Between, Share};
 
 use crate::problem::Diagnostic;
@@ -61,11 +61,7 @@ impl Scenario {
     }
 
     fn combine(&self, chosen: &[&Alternative]) -> Result<Scenario, Diagnostic> {
-        let overrides: Vec<&TreeNode> =
-            chosen.iter().map(|alternative| &alternative.overrides).collect();
-        let settings = chosen.iter().flat_map(|alternative| alternative.settings.iter().cloned());
-        let mut scenario =
-            Scenario::from_source(self.origin.with_drawn(&overrides, settings.collect())?)?;
+        let mut scenario = Scenario::from_source(self.origin.with_drawn(chosen)?)?;
         scenario.draws.clear();
         scenario.check_values()?;
         Ok(scenario)

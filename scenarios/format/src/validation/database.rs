@@ -6,11 +6,7 @@ use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
 
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{InputSource, Medium, RecoveryMechanism, Scenario, TopicPlace};
-
-/// Recovery mechanisms whose sinks publish to topics.
-const TOPIC_MECHANISMS: [RecoveryMechanism; 2] =
-    [RecoveryMechanism::Changelog, RecoveryMechanism::ActiveReplication];
+use crate::scenario::{InputSource, Medium, Scenario, TopicPlace};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let Scenario { database, cluster, .. } = scenario;
@@ -79,7 +75,7 @@ pub(super) fn check_view(scenario: &Scenario, topology: &Topology) -> Result<(),
             true => format!("services.{}.view", service.name),
             false => "database.view".to_string(),
         };
-        if TOPIC_MECHANISMS.contains(&scenario.recovery) {
+        if scenario.recovery.uses_changelogs() {
             let message = format!(
                 "with \"{}\", sinks publish to topics: `{name}` has no rows to compare",
                 scenario.recovery.name()
@@ -104,7 +100,7 @@ pub(super) fn check_sinks(scenario: &Scenario, topology: &Topology) -> Result<()
     let path = "sink.database";
     if !scenario.sink.database {
         Ok(())
-    } else if TOPIC_MECHANISMS.contains(&scenario.recovery) {
+    } else if scenario.recovery.uses_changelogs() {
         let message = format!("with \"{}\", sinks publish to topics", scenario.recovery.name());
         invalid(path, message, "remove it, or set recovery = \"checkpoints\"")
     } else if scenario.cluster.table_nodes > 0 {

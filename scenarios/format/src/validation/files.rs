@@ -26,7 +26,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         let message = "there is one name node, in the place of the broker";
         return invalid("cluster.brokers", message, "write 1, or remove `input.medium`");
     }
-    reject_offset_faults(scenario, "a file system has no offsets")?;
+    reject_offset_faults(scenario, "a file system has no offsets", "input.medium")?;
     require_positive(&[("files.flush", files.flush), ("files.lease", files.lease)], "1s")?;
     if files.lease < files.flush * 3 {
         let message = "a writer renews its leases when it flushes, and would lose them";

@@ -113,21 +113,21 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
 
 /// Whether an operation comes after all others in every seed.
 fn is_last(scenario: &Scenario, last: &OperationSpec) -> bool {
-    let storm = scenario.phases.storm;
     let mut others = scenario.operations.iter().filter(|spec| !std::ptr::eq(*spec, last));
-    others.all(|spec| {
-        let is_comparable = spec.at.is_absolute() == last.at.is_absolute();
-        is_comparable && spec.at.ordering_range(storm).max <= last.at.ordering_range(storm).min
-    })
+    others.all(|spec| always_precedes(scenario, spec, last))
+}
+
+fn always_precedes(scenario: &Scenario, first: &OperationSpec, second: &OperationSpec) -> bool {
+    let storm = scenario.phases.storm;
+    first.at.is_absolute() == second.at.is_absolute()
+        && first.at.ordering_range(storm).max <= second.at.ordering_range(storm).min
 }
 
 /// Whether the topology is activated or killed after an operation in every seed.
 fn is_ended_later(scenario: &Scenario, first: &OperationSpec) -> bool {
-    let storm = scenario.phases.storm;
     scenario.operations.iter().any(|spec| {
         matches!(spec.operation, Operation::Activate {} | Operation::Kill {})
-            && spec.at.is_absolute() == first.at.is_absolute()
-            && spec.at.ordering_range(storm).min >= first.at.ordering_range(storm).max
+            && always_precedes(scenario, first, spec)
     })
 }
 

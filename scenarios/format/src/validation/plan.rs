@@ -6,7 +6,7 @@ use stormglass_sim::time::Instant;
 use stormglass_sim::units::{Between, Text};
 
 use crate::plan::{Plan, PlannedFault};
-use crate::problem::{Diagnostic, InvalidValue};
+use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{FaultSpec, OperationSpec, Scenario, Target, Time};
 
 impl Plan {
@@ -30,17 +30,8 @@ impl Plan {
                 .map_err(to_diagnostic)?;
         }
         for (number, fault) in (1..).zip(&self.faults) {
-            let path = format!("faults.{number}");
-            let spec = fault_spec(fault).map_err(|(message, help)| InvalidValue {
-                path: path.clone(),
-                message,
-                help,
-            });
-            let checked = spec.and_then(|spec| {
-                super::fault::check_action(&scenario, &spec)
-                    .map_err(|wrong| wrong.under(spec.action.name()).under(&path))
-            });
-            checked.map_err(to_diagnostic)?;
+            let locate = |wrong: InvalidValue| wrong.under(&format!("faults.{number}"));
+            check_fault(&scenario, fault).map_err(locate).map_err(to_diagnostic)?;
         }
         Ok(())
     }
@@ -56,13 +47,14 @@ impl Plan {
     }
 }
 
-/// Converts a planned fault to the form used in scenarios. Errors are `(message, help)`.
-fn fault_spec(fault: &PlannedFault) -> Result<FaultSpec, (String, String)> {
+/// Checks a planned fault in the form used in scenarios.
+fn check_fault(scenario: &Scenario, fault: &PlannedFault) -> Result<(), InvalidValue> {
     // Prefer the resolved target, which is more specific than the planned one.
     let resolved_target = fault.resolved.as_ref().map(|resolved| Target::parse(&resolved.target));
-    let struck = resolved_target.transpose().map_err(|error| (error.message, error.help))?;
+    let struck =
+        resolved_target.transpose().or_else(|error| invalid("", error.message, error.help))?;
     let target = struck.as_ref().unwrap_or(&fault.target);
-    let spec =
-        FaultSpec::read(&fault.trigger.write().concat(fault.action.write_with_target(target)));
-    spec.map_err(|mistake| (mistake.message, mistake.help))
+    let tree = fault.trigger.write().concat(fault.action.write_with_target(target));
+    let spec = FaultSpec::read(&tree).or_else(|error| invalid("", error.message, error.help))?;
+    super::fault::check_action(scenario, &spec).map_err(|wrong| wrong.under(spec.action.name()))
 }

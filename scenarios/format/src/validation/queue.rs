@@ -24,7 +24,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         let message = "there is one queue broker, in the place of the broker";
         return invalid("cluster.brokers", message, "write 1, or remove `input.medium`");
     }
-    reject_offset_faults(scenario, "a queue has no offsets")?;
+    reject_offset_faults(scenario, "a queue has no offsets", "input.medium")?;
     if queue.delivery_limit.is_some() && queue.kind == QueueKind::Classic {
         let message = "a classic queue does not count deliveries";
         return invalid("queue.delivery-limit", message, "set queue.kind = \"quorum\"");
@@ -65,12 +65,16 @@ pub(super) fn check_clients(scenario: &Scenario, topology: &Topology) -> Result<
     Ok(())
 }
 
-/// Rejects faults that rewind or trim offsets, which only a log has.
-pub(super) fn reject_offset_faults(scenario: &Scenario, message: &str) -> Result<(), InvalidValue> {
+/// Rejects faults that rewind or trim offsets, which the setting `key` rules out.
+pub(super) fn reject_offset_faults(
+    scenario: &Scenario,
+    message: &str,
+    key: &str,
+) -> Result<(), InvalidValue> {
     let needs_offsets =
         |fault: &FaultSpec| matches!(fault.action.kind(), ActionKind::Rewind | ActionKind::Trim);
     match scenario.faults.iter().position(needs_offsets) {
-        Some(at) => invalid(format!("fault.{}", at + 1), message, "remove it, or `input.medium`"),
+        Some(at) => invalid(format!("fault.{}", at + 1), message, format!("remove it, or `{key}`")),
         None => Ok(()),
     }
 }

@@ -1,8 +1,6 @@
 //! Checks that the recovery mechanism, the barrier settings and the guarantee are compatible.
 
-use stormglass_cluster::cluster::{
-    AckingSettings, ChangelogSettings, MicroBatchSettings, ReplaySettings, ReplicationSettings,
-};
+use stormglass_cluster::cluster::ReplaySettings;
 use stormglass_flink_rules::options::table::INTERRUPTIBLE_TIMERS;
 use stormglass_sim::time::Span;
 
@@ -41,32 +39,19 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         let message = format!("{copies} copies of a task need as many workers; there are {slots}");
         return invalid("active-replication.copies", message, "write at least 1, or add workers");
     }
-    let settings = [
-        ("acking", mechanism.uses_acking(), scenario.acking == AckingSettings::default()),
-        (
-            "micro-batches",
-            mechanism == RecoveryMechanism::MicroBatches,
-            scenario.micro_batches == MicroBatchSettings::default(),
-        ),
-        (
-            "changelog",
-            mechanism == RecoveryMechanism::Changelog,
-            scenario.changelog == ChangelogSettings::default(),
-        ),
-        (
-            "active-replication",
-            mechanism == RecoveryMechanism::ActiveReplication,
-            scenario.active_replication == ReplicationSettings::default(),
-        ),
-        (
-            "replay",
-            mechanism == RecoveryMechanism::Replay,
-            scenario.replay == ReplaySettings::default(),
-        ),
+    let is_unset = [
+        (RecoveryMechanism::Acking, scenario.acking == Default::default()),
+        (RecoveryMechanism::MicroBatches, scenario.micro_batches == Default::default()),
+        (RecoveryMechanism::Changelog, scenario.changelog == Default::default()),
+        (RecoveryMechanism::ActiveReplication, scenario.active_replication == Default::default()),
+        (RecoveryMechanism::Replay, scenario.replay == Default::default()),
     ];
-    if let Some((key, ..)) = settings.iter().find(|(_, used, unset)| !used && !unset) {
+    let is_used =
+        |owner| owner == mechanism || owner == RecoveryMechanism::Acking && mechanism.uses_acking();
+    if let Some((owner, _)) = is_unset.iter().find(|(owner, unset)| !is_used(*owner) && !unset) {
+        let key = owner.name();
         let message = format!("`{key}` has no effect with recovery = \"{}\"", mechanism.name());
-        return invalid(*key, message, format!("set recovery = \"{key}\", or remove `{key}`"));
+        return invalid(key, message, format!("set recovery = \"{key}\", or remove `{key}`"));
     }
     if mechanism == RecoveryMechanism::Replay {
         check_replay(scenario)?;
@@ -77,19 +62,13 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
 fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     let mut operations = scenario.operations.iter().map(|spec| &spec.operation);
     let name = scenario.recovery.name();
-    if operations.any(|o| {
-        matches!(
-            o,
-            Operation::Savepoint {} | Operation::StopWithSavepoint {} | Operation::Upgrade { .. }
-        )
-    }) {
+    use Operation::{Savepoint, StopWithSavepoint, Upgrade};
+    if operations.any(|asked| matches!(asked, Savepoint {} | StopWithSavepoint {} | Upgrade { .. }))
+    {
         let help = "savepoints need recovery = \"checkpoints\"";
         return invalid("recovery", format!("there are no savepoints with \"{name}\""), help);
     }
-    let uses_changelogs = matches!(
-        scenario.recovery,
-        RecoveryMechanism::Changelog | RecoveryMechanism::ActiveReplication
-    );
+    let uses_changelogs = scenario.recovery.uses_changelogs();
     if uses_changelogs && !scenario.checkpoint.event_time {
         let message = format!(
             "with \"{name}\" a task restarts alone, and those before it do not repeat their \

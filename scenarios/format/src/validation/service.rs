@@ -43,11 +43,8 @@ fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
         Medium::Queue => services.push((Role::Broker, "rabbitmq", rabbitmq(scenario.queue, false))),
         Medium::GrowingFiles => services.push((Role::Broker, "hdfs", Arc::new(scenario.files))),
         Medium::Database => {
-            services.push((
-                Role::Broker,
-                DebeziumSettings::KIND,
-                Arc::new(scenario.database.clone()),
-            ));
+            let database = Arc::new(scenario.database.clone());
+            services.push((Role::Broker, DebeziumSettings::KIND, database));
         }
         _ => {}
     }

@@ -40,14 +40,10 @@ fn check_timestamps(
     Ok(())
 }
 
-fn sinks_publish_to_topics(scenario: &Scenario) -> bool {
-    matches!(scenario.recovery, RecoveryMechanism::Changelog | RecoveryMechanism::ActiveReplication)
-}
-
 /// Whether a component that names no service uses the distributed table.
 pub(super) fn is_default_of(scenario: &Scenario, component: &Component) -> bool {
     let writes = matches!(component.kind, ComponentKind::Sink(Delivery::Idempotent))
-        && !sinks_publish_to_topics(scenario);
+        && !scenario.recovery.uses_changelogs();
     scenario.cluster.table_nodes > 0 && (writes || component.table != TableAccess::None)
 }
 
@@ -92,7 +88,7 @@ pub(super) fn check_writers(scenario: &Scenario, topology: &Topology) -> Result<
     let (table, path) = (topology.find_service(Role::Table.name()), "cluster.table-nodes");
     if table.is_none() || topology.components().iter().any(|component| component.service == table) {
         Ok(())
-    } else if sinks_publish_to_topics(scenario) {
+    } else if scenario.recovery.uses_changelogs() {
         let message = format!("with \"{}\", sinks publish to topics", scenario.recovery.name());
         invalid(path, message, "remove it, or set recovery = \"checkpoints\"")
     } else {

@@ -1,9 +1,10 @@
 //! Builds the topology of a scenario, and checks the scenario's settings against its components.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::{ComponentKind, Delivery, Grouping, Input, Topology};
+use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping, Input, Topology};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sim::units::Size;
@@ -265,25 +266,15 @@ impl Scenario {
             });
         plan.map(with_reference).map_err(|mistake| {
             let query_offset = script.len() + 1;
-            match mistake.span.start.checked_sub(query_offset).filter(|_| !query.is_empty()) {
-                Some(start) => {
-                    let span = start..mistake.span.end - query_offset;
-                    origin.locate_in_string(
-                        "topology.query",
-                        query,
-                        SettingsError { span, ..mistake },
-                    )
+            let Range { start, end } = mistake.span;
+            let (path, text, span) = match start >= query_offset && !query.is_empty() {
+                true => ("topology.query", query, start - query_offset..end - query_offset),
+                false => {
+                    let end = end.min(script.len());
+                    ("topology.sql", script, start.min(end)..end)
                 }
-                None => {
-                    let end = mistake.span.end.min(script.len());
-                    let span = mistake.span.start.min(end)..end;
-                    origin.locate_in_string(
-                        "topology.sql",
-                        script,
-                        SettingsError { span, ..mistake },
-                    )
-                }
-            }
+            };
+            origin.locate_in_string(path, text, SettingsError { span, ..mistake })
         })
     }
 }
@@ -350,14 +341,9 @@ fn check_spouts(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidV
         first_partition += topic.partitions;
     }
     let stateful = spouts().find(|spout| spout.has_partition_state);
-    match stateful.filter(|_| scenario.recovery.uses_acking()) {
-        None => Ok(()),
-        Some(spout) => {
-            let message =
-                format!("`{}` keeps a state, which stateful bolts do not save", spout.name);
-            invalid("recovery", message, "set recovery = \"checkpoints\"")
-        }
-    }
+    let Some(spout) = stateful.filter(|_| scenario.recovery.uses_acking()) else { return Ok(()) };
+    let message = format!("`{}` keeps a state, which stateful bolts do not save", spout.name);
+    invalid("recovery", message, "set recovery = \"checkpoints\"")
 }
 
 /// Rejects an exactly-once guarantee if a sink may write duplicates.
@@ -404,19 +390,13 @@ fn check_queries(scenario: &Scenario, topology: &Topology) -> Result<(), Invalid
 /// Rejects processing-time timers under active replication. Replicas must behave identically, but
 /// their clocks differ.
 fn check_replica_timers(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let timed =
-        topology.components().iter().find(|component| component.timing.has_processing_timers);
-    match timed.filter(|_| scenario.recovery == RecoveryMechanism::ActiveReplication) {
-        None => Ok(()),
-        Some(component) => {
-            let message = format!(
-                "`{}` has timers in processing time, which its copies would call at different \
-                moments",
-                component.name
-            );
-            invalid("recovery", message, "set recovery = \"changelog\"")
-        }
-    }
+    let is_replicated = scenario.recovery == RecoveryMechanism::ActiveReplication;
+    let timed = topology.components().iter().find(|bolt| bolt.timing.has_processing_timers);
+    let Some(Component { name, .. }) = timed.filter(|_| is_replicated) else { return Ok(()) };
+    let message = format!(
+        "`{name}` has timers in processing time, which its copies would call at different moments"
+    );
+    invalid("recovery", message, "set recovery = \"changelog\"")
 }
 
 /// Rejects manual acks without acking, where a tuple counts as processed once it is executed.
@@ -424,19 +404,12 @@ fn check_manual_acks(scenario: &Scenario, topology: &Topology) -> Result<(), Inv
     let manual = topology.components().iter().find(|component| {
         component.manual_ack || component.is_external || component.tick.is_some()
     });
-    match manual.filter(|_| !scenario.recovery.uses_acking()) {
-        None => Ok(()),
-        Some(bolt) => {
-            let message = match bolt.manual_ack {
-                true => {
-                    format!("`{}` acks its tuples by itself: only acking waits for that", bolt.name)
-                }
-                false => format!("`{}` is a program or has ticks: these need acking", bolt.name),
-            };
-            let help = "set recovery = \"acking\" and guarantee = \"at-least-once\"";
-            invalid("recovery", message, help)
-        }
-    }
+    let Some(bolt) = manual.filter(|_| !scenario.recovery.uses_acking()) else { return Ok(()) };
+    let message = match bolt.manual_ack {
+        true => format!("`{}` acks its tuples by itself: only acking waits for that", bolt.name),
+        false => format!("`{}` is a program or has ticks: these need acking", bolt.name),
+    };
+    invalid("recovery", message, "set recovery = \"acking\" and guarantee = \"at-least-once\"")
 }
 
 /// Acking identifies the tuples of a tree by their position and their target, so a component may
@@ -465,14 +438,11 @@ fn check_subscriptions(scenario: &Scenario, topology: &Topology) -> Result<(), I
 /// either.
 fn check_watermark_alignment(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let in_batches = scenario.recovery == RecoveryMechanism::MicroBatches;
-    let mut spouts = topology.components().iter().filter(|_| in_batches);
-    match spouts.find(|spout| spout.timing.source.is_some_and(|(.., time)| time.drift.is_some())) {
-        None => Ok(()),
-        Some(spout) => {
-            let name = &spout.name;
-            let message =
-                format!("`{name}` aligns its watermarks, so it could wait for ever within a batch");
-            invalid("recovery", message, "choose another one, or remove `.aligned_within(..)`")
-        }
-    }
+    let aligns =
+        |spout: &&Component| spout.timing.source.is_some_and(|(.., time)| time.drift.is_some());
+    let spout = topology.components().iter().find(aligns).filter(|_| in_batches);
+    let Some(Component { name, .. }) = spout else { return Ok(()) };
+    let message =
+        format!("`{name}` aligns its watermarks, so it could wait for ever within a batch");
+    invalid("recovery", message, "choose another one, or remove `.aligned_within(..)`")
 }

@@ -1,11 +1,12 @@
-//! The spout or bolt of a vertex.
+//! The spout or bolt of a vertex. It computes nothing, but has the vertex's output and state size.
 //!
-//! A tuple is an id and a key. The number of its children and their keys are functions of the id,
-//! so a replay repeats them. These are Weyl sequences, which spread a few simulated records as
-//! evenly as the many real ones.
+//! A tuple is an id and a key. The number of tuples that it causes (its children) and their keys
+//! are functions of the id, so a replay repeats them. The functions are Weyl sequences: the
+//! fractional part of the id times an irrational step. Unlike random numbers, these spread a few
+//! simulated records as evenly as the many real ones.
 //!
-//! State has its size from the start: the tuple with id 0 passes every filter, and makes each task
-//! write one large row that never changes.
+//! A task has a few *hot* rows, which records overwrite, and one large *cold* row, which never
+//! changes. The first record makes each task write its cold row, so state has its size at once.
 
 use std::sync::Arc;
 
@@ -21,11 +22,14 @@ use stormglass_api::value::Value;
 
 pub(super) const ID_FIELD: &str = "id";
 pub(super) const KEY_FIELD: &str = "key";
-/// Id of a tuple that only fills the state of a task.
+/// Id of the first record. It has a child on every stream, so it reaches every vertex.
+const FIRST: i64 = 0;
+/// Id of a tuple that only makes a task write its cold row.
 const FILL: i64 = -1;
 
-/// Returns the steps of independent Weyl sequences: the roots of the primes, in units of 2^-64.
-pub(super) fn steps() -> impl Iterator<Item = u64> {
+/// Returns the steps of independent Weyl sequences: the fractional parts of the square roots of the
+/// primes, in units of 2^-64.
+pub(super) fn sequences() -> impl Iterator<Item = u64> {
     let primes = (2_u32..).filter(|n| (2..=n.isqrt()).all(|divisor| n % divisor != 0));
     primes.map(|prime| (libm::sqrt(prime.into()) % 1.0 * u64::MAX as f64) as u64)
 }
@@ -38,21 +42,19 @@ fn fraction(id: i64, step: u64) -> f64 {
 /// The keys of the tasks of a vertex.
 #[derive(Debug)]
 pub(super) struct Keys {
-    /// By task: the key of the row that never changes, then the others.
+    /// By task: the key of the cold row, then those of the hot rows.
     by_task: Vec<Vec<i64>>,
     /// Share of the records that go to the first task before the rest is spread evenly.
     surplus: f64,
 }
 
 impl Keys {
+    /// Searches for integers that hash to each task. The first task gets `skew` times the mean.
     pub(super) fn new(groups: KeyGroups, tasks: u16, hot_keys: usize, skew: f64) -> Keys {
         let tasks = tasks.min(groups.count);
         let task_of = |key: i64| {
-            owner(
-                groups.group_of(java::deep_hash_code([Value::Int(key)].iter())),
-                tasks,
-                groups.count,
-            )
+            let hash = java::deep_hash_code([Value::Int(key)].iter());
+            owner(groups.group_of(hash), tasks, groups.count)
         };
         let keys = |task| (0..).filter(|key| task_of(*key) == task).take(1 + hot_keys).collect();
         Keys {
@@ -61,7 +63,13 @@ impl Keys {
         }
     }
 
-    fn pick(&self, fraction: f64) -> i64 {
+    fn cold(&self) -> impl Iterator<Item = i64> {
+        self.by_task.iter().map(|keys| keys[0])
+    }
+
+    /// Maps a number from 0 to below 1 to a hot key.
+    fn hot(&self, fraction: f64) -> i64 {
+        // The whole part selects the task, and the fractional part one of its keys.
         let position = match fraction < self.surplus {
             true => fraction / self.surplus,
             false => (fraction - self.surplus) / (1.0 - self.surplus) * self.by_task.len() as f64,
@@ -74,12 +82,45 @@ impl Keys {
 /// The stream to one reader.
 #[derive(Debug)]
 pub(super) struct Outlet {
-    pub(super) stream: String,
+    stream: String,
     /// Mean number of children of a tuple.
-    pub(super) ratio: f64,
+    ratio: f64,
     /// Steps of the sequences for the number of children, and for their keys.
-    pub(super) steps: [u64; 2],
-    pub(super) keys: Option<Keys>,
+    steps: [u64; 2],
+    /// `None` unless the reader groups by key.
+    keys: Option<Keys>,
+}
+
+impl Outlet {
+    pub(super) fn new(
+        stream: &str,
+        ratio: f64,
+        keys: Option<Keys>,
+        sequences: &mut impl Iterator<Item = u64>,
+    ) -> Outlet {
+        let steps = std::array::from_fn(|_| sequences.next().expect("primes have no end"));
+        Outlet { stream: stream.into(), ratio, steps, keys }
+    }
+
+    /// Emits the children of a tuple.
+    fn emit(&self, id: i64, out: &mut dyn Collector) {
+        let [count_step, key_step] = self.steps;
+        // Rounds up or down, so that the mean is `ratio`.
+        let mut children = (self.ratio + fraction(id, count_step)) as i64;
+        if id == FIRST {
+            children = children.max(1);
+            for key in self.keys.iter().flat_map(Keys::cold) {
+                out.emit_to(&self.stream, &[FILL.into(), key.into()]);
+            }
+        }
+        let max_children = libm::ceil(self.ratio) as i64;
+        for number in 0..children {
+            // The mask keeps an id that overflows apart from `FILL`.
+            let child = id.wrapping_mul(max_children).wrapping_add(number) & i64::MAX;
+            let key = self.keys.as_ref().map(|keys| keys.hot(fraction(child, key_step)));
+            out.emit_to(&self.stream, &[child.into(), key.map_or(Value::Null, Value::Int)]);
+        }
+    }
 }
 
 /// The state of one task. Sizes are per row.
@@ -92,21 +133,24 @@ pub(super) struct StateShape {
     pub(super) cold_bytes: u64,
 }
 
-/// Returns the weight and the number of the elements of a list with this size.
-fn elements(bytes: u64) -> (u32, usize) {
-    let count = bytes.div_ceil(u32::MAX.into());
-    ((bytes / count.max(1)) as u32, count as usize)
+/// Returns the number of elements in a row. A row is a list, since one value weighs at most 4 GiB.
+fn elements(row_bytes: u64) -> u64 {
+    row_bytes.div_ceil(u32::MAX.into())
+}
+
+fn element_bytes(row_bytes: u64) -> u32 {
+    (row_bytes / elements(row_bytes).max(1)) as u32
 }
 
 impl StateShape {
     fn hot(&self) -> ListState {
-        ListState::new(0, "changing").weight(elements(self.hot_bytes).0)
+        ListState::new(0, "changing").weight(element_bytes(self.hot_bytes))
     }
     fn cold(&self) -> ListState {
-        ListState::new(1, "resting").weight(elements(self.cold_bytes).0)
+        ListState::new(1, "resting").weight(element_bytes(self.cold_bytes))
     }
     fn unkeyed(&self) -> OperatorListState {
-        OperatorListState::new(0, "resting").weight(elements(self.cold_bytes).0)
+        OperatorListState::new(0, "resting").weight(element_bytes(self.cold_bytes))
     }
     fn is_empty(&self) -> bool {
         self.hot_bytes + self.cold_bytes == 0
@@ -121,25 +165,6 @@ pub(super) struct StandIn {
     pub(super) partitions: (i64, i64),
 }
 
-impl StandIn {
-    fn emit(&self, id: i64, out: &mut dyn Collector) {
-        for Outlet { stream, ratio, steps, keys } in self.outlets.iter() {
-            for keys in keys.iter().filter(|_| id == 0).flat_map(|keys| &keys.by_task) {
-                out.emit_to(stream, &[FILL.into(), keys[0].into()]);
-            }
-
-            for number in 0..((ratio + fraction(id, steps[0])) as i64).max((id == 0).into()) {
-                let child =
-                    id.wrapping_mul(libm::ceil(*ratio) as i64).wrapping_add(number) & i64::MAX;
-                let key = keys
-                    .as_ref()
-                    .map_or(Value::Null, |keys| keys.pick(fraction(child, steps[1])).into());
-                out.emit_to(stream, &[child.into(), key]);
-            }
-        }
-    }
-}
-
 impl Spout for StandIn {
     fn declare(&self, declarer: &mut Declarer) {
         for outlet in self.outlets.iter() {
@@ -149,11 +174,9 @@ impl Spout for StandIn {
 
     fn next(&mut self, _: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let at = out.position();
-        self.emit(
-            at.offset() as i64 * self.partitions.0 + i64::from(at.partition().0)
-                - self.partitions.1,
-            out,
-        );
+        let (partitions, first_used) = self.partitions;
+        let id = at.offset() as i64 * partitions + i64::from(at.partition().0) - first_used;
+        self.outlets.iter().for_each(|outlet| outlet.emit(id, out));
         Ok(())
     }
 }
@@ -162,29 +185,34 @@ impl Bolt for StandIn {
     fn declare(&self, declarer: &mut Declarer) {
         Spout::declare(self, declarer);
         let state = &self.state;
-        match (state.is_keyed, state.has_broadcast) {
-            _ if state.is_empty() => declarer,
-            (false, _) => declarer.state(state.unkeyed()),
-            (true, false) => declarer.state(state.hot()).state(state.cold()),
-            (true, true) => declarer
-                .state(state.hot())
-                .state(state.cold())
-                .state(BroadcastState::new(0, "broadcast")),
-        };
+        if state.is_empty() {
+            return;
+        }
+        if state.is_keyed {
+            declarer.state(state.hot()).state(state.cold());
+            if state.has_broadcast {
+                declarer.state(BroadcastState::new(0, "broadcast"));
+            }
+        } else {
+            declarer.state(state.unkeyed());
+        }
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let (id, state) = (tuple.values[0].as_int().unwrap_or(FILL), &self.state);
-        let row = |bytes| std::iter::repeat_n(Value::Int(id), elements(bytes).1);
-        match (state.is_keyed, &tuple.values[1]) {
+        let [id, key] = tuple.values else { unreachable!("each stream has these fields") };
+        let id = id.as_int().unwrap_or(FILL);
+        let state = &self.state;
+        let row = |bytes| std::iter::repeat_n(Value::Int(id), elements(bytes) as usize);
+        match key {
             _ if state.is_empty() => {}
-            (false, _) => state.unkeyed().put(cx, row(state.cold_bytes)),
-            (true, Value::Null) => {}
-            (true, _) if id == FILL => state.cold().put(cx, row(state.cold_bytes)),
-            (true, _) => state.hot().put(cx, row(state.hot_bytes)),
+            _ if !state.is_keyed => state.unkeyed().put(cx, row(state.cold_bytes)),
+            // A broadcast has no key.
+            Value::Null => {}
+            _ if id == FILL => state.cold().put(cx, row(state.cold_bytes)),
+            _ => state.hot().put(cx, row(state.hot_bytes)),
         }
         if id != FILL {
-            self.emit(id, cx);
+            self.outlets.iter().for_each(|outlet| outlet.emit(id, cx));
         }
         Ok(())
     }

@@ -112,16 +112,14 @@ impl FluxComponent {
         component
             .conf
             .extend(number("numTasks")?.map(|tasks| ("topology.tasks".into(), tasks.into())));
-        for (key, setting) in
-            LOADS.into_iter().take(if number(LOADS[1].0)?.is_some() { 3 } else { 1 })
-        {
+        // Flux ignores the memory off the heap unless that on the heap is set.
+        let loads = if number("onHeapMemoryLoad")?.is_some() { &LOADS[..] } else { &LOADS[..1] };
+        for &(key, setting) in loads {
             let Some(load) = number(key)? else { continue };
             component.conf.entry("topology.component.resources.map").or_insert(Value::Null)
                 [setting] = (load as f64).into();
-            component.conf.insert(
-                setting.into(),
-                if key == "cpuLoad" { load.into() } else { (load as f64).into() },
-            );
+            let value = if key == "cpuLoad" { load.into() } else { (load as f64).into() };
+            component.conf.insert(setting.into(), value);
         }
         Ok(component)
     }
@@ -217,12 +215,8 @@ impl FluxComponent {
             }
             if class.ends_with("KafkaSpoutConfig$Builder") {
                 let topics = &bean.get("constructorArgs").json()[1];
-                self.conf.extend(
-                    topics[0]
-                        .as_str()
-                        .or(topics.as_str())
-                        .map(|name| (KAFKA_TOPIC.into(), name.into())),
-                );
+                let topic = topics[0].as_str().or(topics.as_str());
+                self.conf.extend(topic.map(|name| (KAFKA_TOPIC.into(), name.into())));
                 let options = ["properties", "configMethods"]
                     .into_iter()
                     .find_map(|key| bean.require(key).ok());
@@ -237,11 +231,9 @@ impl FluxComponent {
                 open.extend(references(bean));
             }
         }
-        self.streams.extend(
-            self.kind
-                .is_spout()
-                .then(|| (DEFAULT_STREAM.into(), KAFKA_FIELDS.map(String::from).into())),
-        );
+        if self.kind.is_spout() {
+            self.streams.insert(DEFAULT_STREAM.into(), KAFKA_FIELDS.map(String::from).into());
+        }
         Ok(())
     }
 }

@@ -40,12 +40,9 @@ fn properties(text: &str) -> BTreeMap<String, String> {
                 '=' | ':' | ' ' | '\t' if key.is_none() => {
                     key = Some(std::mem::take(&mut text));
                     let value = rest.as_str().trim_start();
-                    rest = value
-                        .strip_prefix(['=', ':'])
-                        .filter(|_| next.is_whitespace())
-                        .unwrap_or(value)
-                        .trim_start()
-                        .chars();
+                    let after_sign =
+                        value.strip_prefix(['=', ':']).filter(|_| next.is_whitespace());
+                    rest = after_sign.unwrap_or(value).trim_start().chars();
                 }
                 _ => text.push(next),
             }
@@ -70,13 +67,8 @@ impl FluxFiles<'_> {
             };
             let element = || {
                 let (list, index) = name.strip_suffix(']')?.rsplit_once('[')?;
-                Entry::parse(known.as_ref()?.get(list)?, path)
-                    .ok()?
-                    .items()
-                    .ok()?
-                    .get(index.parse::<usize>().ok()?)?
-                    .text()
-                    .ok()
+                let items = Entry::parse(known.as_ref()?.get(list)?, path).ok()?.items().ok()?;
+                items.get(index.parse::<usize>().ok()?)?.text().ok()
             };
             let value = match (self.environment.as_ref().zip(name.strip_prefix("ENV-")), &known) {
                 (Some((all, variable)), _) => all.get(variable).cloned(),
@@ -179,15 +171,10 @@ impl Entry {
 
     /// Checks that a map has no keys but these, which are separated by spaces.
     pub(super) fn with_keys(&self, keys: &str) -> Result<&Entry, Diagnostic> {
-        match self.fields()?.into_iter().find(|(key, _)| keys.split(' ').all(|known| known != key))
-        {
-            Some((key, entry)) => Err(entry.error(format!("unknown key `{key}`")).help(suggest(
-                &key,
-                keys.split(' '),
-                "keys",
-            ))),
-            None => Ok(self),
-        }
+        let known = Vec::from_iter(keys.split(' '));
+        let unknown = self.fields()?.into_iter().find(|(key, _)| !known.contains(&key.as_str()));
+        let Some((key, entry)) = unknown else { return Ok(self) };
+        Err(entry.error(format!("unknown key `{key}`")).help(suggest(&key, known, "keys")))
     }
 
     pub(super) fn require(&self, key: &str) -> Result<Entry, Diagnostic> {
