@@ -103,7 +103,8 @@ macro_rules! checkers {
             fn on_frequent(
                 &mut self,
                 kind: Frequent,
-                (at, node): (Instant, NodeId),
+                at: Instant,
+                node: NodeId,
                 batch: &[Observation],
                 findings: &mut Findings,
             ) {
@@ -114,17 +115,17 @@ macro_rules! checkers {
                     }
                 })+
             }
-            fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-                $(self.$name.on_observation(seen);)+
+            fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+                $(self.$name.on_observation(event);)+
             }
-            fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
-                $(self.$name.on_cluster_snapshot(look, findings);)+
+            fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+                $(self.$name.on_cluster_snapshot(snapshot, findings);)+
             }
             fn on_detail(&mut self, node: NodeId, detail: &Detail) {
                 $(self.$name.on_detail(node, detail);)+
             }
-            fn on_fault(&mut self, inflicted: &FaultEffects) {
-                $(self.$name.on_fault(inflicted);)+
+            fn on_fault(&mut self, effects: &FaultEffects) {
+                $(self.$name.on_fault(effects);)+
             }
             fn finish(&mut self, findings: &mut Findings) {
                 $(self.$name.finish(findings);)+
@@ -274,13 +275,13 @@ impl Checkers {
     #[inline(always)]
     fn on_frequent(&mut self, kind: Frequent, at: Instant, node: NodeId, batch: &[Observation]) {
         self.findings.now = at;
-        self.common.on_frequent(kind, (at, node), batch, &mut self.findings);
+        self.common.on_frequent(kind, at, node, batch, &mut self.findings);
     }
 
     #[inline(never)]
     fn on_other(&mut self, at: Instant, node: NodeId, observation: &Observation) {
-        let (batch, witness) =
-            (std::slice::from_ref(observation), Witness { at, node, observation: *observation });
+        let batch = std::slice::from_ref(observation);
+        let witness = Witness { at, node, observation: *observation };
         match observation {
             Observation::Accepted { .. } => self.on_frequent(Frequent::Accepted, at, node, batch),
             Observation::Cut { .. } => self.on_frequent(Frequent::Cut, at, node, batch),
@@ -323,15 +324,9 @@ impl Checkers {
 
     /// Records an injected fault.
     pub(crate) fn on_fault(&mut self, action: &PlannedAction) {
-        let mut injected = self.injected;
-        injected.add(action);
-        self.set_injected(injected);
-    }
-
-    fn set_injected(&mut self, injected: FaultEffects) {
-        self.injected = injected;
-        self.common.on_fault(&injected);
-        self.recovery.on_fault(&injected);
+        self.injected.add(action);
+        self.common.on_fault(&self.injected);
+        self.recovery.on_fault(&self.injected);
     }
 
     /// Checks a snapshot of the cluster.
@@ -362,11 +357,7 @@ impl Checkers {
     }
 
     /// Adds a finding of the runner.
-    pub(crate) fn report(
-        &mut self,
-        subject: Subject,
-        finding: stormglass_verdict::finding::Finding,
-    ) {
+    pub(crate) fn report(&mut self, subject: Subject, finding: Finding) {
         self.findings.report(subject, finding, []);
     }
 
@@ -452,12 +443,10 @@ impl Checkers {
     /// Returns the work that keeps [`Checkers::is_complete`] false.
     pub(crate) fn pending(&self) -> Option<Pending> {
         let pending = self.recovery.pending()?;
+        let committed = |partition| self.recovery.committed_offset(partition);
         let input_pending = match pending {
             Pending::Outputs { .. } => None,
-            _ => self
-                .common
-                .poison_input
-                .pending(|partition| self.recovery.committed_offset(partition)),
+            _ => self.common.poison_input.pending(committed),
         };
         Some(input_pending.unwrap_or(pending))
     }

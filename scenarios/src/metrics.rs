@@ -21,10 +21,7 @@ use stormglass_sim::watch::Stamp;
 use stormglass_verdict::pending::{Obstacle, StalledActivity};
 
 use crate::checkers::checker::RunDescription;
-use crate::outcome::{
-    CheckpointFacts, ComponentFacts, DetectionFacts, FlowFacts, IntervalFact, LeaderFacts,
-    UsefulWork, Why,
-};
+use crate::outcome::{CheckpointFacts, ComponentFacts, FlowFacts, IntervalFact, Why};
 use crate::protocol_state::ProtocolTracker;
 use crate::protocol_state::generations::GenerationTracker;
 use crate::protocol_state::retention::Retention;
@@ -69,13 +66,13 @@ pub(crate) struct Metrics {
     pub(crate) restarts: RestartTracker,
     /// Compares the run with one without faults, if the recovery time is measured.
     pub(crate) timeliness: Option<Box<Timeliness>>,
-    leaders: LeaderMetrics,
-    detection: DetectionMetrics,
+    pub(crate) leaders: LeaderMetrics,
+    pub(crate) detection: DetectionMetrics,
     /// By task: index of its component's first partition in the offset lists, which have one entry
     /// per spout and partition.
     first_index: Vec<usize>,
     /// Highest read position ever reached, by spout and partition.
-    max_offsets: Vec<u64>,
+    pub(crate) max_offsets: Vec<u64>,
     /// Number of records of each partition that had arrived at the last sample.
     arrived: Vec<u64>,
     /// Arrival time of the first record that is not counted in `arrived`.
@@ -106,7 +103,7 @@ pub(crate) struct Metrics {
     input_end: Instant,
     /// Last time at which a record was read for the first time.
     last_new_read: Instant,
-    useful: WorkTracker,
+    pub(crate) useful: WorkTracker,
     latency: Histogram,
     checkpoint_time: Histogram,
     checkpoints: CheckpointFacts,
@@ -216,7 +213,7 @@ impl Metrics {
         if from != Sender::BROKER {
             self.hops += inputs;
             if let Some(recorder) = &mut self.recorder {
-                recorder.on_executed(now, inputs);
+                recorder.series.bucket_at(now).hops += inputs;
             }
             return;
         }
@@ -241,8 +238,8 @@ impl Metrics {
     #[inline(never)]
     fn record_execution_delay(&mut self, now: Instant, task: TaskId, batch: &[Observation]) {
         let Some(mut timeliness) = self.timeliness.take() else { return };
-        let (component, last_failure) =
-            (self.topology.component_of(task).id, self.restarts.last_failure_time());
+        let component = self.topology.component_of(task).id;
+        let last_failure = self.restarts.last_failure_time();
         let arrivals = batch.iter().filter_map(|observation| self.arrival(root_of(observation)?));
         timeliness.on_batch(now, component, arrivals, last_failure);
         self.timeliness = Some(timeliness);
@@ -318,11 +315,11 @@ impl Metrics {
         arrivals.extend(roots.iter().filter_map(|root| self.arrival(*root)));
         arrivals.iter().for_each(|at| self.latency.add(now.since(*at).as_nanos()));
         if let Some(recorder) = &mut self.recorder {
-            arrivals.iter().for_each(|at| recorder.on_visible(now, now.since(*at)));
+            arrivals.iter().for_each(|at| recorder.series.on_visible(now, now.since(*at)));
         }
         if let Some(timeliness) = self.timeliness.as_mut().filter(|_| !roots.is_empty()) {
-            let (oldest, last_failure) =
-                (arrivals.into_iter().min(), self.restarts.last_failure_time());
+            let oldest = arrivals.into_iter().min();
+            let last_failure = self.restarts.last_failure_time();
             timeliness.on_visible(now, sink, is_transaction, oldest, last_failure);
         }
     }
@@ -383,11 +380,9 @@ impl Metrics {
                     Some(positions) => self.positions.clone_from(positions),
                     None => self.positions.clone_from(&self.committed),
                 }
-                protocols
-                    .generations
-                    .spared
-                    .tasks(generation)
-                    .for_each(|task| self.on_task_continued(task));
+                for task in protocols.generations.spared.tasks(generation) {
+                    self.on_task_continued(task);
+                }
             }
             Observation::CheckpointTriggered { .. } => {
                 self.checkpoints.triggered += 1;
@@ -453,19 +448,9 @@ impl Metrics {
         self.detection.on_fault(now, fault);
     }
 
-    /// Returns the processes suspected since the last sample.
-    pub(crate) fn suspects(&self) -> impl Iterator<Item = NodeId> {
-        self.detection.suspects()
-    }
-
     /// Returns the number of records read plus the number of tuples executed.
     pub(crate) fn work_done(&self) -> u64 {
         self.hops + self.records_read
-    }
-
-    /// Returns the number of records or tuples that a task has executed.
-    pub(crate) fn executions(&self, task: TaskId) -> u64 {
-        self.useful.executions(task)
     }
 
     /// Returns the number of records that a source task could read but has not. Records become
@@ -535,11 +520,6 @@ impl Metrics {
         }
     }
 
-    /// Returns the highest read positions so far, by spout and partition.
-    pub(crate) fn max_offsets(&self) -> &[u64] {
-        &self.max_offsets
-    }
-
     /// Whether a checkpoint was aborted for this reason since the last one completed.
     pub(crate) fn has_aborted(&self, reason: AbortReason) -> bool {
         self.aborted.contains_key(&reason)
@@ -558,13 +538,6 @@ impl Metrics {
     #[inline]
     fn offset_index(&self, reader: TaskId, root: Root) -> usize {
         self.first_index[usize::from(reader.0)] + usize::from(root.partition().0)
-    }
-
-    fn sinks(&self) -> impl Iterator<Item = &Component> {
-        self.topology
-            .components()
-            .iter()
-            .filter(|component| matches!(component.kind, ComponentKind::Sink(_)))
     }
 
     fn first_arrival(&self) -> Instant {
@@ -590,11 +563,6 @@ impl Metrics {
         load.facts(self.first_arrival(), &self.useful)
     }
 
-    /// Returns the CPU time that a task has spent on tuples.
-    pub(crate) fn busy_time(&self, task: TaskId) -> Span {
-        self.useful.busy_time(task)
-    }
-
     /// Diagnoses why no checkpoint has completed recently. Checks, in order: an uncommitted
     /// decision, repeated restarts, aborted checkpoints, and stalled checkpoints or tasks.
     pub(crate) fn obstacle(
@@ -606,12 +574,10 @@ impl Metrics {
         let stalled = |activity, since| {
             (now.since(since) >= STALL_THRESHOLD).then_some(Obstacle::Stalled { activity, since })
         };
-        let decision = self
-            .leaders
-            .uncommitted_since()
-            .and_then(|since| stalled(StalledActivity::Decision, since));
-        if decision.is_some() {
-            return decision;
+        if let Some(since) = self.leaders.uncommitted_since()
+            && let Some(decision) = stalled(StalledActivity::Decision, since)
+        {
+            return Some(decision);
         }
         let by_count = |(reason, times): (&Suspicion, &u64)| (*times, *reason);
         if let Some((times, reason)) = self.suspected.iter().map(by_count).max().filter(|m| m.0 > 2)
@@ -628,7 +594,7 @@ impl Metrics {
         let barriers = scenario.recovery.takes_checkpoints();
         let checkpoints =
             barriers.then(|| stalled(StalledActivity::Checkpoints, self.last_trigger)).flatten();
-        checkpoints.or_else(|| stalled(StalledActivity::Tasks, load.worked_until()))
+        checkpoints.or_else(|| stalled(StalledActivity::Tasks, load.worked_until))
     }
 
     /// Returns the overloaded component, if one needs more time for the input than was available.
@@ -648,43 +614,27 @@ impl Metrics {
             (false, true) => return None,
             (false, false) => now.since(self.first_arrival()),
         };
-        let receiver = self.sinks().next().map(|sink| (sink.id, service * records));
+        let receiver = self.topology.sinks().next().map(|sink| (sink.id, service * records));
         let task = self.useful.slowest(self.records_read, self.to_read, finished);
         let (component, needed) =
             receiver.into_iter().chain(task).max_by_key(|(_, needs)| *needs)?;
-        let max_rate = milli_per_second(records * scale, needed);
-        (needed > available).then_some(Why::Overloaded {
-            component,
-            most: max_rate,
-            arrive: milli_per_second(records * scale, available),
-        })
-    }
-
-    pub(crate) fn useful_work(&self, now: Instant) -> UsefulWork {
-        self.useful.facts(now)
-    }
-    pub(crate) fn leader_facts(&self, protocols: &ProtocolTracker) -> LeaderFacts {
-        self.leaders.facts(&protocols.leadership)
-    }
-    pub(crate) fn detection_facts(&self) -> DetectionFacts {
-        self.detection.facts()
+        let [most, arrive] =
+            [needed, available].map(|time| milli_per_second(records * scale, time));
+        (needed > available).then_some(Why::Overloaded { component, most, arrive })
     }
 
     pub(crate) fn flow_facts(&self, kernel_events: u64, late: u64) -> FlowFacts {
         let new = self.max_offsets.iter().sum::<u64>() - self.initial_offset_sum;
         // Several spouts may read the same record; count it once.
         let records = new * self.log.len() / self.to_read.max(1);
-        let rate = milli_per_second(
-            records.saturating_sub(1),
-            self.last_new_read.since(self.first_arrival().max(self.started_at)),
-        );
+        let reading = self.last_new_read.since(self.first_arrival().max(self.started_at));
         FlowFacts {
             read: self.records_read,
             records,
             // Saturates if records were skipped, which the checkers report.
             replayed: self.records_read.saturating_sub(new),
             hops: self.hops,
-            records_per_second_milli: rate,
+            records_per_second_milli: milli_per_second(records.saturating_sub(1), reading),
             latency: self.latency.quantiles(),
             calm_lag: self.normal_lag.unwrap_or(0),
             max_lag: self.max_lag,
@@ -695,7 +645,7 @@ impl Metrics {
 
     /// Returns the number of visible outputs, by sink name.
     pub(crate) fn published(&self) -> BTreeMap<String, u64> {
-        let sinks = self.sinks();
+        let sinks = self.topology.sinks();
         sinks.map(|c| (c.name.to_string(), self.published[usize::from(c.id.0)])).collect()
     }
 }

@@ -202,12 +202,8 @@ impl RunObserver {
         for (fault, planned) in faults.iter().enumerate() {
             if let Some(trigger) = trigger_condition(planned, &observer.targets()) {
                 let crashes = planned.action.kind().kills();
-                observer.triggers.push(PendingFault {
-                    fault,
-                    trigger,
-                    crashes,
-                    target: planned.effective_target(),
-                });
+                let target = planned.effective_target();
+                observer.triggers.push(PendingFault { fault, trigger, crashes, target });
             }
         }
         observer.arm_triggers();
@@ -242,8 +238,8 @@ impl RunObserver {
 
     /// Returns a resolver of fault targets for the current state.
     pub(crate) fn targets(&self) -> TargetResolver<'_> {
-        let RunObserver { layout: places, topology, protocols, .. } = self;
-        TargetResolver { layout: places, topology, protocols }
+        let RunObserver { layout, topology, protocols, .. } = self;
+        TargetResolver { layout, topology, protocols }
     }
 
     /// Returns the process that a target currently refers to.
@@ -268,7 +264,7 @@ impl RunObserver {
     pub(crate) fn history(&self, faults: Vec<FaultInterval>) -> Option<RunHistory> {
         let recorder = self.metrics.recorder.as_ref()?;
         Some(RunHistory {
-            series: recorder.series(),
+            series: recorder.series.series(),
             checkpoints: self.protocols.checkpoints.recorded().to_vec(),
             generations: self.protocols.generations.history.to_vec(),
             lifetimes: recorder.lifetimes.to_vec(),
@@ -282,10 +278,8 @@ impl RunObserver {
         if self.submitted.is_empty() {
             return None;
         }
-        self.submitted
-            .iter_mut()
-            .find(|other| other.layout.contains(node))
-            .map(|other| &mut other.observer)
+        let other = self.submitted.iter_mut().find(|other| other.layout.contains(node))?;
+        Some(&mut other.observer)
     }
 
     /// Returns the current phase of each protocol.
@@ -379,8 +373,8 @@ impl RunObserver {
         is_repeat: bool,
     ) -> Watch {
         let backlog = self.metrics.restarts.backlog();
-        let RunObserver { layout: places, topology, protocols, triggers, count, counts, .. } = self;
-        let targets = TargetResolver { layout: places, topology, protocols };
+        let RunObserver { layout, topology, protocols, triggers, count, counts, .. } = self;
+        let targets = TargetResolver { layout, topology, protocols };
         let seen = TriggerInput { at, subject, kind, targets, backlog };
         let mut due = Vec::new();
         triggers.retain_mut(|waiting| {
@@ -657,6 +651,7 @@ impl RunObserver {
         if self.is_judging {
             self.metrics.on_observation(at, observation, &self.protocols);
         }
+        self.record_control_event(at, observation);
         let mut may_enter_phase = false;
         match *observation {
             Observation::Input(
@@ -665,10 +660,8 @@ impl RunObserver {
                 | InputEvent::ChangesLost { request },
             ) => {
                 self.effective_requests.insert(request);
-                self.record_control_event(at, observation);
             }
             _ => {
-                self.record_control_event(at, observation);
                 may_enter_phase = self.awaits_phase;
                 self.queue_storage_event(observation);
             }

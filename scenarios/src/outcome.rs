@@ -740,15 +740,13 @@ impl RunOutcome {
     }
     /// Returns the component whose child has ended the run, the error, and the child's last output.
     pub fn program_failure(&self) -> Option<(ComponentId, &UserText, &UserText)> {
-        match (&self.verdict, self.violations().first().map(|violation| &violation.finding)) {
-            (
-                Verdict::CouldNotJudge(Unjudged {
-                    why: Why::ProgramFails { component, error, output },
-                    ..
-                }),
-                _,
-            )
-            | (_, Some(Finding::ProgramFailed { component, error, output })) => {
+        if let Some(Unjudged { why: Why::ProgramFails { component, error, output }, .. }) =
+            self.unjudged()
+        {
+            return Some((*component, error, output));
+        }
+        match &self.violations().first()?.finding {
+            Finding::ProgramFailed { component, error, output } => {
                 Some((*component, error, output))
             }
             _ => None,
@@ -863,10 +861,8 @@ impl RunOutcome {
                 None => Err(Skipped::NoSample),
                 Some(_) => Ok(()),
             };
-            self.checks.push(
-                CheckFacts::new(CheckKind::Thresholds, result)
-                    .with_subject(threshold.metric.name()),
-            );
+            let facts = CheckFacts::new(CheckKind::Thresholds, result);
+            self.checks.push(facts.with_subject(threshold.metric.name()));
         }
     }
     /// Whether a check ran, at least for one of its subjects.

@@ -156,11 +156,8 @@ impl Run {
                     .iter()
                     .map(|node| ProcessFile::new(&layouts[writer], *node, &log))
                     .collect();
-                layouts[writer - 1].read_topic(
-                    topology.service(service).clone(),
-                    brokers.clone(),
-                    upstream.duration,
-                );
+                let service = topology.service(service).clone();
+                layouts[writer - 1].read_topic(service, brokers.clone(), upstream.duration);
                 // Rare events are those of the world, and must end in time for the writer.
                 jobs[writer].plan.rare_events.clone_from(&rare_events);
             }
@@ -197,8 +194,8 @@ impl Run {
         for (run, at) in runs.zip(&times[1..]) {
             submitted.add(&mut first.cluster, *at, run);
         }
-        let (next_sample, has_ended) =
-            (Instant::ZERO + SAMPLE_INTERVAL, joined == 1 && first.cluster.setup.cannot_start());
+        let next_sample = Instant::ZERO + SAMPLE_INTERVAL;
+        let has_ended = joined == 1 && first.cluster.setup.cannot_start();
         Run {
             first,
             submitted,
@@ -236,10 +233,8 @@ impl Run {
         }
         let mut baselines = baselines.into_iter();
         self.for_each_topology(|run| {
-            baseline::compare_with(
-                run,
-                baselines.next().unwrap_or(Err(UnknownRecovery::BaselineUnfinished)),
-            );
+            let baseline = baselines.next().unwrap_or(Err(UnknownRecovery::BaselineUnfinished));
+            baseline::compare_with(run, baseline);
         });
     }
 
@@ -405,23 +400,17 @@ impl Run {
     /// Builds the outcome of a run that has ended or panicked.
     fn conclude(mut self, panicked: Option<PanicPayload>) -> (RunOutcome, Option<Arc<Savepoint>>) {
         let panic = panicked.map(|payload| self.panic_violation(&*payload));
-        let violations_so_far = |run: &Run| run.observer().checkers.violations().to_vec();
-        let cut_short = |run: &Run, violations| {
-            conclusion::outcome(
-                &run.first,
-                violations,
-                run.limits.exceeded(&run.first.cluster),
-                None,
-            )
+        let cut_short = |run: &Run, panic: Option<Violation>| {
+            let violations = [panic.as_slice(), run.observer().checkers.violations()].concat();
+            let exceeded = run.limits.exceeded(&run.first.cluster);
+            conclusion::outcome(&run.first, violations, exceeded, None)
         };
         let mut judged = match panic {
             // The world stopped in the middle of a handler, so the final checks would raise false
             // alarms.
-            None if self.first.cluster.world.exceeded().is_some() => {
-                Ok(cut_short(&self, violations_so_far(&self)))
-            }
+            None if self.first.cluster.world.exceeded().is_some() => Ok(cut_short(&self, None)),
             None if self.is_input_broken() => {
-                let mut outcome = cut_short(&self, violations_so_far(&self));
+                let mut outcome = cut_short(&self, None);
                 self.submitted.merge_violations(&self.first.cluster, &mut outcome);
                 Ok(outcome)
             }
@@ -445,9 +434,7 @@ impl Run {
             let (at, events) = (self.now(), Vec::new());
             judged = Err(Box::new(Violation { subject: Subject::Cluster, finding, at, events }));
         }
-        let outcome = judged.unwrap_or_else(|panic| {
-            cut_short(&self, [vec![*panic], violations_so_far(&self)].concat())
-        });
+        let outcome = judged.unwrap_or_else(|panic| cut_short(&self, Some(*panic)));
         (outcome, savepoint::store_export::final_savepoint(&self.first.cluster))
     }
 
@@ -460,8 +447,8 @@ impl Run {
         }));
         judged.map_err(|payload| {
             let check = Name("a check at the end of the run".to_string());
-            let (message, seed) =
-                (UserText::from_panic(&*payload), self.first.cluster.setup.plan.seed);
+            let message = UserText::from_panic(&*payload);
+            let seed = self.first.cluster.setup.plan.seed;
             let finding = Finding::CheckPanicked { check, message, seed };
             let (at, events) = (self.now(), Vec::new());
             Box::new(Violation { subject: Subject::Cluster, finding, at, events })

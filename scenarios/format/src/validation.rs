@@ -360,11 +360,8 @@ fn check_counts(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("network.worker-bandwidth", network.worker_bandwidth),
     ] {
         if bandwidth == Some(Bandwidth(0)) {
-            return invalid(
-                path,
-                "a link needs some bandwidth",
-                "remove it for unlimited bandwidth",
-            );
+            let message = "a link needs some bandwidth";
+            return invalid(path, message, "remove it for unlimited bandwidth");
         }
     }
     Ok(())
@@ -442,11 +439,8 @@ fn check_timing(scenario: &Scenario) -> Result<(), InvalidValue> {
     }
     if network.send_buffer < MIN_SEND_BUFFER {
         let message = "coordinators and workers need room for a few messages of their own";
-        return invalid(
-            "network.send-buffer",
-            message,
-            format!("write at least {}", MIN_SEND_BUFFER.print()),
-        );
+        let help = format!("write at least {}", MIN_SEND_BUFFER.print());
+        return invalid("network.send-buffer", message, help);
     }
     if network.patience < MIN_PATIENCE {
         let message = format!("a connection that waits {} ends by itself", network.patience);
@@ -462,22 +456,16 @@ fn check_timing(scenario: &Scenario) -> Result<(), InvalidValue> {
             `checkpoint.timeout` ({}) and `cluster.deploy-timeout` ({})",
             checkpoint.timeout, cluster.deploy_timeout
         );
-        return invalid(
-            *path,
-            message,
-            format!("write at most {max_latency}, or raise the timeouts"),
-        );
+        let help = format!("write at most {max_latency}, or raise the timeouts");
+        return invalid(*path, message, help);
     }
     let (interval, timeout) = (cluster.heartbeat_interval, cluster.heartbeat_timeout);
     if timeout <= interval {
         let message = format!(
             "a timeout of {timeout} suspects every worker: heartbeats are {interval} apart"
         );
-        return invalid(
-            "cluster.heartbeat-timeout",
-            message,
-            "write the time of several heartbeats",
-        );
+        let help = "write the time of several heartbeats";
+        return invalid("cluster.heartbeat-timeout", message, help);
     }
     if network.latency.min > network.latency.max {
         return invalid("network.latency", "the range ends before it begins", "");

@@ -58,26 +58,22 @@ impl RunDescription {
         scenario: &Arc<Scenario>,
         topology: &Arc<Topology>,
         log: &InputLog,
-        places: &ClusterLayout,
+        layout: &ClusterLayout,
         plan: &Plan,
     ) -> RunDescription {
+        let rebalances = plan.operations.iter().filter(|spec| reassigns_tasks(&spec.operation));
         RunDescription {
             dataflow: Arc::new(Dataflow::new(Arc::clone(topology))),
             log: log.clone(),
             uncompacted: None,
-            coordinators: places.nodes(Role::Coordinator),
-            stores: places.nodes(Role::Store),
-            receiver: places.single(Role::Receiver),
-            services: ServiceAddresses(places.services_of(topology).into()),
+            coordinators: layout.nodes(Role::Coordinator),
+            stores: layout.nodes(Role::Store),
+            receiver: layout.single(Role::Receiver),
+            services: ServiceAddresses(layout.services_of(topology).into()),
             may_destroy: plan.faults.iter().any(|fault| fault.action.destroys()),
             clock_ppm: scenario.clock.drift.0,
             retention: records::retention(&scenario.input, plan.seed),
-            rebalance_times: plan
-                .operations
-                .iter()
-                .filter(|spec| reassigns_tasks(&spec.operation))
-                .map(|spec| spec.at)
-                .collect(),
+            rebalance_times: rebalances.map(|spec| spec.at).collect(),
             scenario: Arc::clone(scenario),
         }
     }

@@ -23,11 +23,11 @@ use mechanism::RecoveryChecker;
 
 /// Defines the enum of recovery checkers, with one variant per value of the `recovery` setting.
 macro_rules! mechanisms {
-    ($($setting:ident: $half:ty,)+) => {
+    ($($setting:ident: $checker:ty,)+) => {
         /// The checker for the run's recovery mechanism.
         #[derive(Clone, Debug)]
         pub(crate) enum Recovery {
-            $(#[doc = "See its module."] $setting(Box<$half>),)+
+            $(#[doc = "See its module."] $setting(Box<$checker>),)+
         }
 
         // Frequent observations avoid dynamic dispatch.
@@ -35,12 +35,12 @@ macro_rules! mechanisms {
             /// The invariants that each checker verifies.
             #[cfg(test)]
             pub(crate) const INVARIANTS: &[&[stormglass_verdict::finding::Invariant]] =
-                &[$(<$half>::INVARIANTS,)+];
+                &[$(<$checker>::INVARIANTS,)+];
 
             pub(crate) fn new(run: &RunDescription) -> Self {
                 match run.scenario.recovery {
                     $(scenario::RecoveryMechanism::$setting => {
-                        Recovery::$setting(Box::new(<$half>::new(run)))
+                        Recovery::$setting(Box::new(<$checker>::new(run)))
                     })+
                 }
             }
@@ -52,13 +52,13 @@ macro_rules! mechanisms {
                 findings: &mut Findings,
             ) {
                 match self {
-                    $(Recovery::$setting(half) => half.on_executed(at, node, all, findings),)+
+                    $(Recovery::$setting(checker) => checker.on_executed(at, node, all, findings),)+
                 }
             }
             #[inline]
             pub(crate) fn on_staged(&mut self, all: &[Observation]) {
                 match self {
-                    $(Recovery::$setting(half) => half.on_staged(all),)+
+                    $(Recovery::$setting(checker) => checker.on_staged(all),)+
                 }
             }
             #[inline]
@@ -69,13 +69,13 @@ macro_rules! mechanisms {
                 all: &[Observation],
             ) {
                 match self {
-                    $(Recovery::$setting(half) => half.on_snapshot_state(at, node, all),)+
+                    $(Recovery::$setting(checker) => checker.on_snapshot_state(at, node, all),)+
                 }
             }
             #[inline]
-            pub(crate) fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
+            pub(crate) fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
                 match self {
-                    $(Recovery::$setting(half) => half.on_observation(seen),)+
+                    $(Recovery::$setting(checker) => checker.on_observation(event),)+
                 }
             }
         }
@@ -84,14 +84,14 @@ macro_rules! mechanisms {
             type Target = dyn RecoveryChecker;
             fn deref(&self) -> &Self::Target {
                 match self {
-                    $(Recovery::$setting(half) => &**half,)+
+                    $(Recovery::$setting(checker) => &**checker,)+
                 }
             }
         }
         impl DerefMut for Recovery {
             fn deref_mut(&mut self) -> &mut Self::Target {
                 match self {
-                    $(Recovery::$setting(half) => &mut **half,)+
+                    $(Recovery::$setting(checker) => &mut **checker,)+
                 }
             }
         }

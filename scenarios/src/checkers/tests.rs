@@ -131,7 +131,9 @@ fn check_history(mini: &MiniEngine, events: &[Event]) -> Checkers {
 /// Checks a whole history, given proofs of data loss.
 fn check_with_proofs(events: &[Event], run: &RunDescription, proofs: Vec<LossProof>) -> Checkers {
     let mut checkers = Checkers::new(run);
-    checkers.set_injected(FaultEffects { data_destroyed: run.may_destroy, ..checkers.injected });
+    if run.may_destroy {
+        checkers.on_fault(&PlannedAction::Wipe {});
+    }
     for (at, event) in (1..).zip(events) {
         checkers.on_observation(Instant(at), event.node, &event.what);
     }

@@ -8,7 +8,7 @@ use stormglass_cluster::observation::{Observation, Suspicion};
 use stormglass_sim::fault::{Fault, Impairment, Links};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
 
 use super::histogram::Histogram;
@@ -16,7 +16,7 @@ use crate::outcome::DetectionFacts;
 
 /// Tracks which workers are alive and reachable, and classifies suspicions.
 #[derive(Clone, Debug, Default)]
-pub(super) struct DetectionMetrics {
+pub(crate) struct DetectionMetrics {
     workers: SortedMap<NodeId, WorkerLiveness>,
     pauses: Vec<Pause>,
     link_cuts: Vec<LinkCut>,
@@ -98,7 +98,10 @@ impl DetectionMetrics {
             Fault::CrashMachine { machine } => {
                 self.mark_ended(now, |other| other.machine == *machine)
             }
-            Fault::Pause { node, duration } => self.on_pause(now, *node, *duration),
+            Fault::Pause { node, duration } => {
+                self.pauses.retain(|pause| pause.until > now);
+                self.pauses.push(Pause { node: *node, from: now, until: now + *duration });
+            }
             Fault::Impair { links, impairment: Impairment { speed: Some(0), .. }, duration }
             | Fault::Cut { links, duration } => {
                 self.link_cuts.retain(|cut| cut.until > now);
@@ -109,25 +112,15 @@ impl DetectionMetrics {
         }
     }
 
-    fn on_pause(&mut self, now: Instant, node: NodeId, duration: Span) {
-        self.pauses.retain(|pause| pause.until > now);
-        self.pauses.push(Pause { node, from: now, until: now + duration });
-    }
-
     fn on_suspicion(&mut self, at: Stamp, node: NodeId, reason: Suspicion) {
         let started = self.workers.get(&node).map_or(Instant::ZERO, |worker| worker.started);
         let unreachable_since = self.unreachable_since(at, node);
-        self.unclassified.push(NewSuspicion {
-            at: at.time,
-            node,
-            reason,
-            started,
-            unreachable_since,
-        });
+        let suspicion = NewSuspicion { at: at.time, node, reason, started, unreachable_since };
+        self.unclassified.push(suspicion);
     }
 
     /// Returns the processes suspected since the last sample.
-    pub(super) fn suspects(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn suspects(&self) -> impl Iterator<Item = NodeId> {
         self.unclassified.iter().map(|fresh| fresh.node)
     }
 
@@ -162,7 +155,7 @@ impl DetectionMetrics {
         [ended, paused, cut].into_iter().flatten().min()
     }
 
-    pub(super) fn facts(&self) -> DetectionFacts {
+    pub(crate) fn facts(&self) -> DetectionFacts {
         DetectionFacts {
             suspicions: self.suspicions,
             wrong: self.false_suspicions,

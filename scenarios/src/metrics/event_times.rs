@@ -30,9 +30,10 @@ pub(crate) struct SourceTime {
     is_active: bool,
     /// Last time at which `highest` increased.
     advanced_at: Instant,
-    /// Time since `advanced_at` for which it held back a watermark while other sources advanced,
-    /// and when that was last updated.
-    stalled: (Span, Instant),
+    /// Time since `advanced_at` for which it held back a watermark while other sources advanced.
+    stalled: Span,
+    /// Last sample that added to `stalled`.
+    stalled_at: Instant,
 }
 
 impl EventTimes {
@@ -49,8 +50,9 @@ impl EventTimes {
             for read in partitions {
                 let known = self.sources.entry((spout.id, read.partition)).or_default();
                 if read.highest > known.highest {
-                    (known.highest, known.advanced_at, known.stalled.0) =
-                        (read.highest, now, Span::ZERO);
+                    known.highest = read.highest;
+                    known.advanced_at = now;
+                    known.stalled = Span::ZERO;
                 }
                 let watermark_of =
                     |time: i64| time.saturating_sub(strategy.disorder.as_millis() + 1);
@@ -66,11 +68,12 @@ impl EventTimes {
             {
                 continue;
             }
-            if time.stalled.1 < now {
-                time.stalled = (time.stalled.0 + interval, now);
+            if time.stalled_at < now {
+                time.stalled += interval;
+                time.stalled_at = now;
                 self.sources.insert(source, time);
             }
-            let stall = (time.stalled.0, source, time.highest);
+            let stall = (time.stalled, source, time.highest);
             let longest = self.longest_stalls.entry(bolt.id).or_insert(stall);
             *longest = stall.max(*longest);
         }

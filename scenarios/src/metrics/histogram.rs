@@ -67,14 +67,8 @@ impl Histogram {
     }
 
     pub(crate) fn quantiles(&self) -> Quantiles {
-        let at = |percent: u64| Span::nanos(self.percentile(percent));
-        Quantiles {
-            count: self.total,
-            p50: at(50),
-            p95: at(95),
-            p99: at(99),
-            max: Span::nanos(self.max),
-        }
+        let [p50, p95, p99] = [50, 95, 99].map(|percent| Span::nanos(self.percentile(percent)));
+        Quantiles { count: self.total, p50, p95, p99, max: Span::nanos(self.max) }
     }
 
     /// Returns the upper bound of the bucket that contains the percentile, at most the maximum

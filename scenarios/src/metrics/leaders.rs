@@ -14,7 +14,7 @@ use crate::protocol_state::leadership::LeaderTracker;
 
 /// Metrics of the coordinators and of their clients.
 #[derive(Clone, Debug, Default)]
-pub(super) struct LeaderMetrics {
+pub(crate) struct LeaderMetrics {
     elections: u64,
     /// Newest term in which an entry was committed.
     commit_term: Option<Term>,
@@ -106,7 +106,7 @@ impl LeaderMetrics {
         }
     }
 
-    pub(super) fn facts(&self, leadership: &LeaderTracker) -> LeaderFacts {
+    pub(crate) fn facts(&self, leadership: &LeaderTracker) -> LeaderFacts {
         LeaderFacts {
             elections: self.elections,
             changes: leadership.changes,

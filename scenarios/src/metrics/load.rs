@@ -31,7 +31,7 @@ pub(crate) struct LoadSampler {
     /// Number of samples before which tuples had been executed.
     samples: u64,
     /// Time of the last such sample.
-    worked_until: Instant,
+    pub(super) worked_until: Instant,
     /// Number of tuples executed up to the last sample.
     executed: u64,
     /// By task: number of samples in which it was back-pressured.
@@ -39,7 +39,7 @@ pub(crate) struct LoadSampler {
     /// By task: number of queued input tuples, summed over all samples.
     waiting: Vec<u64>,
     /// Maximum sampled memory of all processes together, in bytes.
-    peak_memory: u64,
+    pub(crate) peak_memory: u64,
     devices: DeviceSamples,
 }
 
@@ -84,25 +84,15 @@ impl LoadSampler {
             return;
         }
         self.samples += 1;
-        let LoadSampler { back_pressured: held_up, waiting, .. } = self;
-        held_up.resize(usize::from(tasks), 0);
+        let LoadSampler { back_pressured, waiting, .. } = self;
+        back_pressured.resize(usize::from(tasks), 0);
         waiting.resize(usize::from(tasks), 0);
         for worker in workers {
             worker.visit_backpressure(
-                |task| held_up[task_index(task)] += 1,
+                |task| back_pressured[task_index(task)] += 1,
                 |to, tuples| waiting[task_index(to)] += tuples,
             );
         }
-    }
-
-    /// Records the current memory use of all processes together.
-    pub(crate) fn sample_memory(&mut self, bytes: u64) {
-        self.peak_memory = self.peak_memory.max(bytes);
-    }
-
-    /// Returns the maximum sampled memory, in bytes.
-    pub(crate) fn peak_memory(&self) -> u64 {
-        self.peak_memory
     }
 
     /// Samples the devices while the job waits for them. A change of `since` (a time and a number
@@ -128,12 +118,12 @@ impl LoadSampler {
     /// Returns the stores' throughput in bytes per second, if they were active almost continuously
     /// for about `waited` or longer.
     pub(crate) fn store_throughput(&self, waited: Span) -> Option<u64> {
-        let DeviceSamples { samples: looks, active_samples: storing, store_bytes: stored, .. } =
-            &self.devices;
-        let (first, last) = (*stored)?;
-        let is_long_enough = SAMPLE_INTERVAL * *looks >= waited.scale(9, 10);
-        (is_long_enough && last > first && storing * 1_000_000 > looks * SATURATION_PPM)
-            .then(|| milli_per_second(last - first, SAMPLE_INTERVAL * *looks) / 1_000)
+        let DeviceSamples { samples, active_samples, store_bytes, .. } = self.devices;
+        let (first, last) = store_bytes?;
+        let sampled = SAMPLE_INTERVAL * samples;
+        let is_saturated = active_samples * 1_000_000 > samples * SATURATION_PPM;
+        (sampled >= waited.scale(9, 10) && last > first && is_saturated)
+            .then(|| milli_per_second(last - first, sampled) / 1_000)
     }
 
     /// Samples the number of requests that the object store has accepted. Call it after
@@ -158,36 +148,27 @@ impl LoadSampler {
 
     /// Returns the busiest device, if it is saturated and the samples cover at least `waited`.
     pub(crate) fn saturated_device(&self, waited: Span) -> Option<(MachineId, Device)> {
-        let DeviceSamples { samples: looks, busy, .. } = &self.devices;
-        if SAMPLE_INTERVAL * *looks < waited {
+        let DeviceSamples { samples, busy, .. } = &self.devices;
+        if SAMPLE_INTERVAL * *samples < waited {
             return None;
         }
         let (device, times) = busy.iter().max_by_key(|(_, times)| **times)?;
-        (times * 1_000_000 > looks * SATURATION_PPM).then_some(*device)
-    }
-
-    /// Returns the time of the last sample before which a task had executed something.
-    pub(super) fn worked_until(&self) -> Instant {
-        self.worked_until
+        (times * 1_000_000 > samples * SATURATION_PPM).then_some(*device)
     }
 
     /// Returns the load of each component, from `from` until the last execution.
     pub(super) fn facts(&self, from: Instant, useful: &WorkTracker) -> Vec<ComponentFacts> {
         let window = self.worked_until.since(from);
         let count_of = |all: &[u64], task: TaskId| all.get(task_index(task)).copied().unwrap_or(0);
+        let task_load = |task| LoadFacts {
+            busy: share_ppm(useful.busy_time(task), window),
+            back_pressured: count_of(&self.back_pressured, task) * 1_000_000 / self.samples.max(1),
+            ..self.flow(useful.executions(task), count_of(&self.waiting, task), window)
+        };
         let facts = |component: &Component| {
-            let tasks = component.tasks();
-            let by_task: Vec<LoadFacts> = tasks
-                .clone()
-                .map(|task| LoadFacts {
-                    busy: share_ppm(useful.busy_time(task), window),
-                    back_pressured: count_of(&self.back_pressured, task) * 1_000_000
-                        / self.samples.max(1),
-                    ..self.flow(useful.executions(task), count_of(&self.waiting, task), window)
-                })
-                .collect();
+            let by_task = Vec::from_iter(component.tasks().map(task_load));
             let executed = by_task.iter().map(|task| task.executed).sum();
-            let waiting = tasks.map(|task| count_of(&self.waiting, task)).sum();
+            let waiting = component.tasks().map(|task| count_of(&self.waiting, task)).sum();
             let busy = by_task.iter().map(|task| task.busy);
             ComponentFacts {
                 component: component.name.to_string(),
@@ -197,15 +178,14 @@ impl LoadSampler {
                     back_pressured: by_task
                         .iter()
                         .map(|task| task.back_pressured)
-                        .max()
-                        .unwrap_or(0),
+                        .fold(0, u64::max),
                     ..self.flow(executed, waiting, window)
                 },
                 busiest: busy.max().unwrap_or(0),
                 by_task,
             }
         };
-        useful.topology().components().iter().map(facts).collect()
+        useful.topology.components().iter().map(facts).collect()
     }
 
     /// Computes throughput and waiting time. `waiting` is the sum of the queued tuples over all

@@ -3,11 +3,11 @@
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
 
 use super::series::SeriesBuilder;
-use crate::outcome::recording::{ProcessLifetime, TimeSeries};
+use crate::outcome::recording::ProcessLifetime;
 
 #[cfg(test)]
 mod tests;
@@ -15,7 +15,7 @@ mod tests;
 /// Records the time series and process lifetimes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HistoryRecorder {
-    series: SeriesBuilder,
+    pub(crate) series: SeriesBuilder,
     /// Records that had arrived at the last sample.
     arrived: u64,
     pub(crate) lifetimes: Vec<ProcessLifetime>,
@@ -31,16 +31,6 @@ impl HistoryRecorder {
             true => bucket.read += 1,
             false => bucket.replayed += 1,
         }
-    }
-
-    /// Counts tuples that a bolt or sink executed.
-    pub(crate) fn on_executed(&mut self, now: Instant, tuples: u64) {
-        self.series.bucket_at(now).hops += tuples;
-    }
-
-    /// Counts a visible output. `latency` is the time since the arrival of its record.
-    pub(crate) fn on_visible(&mut self, now: Instant, latency: Span) {
-        self.series.on_visible(now, latency);
     }
 
     /// Records the total number of arrived records and the lag. Arrivals since the last sample
@@ -86,9 +76,5 @@ impl HistoryRecorder {
             }
             _ => {}
         }
-    }
-
-    pub(crate) fn series(&self) -> TimeSeries {
-        self.series.series()
     }
 }

@@ -130,11 +130,8 @@ impl FaultHistory<'_> {
             && began < self.finished;
         let prolongs_last = last.is_some_and(|last| began <= last.end);
         let end = if self.restarts_stop { restart.end() } else { began };
-        (restart.reason.is_failure() || spreads_after_fault || prolongs_last).then_some(Period {
-            fault: restart.fault,
-            began,
-            end,
-        })
+        let counts = restart.reason.is_failure() || spreads_after_fault || prolongs_last;
+        counts.then_some(Period { fault: restart.fault, began, end })
     }
 
     /// Returns the recovery period of a delay, if it has one. A delay belongs to the recovery

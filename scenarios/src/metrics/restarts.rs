@@ -48,7 +48,7 @@ pub(super) struct SourceOffsets<'a> {
 }
 
 /// Tracks the restarts of a run and infers their causes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RestartTracker {
     all: Vec<Restart>,
     /// Faults that have not caused a restart.
@@ -89,6 +89,12 @@ struct Failure {
     /// Whether the suspect has sent a heartbeat since, so that the suspicion was probably
     /// withdrawn.
     is_doubted: bool,
+}
+
+impl Failure {
+    fn new(kind: FailureKind, detected: Instant, node: Option<NodeId>, offsets: &[u64]) -> Self {
+        Failure { kind, detected, node, died: None, offsets: offsets.to_vec(), is_doubted: false }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -143,20 +149,13 @@ impl RestartTracker {
         requests.cold_sort_by(|a, b| b.cmp(a));
         let silence = scenario.cluster.heartbeat_timeout.max(scenario.network.patience);
         RestartTracker {
-            all: Vec::new(),
-            unblamed_faults: Vec::new(),
-            failures: Vec::new(),
-            takeover: None,
             requests,
-            last_grant: None,
-            replayed: Vec::new(),
-            has_ended: false,
             partitions: run.log.partitions.len(),
             tasks: run.dataflow.topology.tasks().into(),
             max_detection_time: silence + scenario.cluster.monitor_interval,
             balances_load: scenario.cluster.scheduler == Scheduler::Load,
             is_active_replication: scenario.recovery == RecoveryMechanism::ActiveReplication,
-        }
+        }..Default::default()
     }
 
     /// Records a fault that took effect.
@@ -196,17 +195,8 @@ impl RestartTracker {
         offsets: SourceOffsets<'_>,
     ) {
         let now = at.time;
-        let mut add_failure = |kind, node| {
-            let (offsets, died, doubted) = (offsets.highest.to_vec(), None, false);
-            self.failures.push(Failure {
-                kind,
-                detected: now,
-                node,
-                died,
-                offsets,
-                is_doubted: doubted,
-            });
-        };
+        let mut add_failure =
+            |kind, node| self.failures.push(Failure::new(kind, now, node, offsets.highest));
         match *observation {
             Observation::Suspected { node, reason } => {
                 add_failure(FailureKind::Suspected(node, reason), Some(node));
@@ -234,11 +224,10 @@ impl RestartTracker {
                     let cause = self.infer_cause(now, granted, before, workers, offsets.highest);
                     self.add_restart(now, cause, granted, generation, restore, offsets);
                     let last = self.all.last_mut().expect("just added");
-                    last.spared = generations.spared.tasks(generation).count() as u16;
-                    generations
-                        .spared
-                        .tasks(generation)
-                        .for_each(|task| last.on_restored(now, task));
+                    for task in generations.spared.tasks(generation) {
+                        last.spared += 1;
+                        last.on_restored(now, task);
+                    }
                 }
                 self.failures.clear();
                 self.takeover = None;
@@ -253,11 +242,8 @@ impl RestartTracker {
             Observation::Restored { task, generation, .. } => {
                 let is_active =
                     self.is_active_replication || generations.worker(task) == Some(at.node);
-                let last = self
-                    .all
-                    .last_mut()
-                    .filter(|restart| is_active && restart.generation == generation);
-                if let Some(last) = last {
+                let last = self.all.last_mut().filter(|last| last.generation == generation);
+                if is_active && let Some(last) = last {
                     last.on_restored(now, task);
                 }
             }
@@ -309,8 +295,7 @@ impl RestartTracker {
                 self.unblamed_faults.iter().any(|fault| fault.node.machine == node.machine)
             };
             let node = missing.iter().copied().find(has_fault).or(missing.first().copied());
-            let (kind, offsets) = (FailureKind::NewLeader, furthest.to_vec());
-            Failure { kind, detected: noticed, node, died: None, offsets, is_doubted: false }
+            Failure::new(FailureKind::NewLeader, noticed, node, furthest)
         });
         if let Some(failure) =
             takeover.as_ref().filter(|failure| failure.node.is_some() || self.is_retry())

@@ -70,7 +70,7 @@ impl SeriesBuilder {
         });
         self.closed = merged.collect();
         self.width = self.width * self.merge_factor as u64;
-        self.merge_factor = 7 - self.merge_factor;
+        self.merge_factor = if self.merge_factor == 5 { 2 } else { 5 };
     }
 
     pub(crate) fn series(&self) -> TimeSeries {

@@ -24,8 +24,8 @@ const RETAINED_CHECKPOINTS: u32 = 16;
 
 /// Tracks the progress and the useful work of each component.
 #[derive(Clone, Debug)]
-pub(super) struct WorkTracker {
-    topology: Arc<Topology>,
+pub(crate) struct WorkTracker {
+    pub(super) topology: Arc<Topology>,
     /// Number of inputs that each task has executed and not lost, indexed by task id - 1.
     executed: Vec<u64>,
     /// Values of `executed` at the snapshots of each checkpoint that may be restored.
@@ -129,18 +129,14 @@ impl WorkTracker {
         }
     }
 
-    pub(super) fn topology(&self) -> &Topology {
-        &self.topology
-    }
-
     /// Returns the number of tuples that a task has executed, including those lost to restores.
-    pub(super) fn executions(&self, task: TaskId) -> u64 {
+    pub(crate) fn executions(&self, task: TaskId) -> u64 {
         let at = usize::from(task.0) - 1;
         self.executed[at] + self.lost[at]
     }
 
     /// Returns the CPU time that a task has spent on tuples.
-    pub(super) fn busy_time(&self, task: TaskId) -> Span {
+    pub(crate) fn busy_time(&self, task: TaskId) -> Span {
         self.topology.component_of(task).cpu * self.executions(task)
     }
 
@@ -182,7 +178,7 @@ impl WorkTracker {
     }
 
     /// Returns the useful work of the component with the highest share.
-    pub(super) fn facts(&self, now: Instant) -> UsefulWork {
+    pub(crate) fn facts(&self, now: Instant) -> UsefulWork {
         let Some((began, before)) = &self.at_start else { return UsefulWork::default() };
         let (ended, after) = match &self.at_end {
             Some((ended, after)) => (*ended, after.clone()),

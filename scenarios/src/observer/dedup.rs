@@ -32,7 +32,7 @@ impl DecisionDeduplicator {
     pub(crate) fn is_repeat(&mut self, node: NodeId, observation: &Observation) -> bool {
         match *observation {
             Observation::Applied { index, .. } => {
-                self.coordinators.retain(|(speaker, ..)| *speaker != node);
+                self.coordinators.retain(|(coordinator, ..)| *coordinator != node);
                 self.coordinators.push((node, index, 0));
                 if index > self.newest.0 {
                     self.newest = (index, 0);
@@ -55,7 +55,7 @@ impl DecisionDeduplicator {
     /// Counts a decision that `node` reports for its last entry, and returns whether it was
     /// reported before.
     fn was_reported(&mut self, node: NodeId) -> bool {
-        let entry = self.coordinators.iter_mut().find(|(speaker, ..)| *speaker == node);
+        let entry = self.coordinators.iter_mut().find(|(coordinator, ..)| *coordinator == node);
         let Some((_, index, reported)) = entry else { return false };
         *reported += 1;
         let (newest, known) = &mut self.newest;

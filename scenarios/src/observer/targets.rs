@@ -137,10 +137,8 @@ impl TargetResolver<'_> {
         let ProtocolTracker { checkpoints, transactions, .. } = self.protocols;
         match (phase.protocol(), checkpoint) {
             (ProtocolKind::Checkpoint, Some(checkpoint)) => {
-                checkpoints
-                    .get(checkpoint)
-                    .map_or(Phase::BetweenCheckpoints, TrackedCheckpoint::phase)
-                    == phase
+                let tracked = checkpoints.get(checkpoint);
+                phase == tracked.map_or(Phase::BetweenCheckpoints, TrackedCheckpoint::phase)
             }
             (ProtocolKind::Sink, Some(checkpoint)) => transactions.phase(Some(checkpoint)) == phase,
             _ => current.contains(phase),

@@ -81,7 +81,7 @@ impl ConditionalTrigger {
             return None;
         }
 
-        if !stage.on_observation(&input.subject, input) {
+        if !stage.on_observation(input) {
             return None;
         }
         self.current += 1;
@@ -133,7 +133,7 @@ impl TriggerStage {
     }
 
     /// Handles an observation, and returns whether it completes this stage.
-    fn on_observation(&mut self, subject: &EventSubject, input: &TriggerInput<'_>) -> bool {
+    fn on_observation(&mut self, input: &TriggerInput<'_>) -> bool {
         let happens = match self.awaited.event {
             TriggerEvent::Observed(kind) => input.kind == Some(kind),
             TriggerEvent::Entered(phase) => {
@@ -142,14 +142,15 @@ impl TriggerStage {
                 self.was_in_phase && !before
             }
         };
-        if !happens || !self.conditions_hold(subject, input) || !self.count_task(subject) {
+        if !happens || !self.conditions_hold(input) || !self.count_task(&input.subject) {
             return false;
         }
         self.occurrences += 1;
         self.occurrences == self.awaited.nth
     }
 
-    fn conditions_hold(&self, subject: &EventSubject, input: &TriggerInput<'_>) -> bool {
+    fn conditions_hold(&self, input: &TriggerInput<'_>) -> bool {
+        let subject = &input.subject;
         let on = &self.awaited;
         let same =
             |wanted: Option<u32>, actual: Option<u32>| wanted.is_none_or(|n| actual == Some(n));
@@ -161,23 +162,15 @@ impl TriggerStage {
                 subject.task.is_some_and(|task| input.targets.is_task_of(task, name))
             })
             && on.reporter.as_ref().is_none_or(|by| input.targets.matches(by, input.at.node))
-            && ProtocolKind::ALL
-                .iter()
-                .all(|protocol| self.matches_during(*protocol, subject, input))
+            && ProtocolKind::ALL.iter().all(|protocol| self.matches_during(*protocol, input))
     }
 
     /// Whether `protocol` is in one of the phases that `during` lists for it. True if none is
     /// listed.
-    fn matches_during(
-        &self,
-        protocol: ProtocolKind,
-        subject: &EventSubject,
-        input: &TriggerInput<'_>,
-    ) -> bool {
+    fn matches_during(&self, protocol: ProtocolKind, input: &TriggerInput<'_>) -> bool {
         let mut named = self.awaited.during.iter().filter(|phase| phase.protocol() == protocol);
-        let Some(first) = named.next() else { return true };
-        self.is_in_phase(*first, input, Some(subject))
-            || named.any(|p| self.is_in_phase(*p, input, Some(subject)))
+        named.clone().next().is_none()
+            || named.any(|phase| self.is_in_phase(*phase, input, Some(&input.subject)))
     }
 
     /// Whether `phase` holds. It refers to the checkpoint that the trigger names; otherwise a
@@ -191,11 +184,8 @@ impl TriggerStage {
         let about = subject.filter(|_| phase.protocol() == ProtocolKind::Checkpoint);
         let about = about.and_then(|subject| subject.checkpoint);
         let checkpoint = self.awaited.checkpoint.map(CheckpointId).or(about);
-        input.targets.is_in_phase(
-            phase,
-            checkpoint,
-            input.targets.protocols.phases(input.at.time, input.backlog),
-        )
+        let current = input.targets.protocols.phases(input.at.time, input.backlog);
+        input.targets.is_in_phase(phase, checkpoint, current)
     }
 
     /// Counts the reporting task, and returns whether it is the last one required. Always true if

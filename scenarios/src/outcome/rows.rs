@@ -42,7 +42,7 @@ pub struct VisibleChange {
 }
 
 /// The changes that one sink has made visible.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SinkRows {
     /// Name of the sink; `TOPOLOGY/SINK` if it belongs to a submitted topology.
     pub sink: String,

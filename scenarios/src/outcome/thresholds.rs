@@ -9,8 +9,7 @@ use super::{Quantiles, RunOutcome, Verdict};
 impl RunOutcome {
     /// Sets the verdict to `Broken` if the run misses thresholds, with one violation for each.
     pub(crate) fn check_thresholds(&mut self, thresholds: &[Threshold]) {
-        let missed = thresholds.iter().filter_map(|threshold| {
-            let threshold = *threshold;
+        let missed = thresholds.iter().filter_map(|&threshold| {
             let finding = match (threshold.metric, self.recovery_time.unknown()) {
                 (Metric::RecoveryTimeMax, Some(why)) => {
                     Finding::ThresholdUnknown { threshold, why }
@@ -20,12 +19,8 @@ impl RunOutcome {
                     Finding::ThresholdMissed { threshold, found }
                 }
             };
-            Some(Violation {
-                subject: Subject::Metric(threshold.metric),
-                finding,
-                at: self.ended,
-                events: Vec::new(),
-            })
+            let subject = Subject::Metric(threshold.metric);
+            Some(Violation { subject, finding, at: self.ended, events: Vec::new() })
         });
         let violations: Vec<Violation> = missed.collect();
         if !violations.is_empty() {
@@ -57,12 +52,8 @@ impl RunOutcome {
             }
             Metric::Restarts => Some(MetricValue::Records(self.restarts.len() as u64)),
             Metric::AbortedCheckpoints => {
-                let failed = self
-                    .checkpoints
-                    .aborted
-                    .iter()
-                    .filter(|entry| *entry.0 != AbortReason::Subsumed);
-                Some(MetricValue::Records(failed.map(|(_, count)| count).sum()))
+                let subsumed = self.checkpoints.aborted.get(&AbortReason::Subsumed);
+                Some(MetricValue::Records(self.aborted_checkpoints() - subsumed.unwrap_or(&0)))
             }
             Metric::Throughput => {
                 Some(MetricValue::Rate(self.flow.records_per_second_milli * scale))

@@ -17,7 +17,7 @@ use crate::outcome::recording::{CheckpointEnd, CheckpointHistory, TaskCheckpoint
 const MAX_TRACKED: usize = 4;
 
 /// Tracks the most recent checkpoints.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct CheckpointTracker {
     /// In trigger order.
     recent: VecDeque<TrackedCheckpoint>,
@@ -57,7 +57,7 @@ pub(crate) enum SnapshotProgress {
 }
 
 /// Progress of one checkpoint.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct TrackedCheckpoint {
     pub(crate) checkpoint: CheckpointId,
     pub(crate) triggered: Instant,
@@ -85,12 +85,8 @@ impl CheckpointTracker {
         let sinks =
             topology.components().iter().filter(|c| matches!(c.kind, ComponentKind::Sink(_)));
         let sink_tasks = sinks.map(|sink| sink.tasks().count() as u16).sum();
-        CheckpointTracker {
-            recent: VecDeque::new(),
-            initial_progress,
-            tasks_to_notify: (!acking).then_some(sink_tasks),
-            recording: None,
-        }
+        CheckpointTracker { initial_progress, tasks_to_notify: (!acking).then_some(sink_tasks) }
+            ..Default::default()
     }
 
     /// Starts recording the history of all checkpoints.
@@ -175,10 +171,7 @@ impl CheckpointTracker {
             triggered,
             progress: self.initial_progress.clone(),
             tasks_at_step,
-            is_complete: false,
-            is_finished: false,
-            last_snapshotted: None,
-            last_acknowledged: None,
+            ..Default::default()
         });
     }
 

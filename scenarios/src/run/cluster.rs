@@ -7,6 +7,7 @@ use stormglass_cluster::model::file_names::path_of;
 use stormglass_cluster::model::files::{FileRef, checksum};
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::node::Node;
+use stormglass_engine::worker::Worker;
 use stormglass_format::scenario::Role;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
@@ -82,18 +83,10 @@ impl SimulatedCluster {
         let Between { min, max } = setup.scenario.phases.fault_window(duration);
         let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
         let Setup { scenario, topology, log, plan, bugs, record, savepoint, .. } = &setup;
-        let published = setup.published.clone();
         let planted = (!bugs.is_empty()).then(|| Arc::new(topology.with_planted_bugs(bugs)));
-        let description = RunDescription {
-            uncompacted: published,
-            ..RunDescription::new(
-                scenario,
-                planted.as_ref().unwrap_or(topology),
-                log,
-                &layout,
-                plan,
-            )
-        };
+        let executed = planted.as_ref().unwrap_or(topology);
+        let mut description = RunDescription::new(scenario, executed, log, &layout, plan);
+        description.uncompacted.clone_from(&setup.published);
         let faults = &plan.faults[..own_faults];
         let mut observer = RunObserver::new(&description, &layout, faults, fault_phase);
         observer.is_judging = !setup.lacks_input();
@@ -119,23 +112,14 @@ impl SimulatedCluster {
             observer.metrics.inherit(savepoint.checkpoint(), known.spout_positions());
             savepoint.origin(topology)
         });
-        let mut world = match role {
-            JobRole::First if setup.upgrade.is_some() => {
-                let mut world = World::new(plan.seed, network_spec(scenario), observer);
-                boot::add_machines(&layout, scenario, plan.seed, &mut world);
-                world
+        let mut world = World::new(plan.seed, network_spec(scenario), observer);
+        if role == JobRole::First {
+            boot::add_machines(&layout, scenario, plan.seed, &mut world);
+            if setup.upgrade.is_none() {
+                let log = own_input(&setup, &layout);
+                boot::boot(&layout, scenario, topology, &log, plan, origin, &mut world);
             }
-            JobRole::First => boot::build(
-                &layout,
-                scenario,
-                topology,
-                &own_input(&setup, &layout),
-                plan,
-                origin,
-                observer,
-            ),
-            _ => World::new(plan.seed, network_spec(scenario), observer),
-        };
+        }
         if record.causes {
             world.record_causality();
         }
@@ -216,19 +200,24 @@ impl SimulatedCluster {
     pub(super) fn sample_gauges(&mut self, is_last: bool) {
         let Some(mut trace) = self.world.watcher_mut().trace.take() else { return };
         let observer = self.world.watcher();
-        let workers = self.layout.iter_nodes(Role::Worker).filter_map(|node| {
-            match self.world.process(node)? {
-                Node::Worker(worker) => Some(&**worker),
-                _ => None,
-            }
-        });
-        let workers = Vec::from_iter(
-            workers
-                .filter(|worker| worker.generation() == observer.protocols.generations.generation),
-        );
-        let busy = |task| observer.metrics.busy_time(task);
+        let workers = Vec::from_iter(self.current_workers().map(|(_, worker)| worker));
+        let busy = |task| observer.metrics.useful.busy_time(task);
         trace.gauges.sample(&self.setup.topology, self.world.now(), is_last, &workers, busy);
         self.world.watcher_mut().trace = Some(trace);
+    }
+
+    /// Returns the workers that are up.
+    pub(super) fn workers(&self) -> impl Iterator<Item = (NodeId, &Worker)> {
+        self.layout.iter_nodes(Role::Worker).filter_map(|node| match self.world.process(node)? {
+            Node::Worker(worker) => Some((node, &**worker)),
+            _ => None,
+        })
+    }
+
+    /// Returns the workers of the newest generation.
+    pub(super) fn current_workers(&self) -> impl Iterator<Item = (NodeId, &Worker)> {
+        let newest = self.world.watcher().protocols.generations.generation;
+        self.workers().filter(move |(_, worker)| worker.generation() == newest)
     }
 
     /// Returns the metadata of each coordinator that is up.

@@ -108,14 +108,14 @@ pub(super) fn outcome(
         checkpoints: observer.metrics.checkpoint_facts(),
         flow: observer.metrics.flow_facts(world.events(), late_records),
         resources: load::resources(&run.load, cluster),
-        useful_work: observer.metrics.useful_work(now),
+        useful_work: observer.metrics.useful.facts(now),
         components: observer.metrics.component_facts(&run.load),
         errors: observer.checkers.errors(),
         duplicates: observer.checkers.recovery.duplicates(),
         reopened: observer.checkers.recovery.reopened_windows(),
         late,
-        leaders: observer.metrics.leader_facts(&observer.protocols),
-        detection: observer.metrics.detection_facts(),
+        leaders: observer.metrics.leaders.facts(&observer.protocols.leadership),
+        detection: observer.metrics.detection.facts(),
         published: observer.metrics.published(),
         rows: if cluster.setup.record.rows == RowRecording::None {
             Vec::new()

@@ -48,9 +48,9 @@ pub(super) fn of_action(
         Some(to) => Some(cluster.world.watcher().resolve(to, context)?),
         None => None,
     };
-    let degrade = |ways: &Ways, weather| {
+    let degrade = |ways: &Ways, impairment| {
         let links = links(machine, to.map(|to| to.machine), *ways);
-        Fault::Impair { links, impairment: weather, duration }
+        Fault::Impair { links, impairment, duration }
     };
     let healthy = Impairment::default;
     let message = |nth: &u32, action| {
@@ -155,10 +155,8 @@ pub(super) fn of_action(
         Action::StepClock { by } => Fault::StepClock { machine, step: clock_step(*by) },
         Action::SetClock { by } => {
             let epoch = cluster.setup.scenario.clock_epoch().as_nanos();
-            Fault::SetClock {
-                machine,
-                offset: clock_step(SignedSpan(by.0.saturating_add_unsigned(epoch))),
-            }
+            let offset = clock_step(SignedSpan(by.0.saturating_add_unsigned(epoch)));
+            Fault::SetClock { machine, offset }
         }
         Action::FreezeClock { then, .. } => Fault::FreezeClock { machine, duration, then: *then },
         Action::SmearClock { by, .. } => {

@@ -46,7 +46,7 @@ struct ScheduledStep {
 }
 
 /// The progress of a fault plan.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct FaultInjector {
     /// State of each fault, by plan index.
     pub states: Vec<FaultState>,
@@ -70,10 +70,8 @@ impl FaultInjector {
         timed_faults.cold_sort();
         FaultInjector {
             states: vec![FaultState::default(); plan.faults.len()],
-            healed_at: Instant::ZERO,
             timed_faults,
-            scheduled_steps: Vec::new(),
-            armed_hits: 0,
+            ..Default::default()
         }
     }
 
@@ -117,13 +115,9 @@ impl FaultInjector {
         {
             self.timed_faults.remove(0);
             let planned_target = cluster.setup.plan.faults[fault].effective_target();
-            let target =
-                cluster.world.watcher().resolve(&planned_target, TriggerContext::default());
-            let observation = 0;
-            self.inject_planned(
-                cluster,
-                FiredFault { fault, target, context: TriggerContext::default(), observation },
-            );
+            let context = TriggerContext::default();
+            let target = cluster.world.watcher().resolve(&planned_target, context);
+            self.inject_planned(cluster, FiredFault { fault, target, context, observation: 0 });
         }
     }
 
@@ -137,11 +131,8 @@ impl FaultInjector {
     }
 
     /// Injects a fault whose trigger has fired, and schedules its later steps.
-    pub(super) fn inject_planned(
-        &mut self,
-        cluster: &mut SimulatedCluster,
-        FiredFault { fault, target, context, observation }: FiredFault,
-    ) {
+    pub(super) fn inject_planned(&mut self, cluster: &mut SimulatedCluster, fired: FiredFault) {
+        let FiredFault { fault, target, context, observation } = fired;
         let now = cluster.world.now();
         let planned = &cluster.setup.plan.faults[fault];
         let observation = Some(observation).filter(|number| *number > 0);
@@ -156,7 +147,7 @@ impl FaultInjector {
             return;
         };
         state.resolved = Some(Resolved { at: now, target: cluster.layout.name(node), observation });
-        let offsets = cluster.world.watcher().metrics.max_offsets().to_vec();
+        let offsets = cluster.world.watcher().metrics.max_offsets.clone();
         let action = planned.action.clone();
         cluster.world.watcher_mut().checkers.on_fault(&action);
         let was_up = cluster.world.is_up(node);
@@ -179,8 +170,9 @@ impl FaultInjector {
         let step_ends = steps.iter().map(|(after, fault)| now + *after + restart_time(fault));
         let last = step_ends.max().unwrap_or(now);
         let action_end = now + action.lasting().copied().unwrap_or_default();
-        self.healed_at = self.healed_at.max(action_end).max(last);
-        self.states[fault].target_until = Some((node, action_end.max(last)));
+        let until = action_end.max(last);
+        self.healed_at = self.healed_at.max(until);
+        self.states[fault].target_until = Some((node, until));
         for (after, step) in steps {
             match after.is_zero() {
                 true => self.inject_step(cluster, fault, &step),
@@ -194,16 +186,9 @@ impl FaultInjector {
         let state = &self.states[fault];
         if state.has_hit || !state.armed.is_empty() {
             let repeats = matches!(action.kind(), ActionKind::CrashLoop);
-            let injected = InjectedFault {
-                fault: fault + 1,
-                at: now,
-                until: action_end.max(last),
-                node,
-                offsets,
-                repeats,
-            };
-            let observer = cluster.world.watcher_mut();
-            observer.metrics.restarts.on_fault(injected);
+            let injected =
+                InjectedFault { fault: fault + 1, at: now, until, node, offsets, repeats };
+            cluster.world.watcher_mut().metrics.restarts.on_fault(injected);
         }
         cluster.record_lifetimes();
     }
@@ -221,15 +206,10 @@ impl FaultInjector {
             };
             if let Some(node) = crashed {
                 let observer = cluster.world.watcher_mut();
-                let offsets = observer.metrics.max_offsets().to_vec();
-                let injected = InjectedFault {
-                    fault: number + 1,
-                    at: now,
-                    until: now,
-                    node,
-                    offsets,
-                    repeats: false,
-                };
+                let offsets = observer.metrics.max_offsets.clone();
+                let fault = number + 1;
+                let injected =
+                    InjectedFault { fault, at: now, until: now, node, offsets, repeats: false };
                 observer.metrics.restarts.on_fault(injected);
             }
             cluster.record_lifetimes();
@@ -401,20 +381,15 @@ pub(super) fn injection_time(fault: &PlannedFault) -> Option<Instant> {
 
 /// Returns the console request for an action that the target process carries out itself.
 const fn console_request(action: &PlannedAction) -> Option<ConsoleRequest> {
-    match action {
-        PlannedAction::Rewind { records, lasting } => {
-            Some(ConsoleRequest::Rewind { records: *records, duration: *lasting })
-        }
-        PlannedAction::Trim { keep } => Some(ConsoleRequest::Trim { keep: *keep }),
+    use ConsoleRequest::{LoseChanges, Rewind, Trim};
+    Some(match *action {
+        PlannedAction::Rewind { records, lasting } => Rewind { records, duration: lasting },
+        PlannedAction::Trim { keep } => Trim { keep },
         PlannedAction::RepeatSnapshot { down } => {
-            Some(ConsoleRequest::LoseChanges(CaptureFault::RepeatSnapshot { down: *down }))
+            LoseChanges(CaptureFault::RepeatSnapshot { down })
         }
-        PlannedAction::CutKeyChange { .. } => {
-            Some(ConsoleRequest::LoseChanges(CaptureFault::CutKeyChange))
-        }
-        PlannedAction::RestoreOffsets { age } => {
-            Some(ConsoleRequest::LoseChanges(CaptureFault::RestoreOffsets { age: *age }))
-        }
-        _ => None,
-    }
+        PlannedAction::CutKeyChange { .. } => LoseChanges(CaptureFault::CutKeyChange),
+        PlannedAction::RestoreOffsets { age } => LoseChanges(CaptureFault::RestoreOffsets { age }),
+        _ => return None,
+    })
 }

@@ -28,7 +28,7 @@ use crate::checkers::checker::{
     AckerStatus, ClusterSnapshot, ReplicaStatus, RunnableTask, UploadStatus,
 };
 use crate::metrics::event_times::EventTimes;
-use crate::observer::{CheckpointStorageEvent, RunObserver};
+use crate::observer::CheckpointStorageEvent;
 use crate::outcome::Why;
 
 pub(super) mod checkpoint_files;
@@ -54,9 +54,10 @@ pub(super) struct Inspector {
     next_inspection: Instant,
     /// Number of executions at the last inspection.
     executed: u64,
-    /// The world's count of process starts and ends at the last check, and the processes that were
-    /// down then.
-    down: (u64, Vec<NodeId>),
+    /// The world's count of process starts and ends at the last check.
+    turnover: u64,
+    /// The processes that were down then.
+    down: Vec<NodeId>,
     /// Last time at which each process was down or affected by a fault.
     disturbed: SortedMap<NodeId, Instant>,
     /// Time up to which `disturbed` is current.
@@ -110,7 +111,7 @@ impl Inspector {
         let since = std::mem::replace(&mut self.disturbed_until, now);
         let turnover = cluster.world.lifecycle_changes();
         let is_unchanged =
-            faults.states.is_empty() && self.down.0 == turnover && self.down.1.is_empty();
+            faults.states.is_empty() && self.turnover == turnover && self.down.is_empty();
         if !is_unchanged || now >= self.next_inspection {
             self.update_disturbed(cluster, faults, since, now);
         }
@@ -194,13 +195,14 @@ impl Inspector {
         let both = cluster.setup.plan.faults.iter().zip(&faults.states);
         let active: Vec<_> = both.filter(is_active).collect();
         let mut nodes = Vec::new();
-        if self.down.0 != turnover || now >= self.next_inspection {
-            for node in std::mem::take(&mut self.down.1) {
+        if self.turnover != turnover || now >= self.next_inspection {
+            for node in std::mem::take(&mut self.down) {
                 self.disturbed.insert(node, since);
             }
             let down = cluster.world.nodes_down().filter(|node| cluster.layout.depends_on(*node));
-            self.down = (turnover, down.collect());
-            nodes.clone_from(&self.down.1);
+            self.turnover = turnover;
+            self.down = down.collect();
+            nodes.clone_from(&self.down);
         }
         // An operation that started on a slow disk can outlast the fault.
         let targets =
@@ -266,14 +268,10 @@ fn uploads(cluster: &SimulatedCluster, stores: &[NodeId]) -> Vec<UploadStatus> {
 
 fn ackers(cluster: &SimulatedCluster) -> Vec<AckerStatus> {
     let mut all = Vec::new();
-    for node in cluster.layout.iter_nodes(Role::Worker) {
-        let Some(Node::Worker(worker)) = cluster.world.process(node) else { continue };
-        // The reads of older generations are not counted, so their trees are not either.
-        if worker.generation() != cluster.world.watcher().protocols.generations.generation {
-            continue;
-        }
+    // The reads of older generations are not counted, so their trees are not either.
+    for (node, worker) in cluster.current_workers() {
         all.extend(worker.pending_trees().filter(|(_, trees)| *trees > 0).map(|(task, trees)| {
-            let read = cluster.world.watcher().metrics.executions(task);
+            let read = cluster.world.watcher().metrics.useful.executions(task);
             AckerStatus { task, node, trees, records_read: read }
         }));
     }
@@ -283,15 +281,11 @@ fn ackers(cluster: &SimulatedCluster) -> Vec<AckerStatus> {
 /// Returns the number of tasks that wait for credit from downstream. Returns 0 while any worker
 /// machine is working, because some tasks need seconds of CPU time.
 fn stalled_tasks(cluster: &SimulatedCluster) -> u64 {
-    let (workers, mut count) = (cluster.layout.iter_nodes(Role::Worker), 0);
-    if workers.clone().any(|node| cluster.world.is_working(node.machine)) {
+    if cluster.layout.iter_nodes(Role::Worker).any(|node| cluster.world.is_working(node.machine)) {
         return 0;
     }
-    for node in workers {
-        if let Some(Node::Worker(worker)) = cluster.world.process(node) {
-            worker.visit_backpressure(|_| count += 1, |_, _| {});
-        }
-    }
+    let mut count = 0;
+    cluster.workers().for_each(|(_, worker)| worker.visit_backpressure(|_| count += 1, |_, _| {}));
     count
 }
 
@@ -302,17 +296,13 @@ fn runnable_tasks(
 ) -> Vec<RunnableTask> {
     let (world, now) = (&cluster.world, cluster.world.now());
     let NetworkSettings { patience, keepalive, .. } = cluster.setup.scenario.network;
-    let RunObserver { metrics, protocols, .. } = world.watcher();
+    let metrics = &world.watcher().metrics;
     let mut brokers = cluster.layout.nodes(Role::Broker);
     brokers.extend(&cluster.layout.joins.read_from);
-    let role_calm_since = |role| {
-        cluster
-            .layout
-            .iter_nodes(role)
-            .map(|node| calm_since_of(&node))
-            .fold(Instant::ZERO, Ord::max)
-    };
-    let brokers_calm = brokers.iter().map(calm_since_of).fold(Instant::ZERO, Ord::max);
+    let all_calm_since =
+        |nodes: &[NodeId]| nodes.iter().map(calm_since_of).fold(Instant::ZERO, Ord::max);
+    let role_calm_since = |role| all_calm_since(&cluster.layout.nodes(role));
+    let brokers_calm = all_calm_since(&brokers);
     let coordinators_calm = role_calm_since(Role::Coordinator);
     // Records arrive by the clock of a broker or of the reader's machine, which may be slow.
     let arrived_for = |reader: NodeId| {
@@ -322,11 +312,7 @@ fn runnable_tasks(
         Instant::ZERO + now.since(Instant::ZERO).scale(rate_ppm, 1_000_000)
     };
     let mut all = Vec::new();
-    for node in cluster.layout.iter_nodes(Role::Worker) {
-        let Some(Node::Worker(worker)) = world.process(node) else { continue };
-        if worker.generation() != protocols.generations.generation {
-            continue;
-        }
+    for (node, worker) in cluster.current_workers() {
         let idle = worker.runnable_tasks().filter(|(_, lane)| !world.is_lane_busy(node, *lane));
         for (task, _) in idle {
             let component = cluster.setup.topology.component_of(task);
@@ -358,16 +344,12 @@ fn runnable_tasks(
             // A source may wait for an unresponsive broker or store, and any task may wait to
             // be started by a coordinator that is cut off.
             let start = (!worker.is_running()).then_some(coordinators_calm);
-            let calm_since = match is_source.then_some(input_calm).max(start) {
+            let healthy_since = match is_source.then_some(input_calm).max(start) {
                 Some(awaited) => calm_since_of(&node).max(awaited) + patience.max(keepalive),
                 None => calm_since_of(&node),
             };
-            all.push(RunnableTask {
-                task,
-                node,
-                executed: metrics.executions(task),
-                healthy_since: calm_since,
-            });
+            let executed = metrics.useful.executions(task);
+            all.push(RunnableTask { task, node, executed, healthy_since });
         }
     }
     all
@@ -470,17 +452,9 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
     else {
         return None;
     };
-    let (log, newest) =
-        (&cluster.setup.log, cluster.world.watcher().protocols.generations.generation);
-    let mut all = Vec::new();
-    for node in cluster.layout.iter_nodes(Role::Worker) {
-        match cluster.world.process(node) {
-            Some(Node::Worker(worker)) if worker.generation() == newest => {
-                all.extend(worker.aligned_partitions());
-            }
-            _ => {}
-        }
-    }
+    let log = &cluster.setup.log;
+    let workers = cluster.current_workers();
+    let mut all = Vec::from_iter(workers.flat_map(|(_, worker)| worker.aligned_partitions()));
     // A standby replica of a source is behind the task that reads.
     all.cold_sort_by_key(|time| std::cmp::Reverse((time.next, time.watermark)));
     all.dedup_by_key(|time| time.next.partition());
@@ -501,18 +475,11 @@ pub(super) fn inspect_leaks(cluster: &mut SimulatedCluster) {
     if cluster.world.watcher().checkers.aborted_at().is_some() {
         return;
     }
-    let leak = |node| {
-        let Node::Worker(worker) = cluster.world.process(node)? else { return None };
-        let (task, key) = worker.leaked_keys().next()?;
-        let key = Name(Vec::from_iter(key.iter().map(ToString::to_string)).join(", "));
-        let name = Name(cluster.setup.topology.component_of(task).name.to_string());
-        Some((
-            Subject::Component(name),
-            ClusterFinding::StateLeaked { task, key }.for_process(node),
-        ))
-    };
-    let found = cluster.layout.iter_nodes(Role::Worker).find_map(leak);
-    if let Some((subject, finding)) = found {
-        cluster.world.watcher_mut().checkers.report(subject, finding);
-    }
+    let leak =
+        cluster.workers().find_map(|(node, worker)| Some((node, worker.leaked_keys().next()?)));
+    let Some((node, (task, key))) = leak else { return };
+    let key = Name(Vec::from_iter(key.iter().map(ToString::to_string)).join(", "));
+    let name = Name(cluster.setup.topology.component_of(task).name.to_string());
+    let finding = ClusterFinding::StateLeaked { task, key }.for_process(node);
+    cluster.world.watcher_mut().checkers.report(Subject::Component(name), finding);
 }

@@ -38,14 +38,24 @@ impl Setup {
         loader: &Loader<'_>,
         seed: u64,
     ) -> Result<Setup, Diagnostic> {
+        Setup::draw(scenario, registry, loader, seed, &[])?.with_submissions(registry, loader)
+    }
+
+    /// Like [`Setup::new`], without submissions, for a job whose topic `readers` read.
+    pub(super) fn draw(
+        scenario: &Scenario,
+        registry: &Registry,
+        loader: &Loader<'_>,
+        seed: u64,
+        readers: &[&Scenario],
+    ) -> Result<Setup, Diagnostic> {
         Setup::build(scenario, registry, seed, |scenario, topology| {
-            let input = upstream::build_input(scenario, topology, registry, seed, loader, &[])?;
+            let input = upstream::build_input(scenario, topology, registry, seed, loader, readers)?;
             let input = input.joined_or_copied(scenario, topology, seed, &[]);
             let plan = faults::plan(scenario, seed, input.duration())?;
             Ok((input, plan))
         })?
-        .with_expected_rows(loader)?
-        .with_submissions(registry, loader)
+        .with_expected_rows(loader)
     }
 
     /// Creates a run that continues from the savepoint of another run, on the same input. The
@@ -148,10 +158,8 @@ impl Setup {
         };
         let mut upgrade = None;
         if scenario.operations.iter().any(|spec| spec.operation.is_upgrade()) {
-            let from = std::mem::replace(
-                &mut topology,
-                scenario.topology_with(registry, loaded.as_ref())?,
-            );
+            let upgraded = scenario.topology_with(registry, loaded.as_ref())?;
+            let from = std::mem::replace(&mut topology, upgraded);
             upgrade = Some(UpgradeSetup { from, old_run: None });
         }
         Ok(Setup {
@@ -206,17 +214,11 @@ impl Setup {
                 let help = "add `input.medium=topic` to `settings`";
                 return Err(host.origin.error_at_value(&path, message).help(help));
             }
-            let (other_loader, delay) =
-                (upstream::relative_loader(&spec.scenario, loader), at.since(Instant::ZERO));
+            let loader = upstream::relative_loader(&spec.scenario, loader);
+            let delay = at.since(Instant::ZERO);
             let setup = Setup::build(&other, registry, seed, |other, topology| {
-                let input = upstream::build_input(
-                    other,
-                    topology,
-                    registry,
-                    seed,
-                    &other_loader,
-                    &[&host],
-                )?;
+                let input =
+                    upstream::build_input(other, topology, registry, seed, &loader, &[&host])?;
                 let Input { log, published, topic, notes, .. } = input.copied();
                 let mut plan = faults::plan(other, seed, records::duration(&log))?;
                 for operation in &mut plan.operations {
@@ -226,7 +228,7 @@ impl Setup {
                     (delayed(&log, delay), published.map(|log| delayed(&log, delay)));
                 Ok((Input { log, published, topic, upstream: None, notes }, plan))
             })?;
-            self.submitted.push(Submission { at, setup: setup.with_expected_rows(&other_loader)? });
+            self.submitted.push(Submission { at, setup: setup.with_expected_rows(&loader)? });
         }
         Ok(self)
     }

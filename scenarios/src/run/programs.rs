@@ -172,11 +172,8 @@ fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Verdict> {
     let is_suspicious =
         outcome.verdict != Verdict::Holds || outcome.published.values().all(|rows| *rows == 0);
     verify(setup, outcome, |component| {
-        if is_suspicious && !component.inputs.is_empty() {
-            SecondRun::Patient
-        } else {
-            SecondRun::Brief
-        }
+        let is_bolt = !component.inputs.is_empty();
+        if is_suspicious && is_bolt { SecondRun::Patient } else { SecondRun::Brief }
     })?;
     let mut bolts = setup.topology.externals().filter(|_| is_stuck(outcome));
     match bolts.find_map(|bolt| Some((bolt.id, UserText(outcome.children.unacked(bolt)?)))) {
@@ -197,14 +194,10 @@ fn judge_faults(cluster: &SimulatedCluster, outcome: &mut RunOutcome) -> Result<
     let failure = outcome
         .program_failure()
         .map(|(component, error, output)| (component, error.clone(), output.clone()));
-    let is_complete =
-        outcome.verdict == Verdict::Holds && cluster.world.watcher().checkers.is_complete();
+    let holds = outcome.verdict == Verdict::Holds;
+    let is_complete = holds && cluster.world.watcher().checkers.is_complete();
     let check = outcome.checks.len();
-    let why = if outcome.verdict == Verdict::Holds && !is_complete {
-        Skipped::Unfinished
-    } else {
-        Skipped::AlreadyDecided
-    };
+    let why = if holds && !is_complete { Skipped::Unfinished } else { Skipped::AlreadyDecided };
     outcome.checks.push(CheckFacts::new(CheckKind::SameRows, Err(why)));
     if !(is_complete || is_stuck(outcome) || failure.is_some() && outcome.effective_faults() > 0) {
         return Ok(());

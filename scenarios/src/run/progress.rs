@@ -17,7 +17,7 @@ const GRACE_PERIOD: Span = Span::secs(3);
 const COMMIT_SAMPLES: Span = Span::secs(1);
 
 /// The progress of a job, and the time that it has to finish.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
     pub input_duration: Span,
     /// Time from which the job can see the end of a topic that another job publishes.
@@ -26,10 +26,12 @@ pub(super) struct Progress {
     pub lull: Span,
     /// Time of the first sample at which all work was done.
     pub complete_at: Option<Instant>,
-    /// Progress at the last sample, and when it last rose.
-    last_progress: (u64, Instant),
-    /// Number of commits at the last sample, and when it last rose or nothing waited for one.
-    last_commit: (u64, Instant),
+    progress: u64,
+    /// Time at which `progress` last rose.
+    advanced_at: Instant,
+    commits: u64,
+    /// Time at which `commits` last rose, or nothing waited for a commit.
+    committed_at: Instant,
 }
 
 impl Progress {
@@ -40,9 +42,7 @@ impl Progress {
             input_duration: records::duration(&setup.log).max(sealed_at.since(Instant::ZERO)),
             sealed_at,
             lull: setup.scenario.drain_timeout(),
-            complete_at: None,
-            last_progress: (0, Instant::ZERO),
-            last_commit: (0, Instant::ZERO),
+            ..Self::default()
         }
     }
 
@@ -50,21 +50,21 @@ impl Progress {
     pub(super) fn sample(&mut self, cluster: &SimulatedCluster, now: Instant) {
         let observer = cluster.world.watcher();
         let acking = !cluster.setup.scenario.recovery.takes_checkpoints();
-        if now >= self.last_commit.1 + COMMIT_SAMPLES {
+        if now >= self.committed_at + COMMIT_SAMPLES {
             let commits = if acking {
                 observer.metrics.progress(true) + observer.children.progress()
             } else {
                 observer.metrics.completed_checkpoints()
             };
             let is_awaited = !acking || observer.checkers.recovery.in_flight() > 0;
-            if commits != self.last_commit.0 || !is_awaited || self.last_commit.1 == Instant::ZERO {
-                self.last_commit = (commits, now);
+            if commits != self.commits || !is_awaited || self.committed_at == Instant::ZERO {
+                (self.commits, self.committed_at) = (commits, now);
             }
         }
         if self.complete_at.is_none() && now >= Instant::ZERO + self.input_duration {
             let progress = observer.metrics.progress(acking) + observer.children.progress();
-            if progress > self.last_progress.0 {
-                self.last_progress = (progress, now);
+            if progress > self.progress {
+                (self.progress, self.advanced_at) = (progress, now);
             }
         }
     }
@@ -73,12 +73,9 @@ impl Progress {
     pub(super) fn sample_completion(&mut self, cluster: &SimulatedCluster, now: Instant) {
         // A new child of a spout starts over, and the run must see it to its end.
         let starts_over = || cluster.setup.topology.spouts().any(|spout| spout.is_external);
-        self.complete_at
-            .take_if(|_| starts_over() && !cluster.world.watcher().checkers.is_complete());
-        if self.complete_at.is_none()
-            && now >= self.sealed_at
-            && cluster.world.watcher().checkers.is_complete()
-        {
+        let is_complete = || cluster.world.watcher().checkers.is_complete();
+        self.complete_at.take_if(|_| starts_over() && !is_complete());
+        if self.complete_at.is_none() && now >= self.sealed_at && is_complete() {
             self.complete_at = Some(now);
         }
     }
@@ -107,7 +104,7 @@ impl Progress {
         // A job that makes progress gets more time, unless it is overloaded.
         no_faults_left
             && now >= self.deadline(faults)
-            && (now >= self.last_progress.1 + self.lull || is_overloaded())
+            && (now >= self.advanced_at + self.lull || is_overloaded())
             || self.standstill(cluster, faults) >= self.lull && !is_overloaded()
     }
 
@@ -118,8 +115,8 @@ impl Progress {
         // An operator can take away all workers or a quorum, until a later operation.
         let last_operation =
             plan.operations.iter().map(|spec| spec.at).max().unwrap_or(Instant::ZERO);
-        let since = self.last_commit.1.max(faults.healed_at).max(last_operation);
-        faults.next_due().map_or(Span::ZERO, |_| now.since(since.max(self.last_progress.1)))
+        let since = self.committed_at.max(faults.healed_at).max(last_operation);
+        faults.next_due().map_or(Span::ZERO, |_| now.since(since.max(self.advanced_at)))
     }
 
     /// Whether the job has done all its work, or an operator has killed it.

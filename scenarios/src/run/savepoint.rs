@@ -75,13 +75,10 @@ impl Savepoint {
         let inline = |part: &Arc<SnapshotHandle>| {
             let data = read_snapshot(part, &read)
                 .map_err(|why| not_restorable(completed.checkpoint, &why))?;
-            Ok(Arc::new(SnapshotHandle {
-                inline: Some(data),
-                files: Vec::new(),
-                ..(**part).clone()
-            }))
+            let handle = SnapshotHandle { inline: Some(data), files: vec![], ..(**part).clone() };
+            Ok(Arc::new(handle))
         };
-        let original = completed;
+        let file_count = completed.parts.iter().map(|part| part.files.len()).sum();
         let completed = CompletedCheckpoint {
             // The next run sees an ordinary savepoint, taken before its first generation.
             kind: CheckpointKind::Savepoint,
@@ -90,12 +87,11 @@ impl Savepoint {
             parts: completed.parts.iter().map(inline).collect::<Result<_, Diagnostic>>()?,
             ..completed.clone()
         };
-        let files = original.parts.iter().map(|part| part.files.len()).sum();
         Ok(Savepoint {
             completed: Arc::new(completed),
             topology: Arc::clone(topology),
             is_for_changed_job: false,
-            file_count: files,
+            file_count,
             log: log.clone(),
             checkers,
             rows: Vec::new(),
@@ -164,11 +160,7 @@ impl Savepoint {
         if !self.is_for_changed_job {
             return Cow::Borrowed(&self.checkers);
         }
-        let saved = job
-            .topology
-            .components()
-            .iter()
-            .map(|component| counterpart(&self.topology, component));
+        let saved = job.topology.components().iter().map(|new| counterpart(&self.topology, new));
         Cow::Owned(self.checkers.upgraded(job, &self.log, &saved.collect::<Vec<_>>()))
     }
 

@@ -80,7 +80,7 @@ impl TopologyRun {
         cluster.sample_gauges(false);
         load::sample(&mut self.load, cluster, faults, progress, now);
         inspector.inspect(cluster, faults, &mut self.event_times);
-        let suspects = cluster.world.watcher().metrics.suspects();
+        let suspects = cluster.world.watcher().metrics.detection.suspects();
         let deaths: Vec<_> = suspects.map(|node| (node, cluster.world.died_at(node))).collect();
         cluster.world.watcher_mut().metrics.sample(now, &deaths);
         progress.sample_completion(cluster, now);

@@ -65,11 +65,8 @@ pub(super) fn first_altered_restore(steps: &[(usize, &TaskStep)]) -> Option<Step
         }
         let expected = *saved.get(&(step.task, checkpoint))?;
         differing_key(step, expected)?;
-        Some(StepDivergence {
-            found: Some(*index),
-            previous: None,
-            expected: Some(expected.clone()),
-        })
+        let expected = Some(expected.clone());
+        Some(StepDivergence { found: Some(*index), previous: None, expected })
     })
 }
 
@@ -81,14 +78,11 @@ fn agrees(found: &TaskStep, expected: &TaskStep) -> bool {
         (one, other) => one == other && found.input == expected.input,
     };
     is_same_kind
-        && (&found.key, found.watermark, &found.before, &found.after, &found.emitted)
-            == (
-                &expected.key,
-                expected.watermark,
-                &expected.before,
-                &expected.after,
-                &expected.emitted,
-            )
+        && found.key == expected.key
+        && found.watermark == expected.watermark
+        && found.before == expected.before
+        && found.after == expected.after
+        && found.emitted == expected.emitted
 }
 
 /// Compares the steps of each task with the oracle's. `is_whole` is false if `found` ends early.
@@ -116,11 +110,8 @@ pub(super) fn first_divergence(
             let previous = found.iter().rfind(|(at, other)| {
                 *at < next && (other.task, other.generation) == (step.task, step.generation)
             });
-            Some(StepDivergence {
-                found: index,
-                previous: previous.map(|(index, _)| *index),
-                expected: expected.cloned(),
-            })
+            let previous = previous.map(|(index, _)| *index);
+            Some(StepDivergence { found: index, previous, expected: expected.cloned() })
         };
         match queue.pop() {
             None if !is_whole => return None,
@@ -162,16 +153,12 @@ pub(super) fn compare_stages(
 ) -> Vec<TableDifference> {
     let compare = |component: &Component| {
         let mut copies = BTreeMap::<Vec<Value>, [i64; 2]>::new();
-        expected
-            .stages
-            .get(&component.id)?
-            .iter()
-            .for_each(|row| copies.entry(row.clone()).or_default()[0] += 1);
+        for row in expected.stages.get(&component.id)? {
+            copies.entry(row.clone()).or_default()[0] += 1;
+        }
         let own = steps.iter().filter(|step| topology.component_of(step.task).id == component.id);
-        for (_, values) in own
-            .flat_map(|step| &step.emitted)
-            .filter(|tuple| Some(tuple.0) == component.default_stream)
-        {
+        let emitted = own.flat_map(|step| &step.emitted);
+        for (_, values) in emitted.filter(|(stream, _)| Some(*stream) == component.default_stream) {
             let values = shown_values(topology, component, values);
             let (by, row) = RowKind::count(&values);
             copies.entry(row.to_vec()).or_default()[1] += by;

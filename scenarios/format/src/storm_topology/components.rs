@@ -224,11 +224,9 @@ impl Scenario {
                 Some(Span::secs(seconds)).filter(|_| seconds > 0)
             }
             other => {
-                return invalid(
-                    format!("topology.components.{name}.conf"),
-                    format!("{TICKS} is {other}"),
-                    "write whole seconds, up to a day",
-                );
+                let message = format!("{TICKS} is {other}");
+                let help = "write whole seconds, up to a day";
+                return invalid(format!("topology.components.{name}.conf"), message, help);
             }
         };
         let direct =
@@ -299,11 +297,9 @@ impl Scenario {
         }
         for (name, spec) in components {
             if !spec.key.is_empty() && spec.kind != ComponentRole::Sink && !keyed.contains(name) {
-                return invalid(
-                    format!("topology.components.{name}.key"),
-                    format!("`{name}` has no results with these fields"),
-                    "results are the streams that no component reads",
-                );
+                let message = format!("`{name}` has no results with these fields");
+                let help = "results are the streams that no component reads";
+                return invalid(format!("topology.components.{name}.key"), message, help);
             }
             for (number, input) in (1..).zip(&spec.inputs) {
                 let path = format!("topology.components.{name}.inputs.{number}");
@@ -333,27 +329,19 @@ impl ComponentInput {
     pub(crate) fn check(&self, all: &DeclaredFields<'_>) -> Result<(), InvalidValue> {
         let ComponentInput { from, stream, grouping, fields } = self;
         let Some(streams) = all.get(from.as_str()) else {
-            return invalid(
-                "from",
-                format!("there is no component `{from}`"),
-                suggest(from, all.keys().copied(), "components"),
-            );
+            let message = format!("there is no component `{from}`");
+            return invalid("from", message, suggest(from, all.keys().copied(), "components"));
         };
         let Some(known) = streams.get(stream) else {
-            return invalid(
-                "stream",
-                format!("`{from}` has no stream `{stream}`"),
-                "declare it there with its fields",
-            );
+            let message = format!("`{from}` has no stream `{stream}`");
+            return invalid("stream", message, "declare it there with its fields");
         };
         if fields.is_empty()
             == matches!(grouping, StormGrouping::Fields | StormGrouping::PartialKey)
         {
-            return invalid(
-                "fields",
-                "`fields` and `grouping` do not go together",
-                "write grouping = \"fields\" and at least one field, or neither",
-            );
+            let message = "`fields` and `grouping` do not go together";
+            let help = "write grouping = \"fields\" and at least one field, or neither";
+            return invalid("fields", message, help);
         }
         match fields.iter().find(|field| !known.contains(field)) {
             Some(field) => invalid(
@@ -370,43 +358,30 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (choice, mut children) = (&scenario.topology, 0);
     let has_other = choice.sql.is_some() || choice.script.is_some() || !choice.vertices.is_empty();
     if has_other && !choice.components.is_empty() {
-        return invalid(
-            "topology.components",
-            "components do not go with SQL or vertices",
-            "remove them",
-        );
+        let message = "components do not go with SQL or vertices";
+        return invalid("topology.components", message, "remove them");
     }
     for (name, spec) in &choice.components {
         let path = |key: &str| format!("topology.components.{name}.{key}");
         if spec.kind.is_program() && spec.command.is_empty() {
-            return invalid(
-                path("command"),
-                format!("`{name}` has no command"),
-                "write e.g. command = [\"python3\", \"split.py\"]",
-            );
+            let message = format!("`{name}` has no command");
+            let help = "write e.g. command = [\"python3\", \"split.py\"]";
+            return invalid(path("command"), message, help);
         }
         let own = [spec.command.len(), spec.fields.len(), spec.streams.len(), spec.env.len()];
         if !spec.kind.is_program() && own != [0; 4] {
-            return invalid(
-                path("kind"),
-                "only a program has `command`, `fields`, `streams` and `env`",
-                "remove them",
-            );
+            let message = "only a program has `command`, `fields`, `streams` and `env`";
+            return invalid(path("kind"), message, "remove them");
         }
         if spec.kind.is_spout() != spec.inputs.is_empty() {
-            return invalid(
-                path("inputs"),
-                "a spout has no inputs, and a bolt or sink needs one",
-                "correct `kind`, or write inputs = [{ from = \"NAME\" }]",
-            );
+            let message = "a spout has no inputs, and a bolt or sink needs one";
+            let help = "correct `kind`, or write inputs = [{ from = \"NAME\" }]";
+            return invalid(path("inputs"), message, help);
         }
         let tasks = choice.parallelism.get(name).copied().unwrap_or(spec.tasks);
         if spec.kind == ComponentRole::Spout && scenario.topic_of(name).partitions < tasks {
-            return invalid(
-                path("tasks"),
-                format!("some of the {tasks} tasks of `{name}` would never be asked"),
-                format!("give its input {tasks} `partitions`"),
-            );
+            let message = format!("some of the {tasks} tasks of `{name}` would never be asked");
+            return invalid(path("tasks"), message, format!("give its input {tasks} `partitions`"));
         }
         children += u64::from(tasks) * u64::from(spec.kind.is_program());
     }

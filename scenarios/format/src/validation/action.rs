@@ -42,11 +42,8 @@ fn check_role(kind: ActionKind, target: &Target, role: Role) -> Result<(), Inval
     let kills = kind.kills() || matches!(kind, ActionKind::CrashLoop | ActionKind::LimitMemory);
     if kills && is_external {
         let help = "use `isolate` or `pause`: a crash would lose what it has requested";
-        return invalid(
-            key,
-            format!("`{target}` cannot be crashed: it only uses the cluster"),
-            help,
-        );
+        let message = format!("`{target}` cannot be crashed: it only uses the cluster");
+        return invalid(key, message, help);
     }
     if matches!(kind, ActionKind::Rewind | ActionKind::Trim)
         && !matches!(role, Role::Broker | Role::Service)

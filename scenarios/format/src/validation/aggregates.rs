@@ -20,11 +20,8 @@ pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
         }
         let message =
             format!("`{}` has no aggregating sink that would have a state", topology.name());
-        return invalid(
-            "micro-batches.state",
-            message,
-            "remove it, or name one in `topology.sinks`",
-        );
+        let help = "remove it, or name one in `topology.sinks`";
+        return invalid("micro-batches.state", message, help);
     };
     if scenario.recovery != RecoveryMechanism::MicroBatches {
         let (sink, mechanism) = (&sink.name, scenario.recovery.name());

@@ -38,11 +38,8 @@ fn check_repetition(fault: &FaultSpec) -> Result<(), InvalidValue> {
         return invalid("poisson", "`poisson` needs `at = \"storm\"`", "");
     }
     if fault.poisson.is_some() && fault.every.is_some() {
-        return invalid(
-            "poisson",
-            "use either `poisson` or `every`, not both",
-            "remove one of them",
-        );
+        let message = "use either `poisson` or `every`, not both";
+        return invalid("poisson", message, "remove one of them");
     }
     match gap {
         None if fault.times.max > max_times => {

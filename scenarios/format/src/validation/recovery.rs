@@ -74,11 +74,8 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
             "with \"{name}\" a task restarts alone, and those before it do not repeat their \
             watermarks: its windows would never close"
         );
-        return invalid(
-            "checkpoint.event-time",
-            message,
-            "remove it, or set recovery = \"checkpoints\"",
-        );
+        let help = "remove it, or set recovery = \"checkpoints\"";
+        return invalid("checkpoint.event-time", message, help);
     }
     let backend = scenario.state.backend;
     let is_supported = match backend {
@@ -107,11 +104,8 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     if scenario.state.incremental {
         let message =
             format!("only checkpoints are incremental; recovery = \"{name}\" {actual_behavior}");
-        return invalid(
-            "state.incremental",
-            message,
-            "remove it, or set recovery = \"checkpoints\"",
-        );
+        let help = "remove it, or set recovery = \"checkpoints\"";
+        return invalid("state.incremental", message, help);
     }
     Ok(())
 }
@@ -176,11 +170,8 @@ fn check_barriers(scenario: &Scenario) -> Result<(), InvalidValue> {
         .is_some_and(|script| script.options.value(INTERRUPTIBLE_TIMERS).is_true());
     if scenario.checkpoint.interruptible_timers && alignment == Alignment::Aligned && !is_implied {
         let help = "set checkpoint.alignment = \"unaligned\", or remove it";
-        return invalid(
-            "checkpoint.interruptible-timers",
-            "only unaligned barriers interrupt timers",
-            help,
-        );
+        let message = "only unaligned barriers interrupt timers";
+        return invalid("checkpoint.interruptible-timers", message, help);
     }
     if !scenario.recovery.takes_checkpoints() {
         let path = match (mode, alignment) {

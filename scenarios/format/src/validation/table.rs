@@ -62,11 +62,8 @@ pub(super) fn check_bolt_access(
                 _ => ("looks up rows in a table", " or sink.database = true,"),
             };
             let help = format!("set cluster.table-nodes = 3,{other} or `topology.services.{name}`");
-            return invalid(
-                "topology.name",
-                format!("`{name}` {uses}, but the scenario has none"),
-                help,
-            );
+            let message = format!("`{name}` {uses}, but the scenario has none");
+            return invalid("topology.name", message, help);
         }
         if scenario.recovery == RecoveryMechanism::ActiveReplication {
             let message =

@@ -423,11 +423,8 @@ fn check_subscriptions(scenario: &Scenario, topology: &Topology) -> Result<(), I
         inputs.sort_unstable();
         if inputs.windows(2).any(|two| two[0] == two[1]) {
             let message = format!("`{}` subscribes to a stream twice", component.name);
-            return invalid(
-                "recovery",
-                message,
-                "trees of tuples are followed to each component once",
-            );
+            let help = "trees of tuples are followed to each component once";
+            return invalid("recovery", message, help);
         }
     }
     Ok(())

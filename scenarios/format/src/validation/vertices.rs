@@ -31,28 +31,19 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         if let Some((key, value, min, max)) =
             ranges.iter().find(|(_, value, min, max)| !(min..=max).contains(&value))
         {
-            return invalid(
-                path(key),
-                format!("`{key}` is {value}"),
-                format!("write a number from {min} to {max}"),
-            );
+            let message = format!("`{key}` is {value}");
+            return invalid(path(key), message, format!("write a number from {min} to {max}"));
         }
         if vertex.state.0 > 1_000_000_000_000_000 {
             return invalid(path("state"), "the state is too large", "write at most 1000TB");
         }
         if vertex.inputs.is_empty() && vertex.state.0 > 0 {
-            return invalid(
-                path("state"),
-                "a source keeps only its offsets",
-                "move `state` to a vertex behind it",
-            );
+            let message = "a source keeps only its offsets";
+            return invalid(path("state"), message, "move `state` to a vertex behind it");
         }
         if vertex.skew > 1.0 && !vertex.inputs.values().any(|input| *input == Exchange::Hash) {
-            return invalid(
-                path("skew"),
-                "`skew` needs an input by \"hash\"",
-                "remove it; a topic has `shares`",
-            );
+            let message = "`skew` needs an input by \"hash\"";
+            return invalid(path("skew"), message, "remove it; a topic has `shares`");
         }
     }
     match choice.vertices.keys().find(|name| !flows.contains_key(name.as_str())) {

@@ -41,7 +41,7 @@ pub(crate) enum FileDefect {
 }
 
 /// Tracks lost and damaged replicas until they are replaced.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct DurableFilesChecker {
     repair_delay: Span,
     /// Time within which a replica is verified, unless others are queued: the coordinator has one
@@ -79,18 +79,13 @@ impl Checker for DurableFilesChecker {
         DurableFilesChecker {
             // Allow for other users of the disks and the network.
             copy_time_per_mib: (time_per_mib(disk) * 2 + send_time) * 3,
-            largest_bytes: 0,
             retained: u64::from(run.scenario.checkpoint.retained),
             repair_delay: monitor_interval + COPY_OVERHEAD,
             sync_time: run.scenario.disk.sync * SYNCS_PER_COPY,
-            peak_defects: 0,
             // Allow for one failed disk read.
             verified_after: run.scenario.store.lost_after * 2,
             monitor_interval,
-            leader: None,
-            under_replicated: SortedMap::new(),
-            granted_at: Instant::ZERO,
-            reported_damage: Vec::new(),
+            ..Default::default()
         }
     }
 

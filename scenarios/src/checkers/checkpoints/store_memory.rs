@@ -21,7 +21,7 @@ use crate::checkers::checker::{
 /// Allowed delay of a periodic timer.
 const SLACK: Span = Span::secs(1);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct MemoryChecker {
     /// Time after which an acker must have dropped a tree: three message timeouts.
     tree_lifetime: Span,
@@ -47,9 +47,7 @@ impl Checker for MemoryChecker {
             tree_lifetime: lifetime,
             upload_lifetime,
             clock_ppm: run.clock_ppm,
-            uploads: SortedMap::new(),
-            running_since: None,
-            read_samples: SortedMap::new(),
+            ..Default::default()
         }
     }
 

@@ -32,8 +32,8 @@ impl Checker for ToleranceChecker {
         ToleranceChecker { tolerated, kinds: SortedMap::new(), failed: SortedSet::new() }
     }
 
-    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        match seen.observation {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::CheckpointTriggered { checkpoint, kind, .. } => {
                 self.kinds.insert(checkpoint, kind);
             }
@@ -56,7 +56,7 @@ impl Checker for ToleranceChecker {
                 }
             }
             Observation::JobFailed { checkpoint, .. } => {
-                self.on_job_failed(checkpoint, seen);
+                self.on_job_failed(checkpoint, event);
             }
             _ => {}
         }
@@ -64,7 +64,7 @@ impl Checker for ToleranceChecker {
 }
 
 impl ToleranceChecker {
-    fn on_job_failed(&mut self, checkpoint: CheckpointId, seen: &mut CheckedEvent<'_>) {
+    fn on_job_failed(&mut self, checkpoint: CheckpointId, event: &mut CheckedEvent<'_>) {
         let stops_sources = self.kinds.get(&checkpoint).is_some_and(|kind| kind.stops_job());
         let failed = self.failed.len() as u64;
         let too_many = self.tolerated.is_some_and(|most| failed > u64::from(most));
@@ -74,7 +74,7 @@ impl ToleranceChecker {
         }
         if !stops_sources && !too_many {
             let finding = Finding::FailedOverEarly { failed, tolerated: self.tolerated };
-            seen.report(Subject::COORDINATOR, finding, []);
+            event.report(Subject::COORDINATOR, finding, []);
         }
     }
 }

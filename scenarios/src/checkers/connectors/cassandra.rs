@@ -197,13 +197,13 @@ impl Checker for TableUpdateChecker {
         }
     }
 
-    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let looked_up = &self.looked_up;
         self.batches.retain(|(.., table, timestamp), batch| {
             let promises = &self.promises[usize::from(table.0)];
             let is_here = |node: NodeId| self.services.service_of(node) == promises.service;
             let (mut replicas, mut complete_replicas) = (0, 0);
-            for (node, rows) in look.tables.iter().filter(|(node, _)| is_here(*node)) {
+            for (node, rows) in snapshot.tables.iter().filter(|(node, _)| is_here(*node)) {
                 replicas += 1;
                 let timestamp_of = |row: &RowKey| rows.get(*row).map(|cell| cell.written.timestamp);
                 let up_to_date =

@@ -89,19 +89,13 @@ impl Checker for GrowingFilesChecker {
             }
             GrowingFileEvent::Completed { lease, to, .. } => {
                 state.completed_end = to;
-                (lease < newest).then_some(ClusterFinding::AppendedWithoutLease {
-                    folder,
-                    lease,
-                    newest,
-                })
+                let finding = ClusterFinding::AppendedWithoutLease { folder, lease, newest };
+                (lease < newest).then_some(finding)
             }
             GrowingFileEvent::FoundComplete { end: found, .. } => {
                 state.completed_end = found;
-                (found < complete).then_some(ClusterFinding::RenameLost {
-                    folder,
-                    end: found,
-                    before: complete,
-                })
+                let finding = ClusterFinding::RenameLost { folder, end: found, before: complete };
+                (found < complete).then_some(finding)
             }
         };
         if let Some(finding) = finding {

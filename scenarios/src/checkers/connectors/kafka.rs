@@ -14,6 +14,8 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, ClusterSnapshot, ReplicaStatus, RunDescription};
 
+const BROKER: Subject = Subject::Role(Role::Broker);
+
 /// Checker of partition leadership and replication among the brokers.
 #[derive(Clone, Debug)]
 pub(crate) struct BrokerChecker {
@@ -48,11 +50,7 @@ impl Checker for BrokerChecker {
                     && end < committed
                 {
                     let finding = ClusterFinding::CommittedMissing { partition, end, committed };
-                    seen.report(
-                        Subject::Role(Role::Broker),
-                        finding.for_process(broker),
-                        [witness],
-                    );
+                    seen.report(BROKER, finding.for_process(broker), [witness]);
                 }
                 (partition, epoch)
             }
@@ -61,15 +59,15 @@ impl Checker for BrokerChecker {
         match self.leaders.get(&partition).copied() {
             Some((newest, leader)) if newest == epoch && leader != broker => {
                 let finding = ClusterFinding::TwoBrokersLead { partition, epoch };
-                seen.report(Subject::Role(Role::Broker), finding.for_process(broker), []);
+                seen.report(BROKER, finding.for_process(broker), []);
             }
             Some((newest, _)) if newest >= epoch => {}
             _ => drop(self.leaders.insert(partition, (epoch, broker))),
         }
     }
 
-    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        for &ReplicaStatus { partition, epoch, broker, records: kept } in &look.in_sync {
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        for &ReplicaStatus { partition, epoch, broker, records: kept } in &snapshot.in_sync {
             let is_current =
                 self.leaders.get(&partition).is_some_and(|(newest, _)| *newest == epoch);
             if let Some(&(committed, witness)) = self.committed.get(&partition)
@@ -77,11 +75,7 @@ impl Checker for BrokerChecker {
                 && kept < committed
             {
                 let finding = ClusterFinding::ReplicaBehind { partition, kept, committed };
-                findings.report(
-                    Subject::Role(Role::Broker),
-                    finding.for_process(broker),
-                    [witness],
-                );
+                findings.report(BROKER, finding.for_process(broker), [witness]);
             }
         }
     }

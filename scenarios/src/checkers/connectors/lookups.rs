@@ -169,8 +169,8 @@ impl Checker for TableChecker {
                 self.pending_lookups.insert((seen.node, number), min_timestamp);
             }
             TableEvent::Found { number, table, key, timestamp, print } => {
-                let (row, subject) =
-                    (RowKey { table, key }, self.promises_of(table).subject.clone());
+                let row = RowKey { table, key };
+                let subject = self.promises_of(table).subject.clone();
                 let min_timestamp = self.pending_lookups.remove(&(seen.node, number)).flatten();
                 if timestamp.or(self.deleted.get(&row).copied()) < min_timestamp {
                     let finding = ClusterFinding::StaleRow { table, key }.for_process(seen.node);
@@ -190,13 +190,13 @@ impl Checker for TableChecker {
         }
     }
 
-    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let value_fingerprint = |cell: &StoredCell| cell.value.as_deref().map_or(0, fingerprint);
-        for (node, rows) in &look.tables {
+        for (node, rows) in &snapshot.tables {
             let service = self.services.service_of(*node);
             for (row, (timestamp, at)) in &self.acknowledged {
                 let promises = self.promises_of(row.table);
-                let waited = look.now.since((*at).max(look.all_healthy_since));
+                let waited = snapshot.now.since((*at).max(snapshot.all_healthy_since));
                 let stored = rows.get(*row).map(|cell| cell.written.timestamp);
                 if promises.service == service
                     && waited >= promises.max_replica_lag
@@ -209,13 +209,10 @@ impl Checker for TableChecker {
                 }
             }
             let is_unknown = |(StorageKey { kind, row }, cell): &(&StorageKey, &StoredCell)| {
+                let write = (*row, cell.written.timestamp, value_fingerprint(cell));
                 *kind == StorageKind::Row
                     && !self.conditional.contains(row)
-                    && !self.written.contains(&(
-                        *row,
-                        cell.written.timestamp,
-                        value_fingerprint(cell),
-                    ))
+                    && !self.written.contains(&write)
             };
             if let Some((stored, _)) = rows.iter().find(is_unknown) {
                 let RowKey { table, key } = stored.row;

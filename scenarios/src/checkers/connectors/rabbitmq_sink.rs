@@ -109,8 +109,8 @@ impl OutputQueueChecker {
     /// Checks for lost messages once a restarted broker has reported all of its messages. It may
     /// also have messages that it had not confirmed.
     fn on_recovered(&mut self, event: &mut CheckedEvent<'_>) {
-        let (recovered, broker) =
-            (std::mem::take(&mut self.recovered), self.services.service_of(event.node));
+        let recovered = std::mem::take(&mut self.recovered);
+        let broker = self.services.service_of(event.node);
         let is_here =
             |(sink, ..): &Origin| self.dataflow.topology.component(*sink).service == broker;
         let is_lost = |(id, times): &(&Origin, &u32)| {

@@ -110,16 +110,13 @@ impl Checker for InputQueueChecker {
             // The broker's restart closed all connections, so unacknowledged records are requeued.
             Observation::ServiceReturned { .. } => {
                 let broker = self.services.service_of(event.node);
-                let held: Vec<(ComponentId, Root)> = self
-                    .queues
-                    .iter()
-                    .filter(|((spout, _), _)| {
-                        self.dataflow.topology.component(*spout).service == broker
-                    })
-                    .flat_map(|((component, _), queue)| {
-                        queue.unacked.keys().chain(&queue.settled).map(|root| (*component, *root))
-                    })
-                    .collect();
+                let mut held = Vec::new();
+                for (&(spout, _), queue) in self.queues.iter() {
+                    if self.dataflow.topology.component(spout).service == broker {
+                        let roots = queue.unacked.keys().chain(&queue.settled);
+                        held.extend(roots.map(|root| (spout, *root)));
+                    }
+                }
                 held.into_iter().for_each(|(component, root)| self.requeue(component, root));
             }
             _ => {}
@@ -156,8 +153,8 @@ impl InputQueueChecker {
         event: &mut CheckedEvent<'_>,
     ) {
         let component = self.dataflow.topology.component_of(task).id;
-        let (arrival_key, broker) =
-            (self.arrival_key(root), self.dataflow.service_subject(component));
+        let arrival_key = self.arrival_key(root);
+        let broker = self.dataflow.service_subject(component);
         let Some(queue) = self.queue_of(component, root) else { return };
         if queue.done.contains(&root) || queue.settled.contains(&root) {
             let finding = ClusterFinding::DeliveredAgain { task, root }.for_process(event.node);

@@ -19,7 +19,7 @@ use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
 const LEADER_SEARCH: Span = Span::secs(2);
 
 /// Checker of the availability of the replicated metadata.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct AvailabilityChecker {
     /// Maximum election timeout.
     timeout: Span,
@@ -34,41 +34,35 @@ impl Checker for AvailabilityChecker {
 
     fn new(run: &RunDescription) -> Self {
         let timeout = run.scenario.raft.election_timeout.max;
-        let (committed, campaigned) = (Default::default(), Instant::ZERO);
-        AvailabilityChecker {
-            timeout,
-            last_commit: committed,
-            last_campaign: campaigned,
-            pending: SortedMap::new(),
-        }
+        AvailabilityChecker { timeout, ..Self::default() }
     }
 
-    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        match seen.observation {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::Raft(RaftPoint::Committed { index, .. }) if index > self.last_commit.0 => {
-                self.last_commit = (index, seen.at);
+                self.last_commit = (index, event.at);
             }
-            Observation::Raft(RaftPoint::Campaigned { .. }) => self.last_campaign = seen.at,
+            Observation::Raft(RaftPoint::Campaigned { .. }) => self.last_campaign = event.at,
             // A client has one operation at a time, so it has abandoned any earlier one.
             Observation::Invoked { operation, .. } => {
                 self.pending.retain(|other, _| other.client != operation.client);
-                self.pending.insert(operation, **seen);
+                self.pending.insert(operation, **event);
             }
             Observation::Responded { operation, .. } => drop(self.pending.remove(&operation)),
             _ => {}
         }
     }
 
-    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         // A client that was hit by a fault may have lost its request.
-        let is_waiting = |asked: &&Witness| look.healthy_since(asked.node) < asked.at;
+        let is_waiting = |asked: &&Witness| snapshot.healthy_since(asked.node) < asked.at;
         let Some(oldest) = self.pending.values().filter(is_waiting).min_by_key(|asked| asked.at)
         else {
             return;
         };
-        let since = oldest.at.max(self.last_commit.1).max(look.quorum_since);
-        let waited = look.now.since(since);
-        let since_campaign = look.now.since(since.max(self.last_campaign));
+        let since = oldest.at.max(self.last_commit.1).max(snapshot.quorum_since);
+        let waited = snapshot.now.since(since);
+        let since_campaign = snapshot.now.since(since.max(self.last_campaign));
         if since_campaign > self.timeout * 3 + LEADER_SEARCH
             || waited > self.timeout * 10 + LEADER_SEARCH
         {

@@ -66,18 +66,18 @@ impl Checker for CatchUpChecker {
         self.committed = indices.fold(self.committed, Ord::max);
     }
 
-    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let Some(limit) = self.limit else { return };
         // Each replica must count all as voters, with no change of the membership in progress.
         let full = (self.replicas.len() as u16, false);
-        let agreeing = look.memberships.iter().filter(|(_, membership)| *membership == full);
+        let agreeing = snapshot.memberships.iter().filter(|(_, membership)| *membership == full);
         if agreeing.count() != self.replicas.len() {
             return;
         }
-        let healthy = self.replicas.iter().map(|(node, ..)| look.healthy_since(*node));
+        let healthy = self.replicas.iter().map(|(node, ..)| snapshot.healthy_since(*node));
         let calm = healthy.fold(Instant::ZERO, Ord::max);
         for &(node, own, since) in &self.replicas {
-            let (entries, waited) = (self.committed.0 - own.0, look.now.since(since.max(calm)));
+            let (entries, waited) = (self.committed.0 - own.0, snapshot.now.since(since.max(calm)));
             if entries > 0 && waited > limit {
                 let finding = ClusterFinding::CoordinatorLags { entries, waited };
                 findings.report(Subject::COORDINATOR, finding.for_process(node), []);

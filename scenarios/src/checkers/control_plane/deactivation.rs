@@ -18,7 +18,7 @@ use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescriptio
 const GRACE_PERIOD: Span = Span::secs(10);
 
 /// Checker of the coordinators' decisions to deactivate or kill the topology.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ActivityChecker {
     /// Decision to deactivate or kill the topology, and the generation that was running then.
     inactive: Option<(Witness, Generation)>,
@@ -33,23 +33,18 @@ impl Checker for ActivityChecker {
     const READS: &[Frequent] = &[Frequent::Executed];
 
     fn new(_: &RunDescription) -> Self {
-        ActivityChecker {
-            inactive: None,
-            killed_at: None,
-            forbidden_execution: None,
-            last_checked: Instant::ZERO,
-        }
+        ActivityChecker::default()
     }
 
-    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        match seen.observation {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::Activated { generation, active } => {
-                self.inactive = (!active).then_some((**seen, generation));
+                self.inactive = (!active).then_some((**event, generation));
                 self.forbidden_execution = None;
             }
             Observation::Killed { generation } => {
-                self.inactive = Some((**seen, generation));
-                self.killed_at = Some(seen.at);
+                self.inactive = Some((**event, generation));
+                self.killed_at = Some(event.at);
             }
             _ => {}
         }
@@ -67,11 +62,11 @@ impl Checker for ActivityChecker {
         }
     }
 
-    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let previous_check = std::mem::replace(&mut self.last_checked, look.now);
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let previous_check = std::mem::replace(&mut self.last_checked, snapshot.now);
         let Some((decision, decided_generation)) = self.inactive else { return };
         let Some((task, generation)) = self.forbidden_execution.take() else { return };
-        let calm_since = look.all_healthy_since.max(decision.at);
+        let calm_since = snapshot.all_healthy_since.max(decision.at);
         if generation > decided_generation || previous_check >= calm_since + GRACE_PERIOD {
             let killed = self.killed_at.is_some();
             let finding = ClusterFinding::RunsInactive { task, generation, killed };

@@ -18,7 +18,7 @@ use stormglass_verdict::report::CheckedEvent;
 use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
 
 /// Checker of `fair-suspicion`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct SuspicionChecker {
     /// Minimum time from a heartbeat to a suspicion: the timeout of a fixed detector, or the
     /// heartbeat interval of an adaptive one.
@@ -44,35 +44,34 @@ impl Checker for SuspicionChecker {
         SuspicionChecker {
             min_silence: patience,
             clock_ppm: run.clock_ppm,
-            last_heartbeats: SortedMap::new(),
             deploy_timeout: cluster.deploy_timeout,
-            restoring: SortedMap::new(),
+            ..Default::default()
         }
     }
 
-    fn on_fault(&mut self, inflicted: &FaultEffects) {
-        self.clock_ppm = inflicted.clock_ppm;
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clock_ppm = effects.clock_ppm;
     }
 
-    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        match seen.observation {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::Raft(RaftPoint::Recovered { .. }) => {
-                self.last_heartbeats.retain(|(coordinator, _), _| *coordinator != seen.node);
+                self.last_heartbeats.retain(|(coordinator, _), _| *coordinator != event.node);
             }
             Observation::Heard { node, .. } => {
-                self.last_heartbeats.insert((seen.node, node), **seen);
+                self.last_heartbeats.insert((event.node, node), **event);
             }
             Observation::Granted { .. } => self.restoring.clear(),
-            Observation::Restoring { node } => drop(self.restoring.insert(node, **seen)),
+            Observation::Restoring { node } => drop(self.restoring.insert(node, **event)),
             Observation::Suspected { node, reason: Suspicion::HeartbeatTimeout } => {
-                self.on_heartbeat_timeout(node, seen);
+                self.on_heartbeat_timeout(node, event);
             }
             Observation::Suspected { node, reason: Suspicion::DeployTimeout } => {
                 let Some(&heard) = self.restoring.get(&node) else { return };
-                let (silence, timeout) = (seen.at.since(heard.at), self.deploy_timeout);
+                let (silence, timeout) = (event.at.since(heard.at), self.deploy_timeout);
                 if is_early(silence, timeout, self.clock_ppm) {
                     let finding = ClusterFinding::SuspectedWhileRestoring { silence, timeout };
-                    seen.report(Subject::COORDINATOR, finding.for_process(node), [heard]);
+                    event.report(Subject::COORDINATOR, finding.for_process(node), [heard]);
                 }
             }
             _ => {}
@@ -88,13 +87,13 @@ pub(crate) fn is_early(waited: Span, timeout: Span, clock_ppm: u32) -> bool {
 }
 
 impl SuspicionChecker {
-    fn on_heartbeat_timeout(&self, node: NodeId, seen: &mut CheckedEvent<'_>) {
-        let Some(&heartbeat) = self.last_heartbeats.get(&(seen.node, node)) else { return };
-        let silence = seen.at.since(heartbeat.at);
+    fn on_heartbeat_timeout(&self, node: NodeId, event: &mut CheckedEvent<'_>) {
+        let Some(&heartbeat) = self.last_heartbeats.get(&(event.node, node)) else { return };
+        let silence = event.at.since(heartbeat.at);
         if is_early(silence, self.min_silence, self.clock_ppm) {
-            let (by, timeout) = (seen.node, self.min_silence);
+            let (by, timeout) = (event.node, self.min_silence);
             let finding = Finding::SuspectedEarly { by, worker: node, silence, timeout };
-            seen.report(Subject::COORDINATOR, finding, [heartbeat]);
+            event.report(Subject::COORDINATOR, finding, [heartbeat]);
         }
     }
 }

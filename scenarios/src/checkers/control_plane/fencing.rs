@@ -35,8 +35,7 @@ pub(crate) struct FencingChecker {
     /// Resources that must be fenced before a generation starts, with the required number of
     /// processes.
     required: Vec<(Resource, usize)>,
-    /// Newest generation that each process of a resource has fenced, and when.
-    fences: Vec<(Resource, NodeId, Generation, Instant)>,
+    fences: Vec<Fence>,
     /// Processes of each service of which one must be fenced before a generation starts.
     services: Vec<Vec<NodeId>>,
     granted: Option<Generation>,
@@ -46,6 +45,15 @@ pub(crate) struct FencingChecker {
     first_restore: Option<Witness>,
     running_generation: Generation,
     spared: SparedHistory,
+}
+
+/// The newest generation that a process of a resource has fenced.
+#[derive(Clone, Copy, Debug)]
+struct Fence {
+    resource: Resource,
+    node: NodeId,
+    generation: Generation,
+    at: Instant,
 }
 
 impl Checker for FencingChecker {
@@ -114,11 +122,11 @@ impl FencingChecker {
     }
 
     fn on_fenced(&mut self, resource: Resource, node: NodeId, generation: Generation, at: Instant) {
-        let known = self.fences.iter_mut().find(|fence| fence.0 == resource && fence.1 == node);
-        match known {
-            Some(fence) if fence.2 < generation => (fence.2, fence.3) = (generation, at),
+        let new = Fence { resource, node, generation, at };
+        match self.fences.iter_mut().find(|old| old.resource == resource && old.node == node) {
+            Some(old) if old.generation < generation => *old = new,
             Some(_) => {}
-            None => self.fences.push((resource, node, generation, at)),
+            None => self.fences.push(new),
         }
     }
 
@@ -126,11 +134,9 @@ impl FencingChecker {
         if self.first_restore.is_some() && generation <= self.running_generation {
             return;
         }
+        let current = || self.fences.iter().filter(|fence| fence.generation >= generation);
         for &(resource, required) in &self.required {
-            let fences = self.fences.iter();
-            let fenced = fences
-                .filter(|(fenced, _, newest, _)| *fenced == resource && *newest >= generation);
-            let fenced = fenced.count();
+            let fenced = current().filter(|fence| fence.resource == resource).count();
             if fenced < required {
                 let (fenced, required) = (fenced as u64, required as u64);
                 let finding =
@@ -138,9 +144,7 @@ impl FencingChecker {
                 event.report(self.dataflow.subject(task), finding, []);
             }
         }
-        let is_fenced = |nodes: &Vec<NodeId>| {
-            self.fences.iter().any(|(_, at, newest, _)| nodes.contains(at) && *newest >= generation)
-        };
+        let is_fenced = |nodes: &Vec<NodeId>| current().any(|fence| nodes.contains(&fence.node));
         if !self.services.iter().all(is_fenced) {
             let (resource, fenced, required) = (Resource::Service, 0, 1);
             let finding = Finding::StartedUnfenced { task, generation, resource, fenced, required };
@@ -157,32 +161,23 @@ impl FencingChecker {
         task: TaskId,
         event: &mut CheckedEvent<'_>,
     ) {
+        let is_own = |fence: &&Fence| fence.resource == resource && fence.node == event.node;
+        let is_before = |newer| generation < self.spared.generation_of(task, newer);
+        let newer_fence = self.fences.iter().find(is_own).filter(|own| is_before(own.generation));
         // A store that the new fence has not reached is harmless; see the module documentation. So
         // is one of several brokers, because reads from it have no effect.
-        let is_own_fence = |fence: &&(Resource, NodeId, Generation, Instant)| {
-            fence.0 == resource && fence.1 == event.node
-        };
         let is_replicated = resource == Resource::Store
             || self.services.iter().any(|nodes| nodes.len() > 1 && nodes.contains(&event.node));
-        let is_unfenced = is_replicated
-            && self
-                .fences
-                .iter()
-                .find(is_own_fence)
-                .is_none_or(|fence| self.spared.generation_of(task, fence.2) <= generation);
+        let is_unfenced = is_replicated && newer_fence.is_none();
         // A deposed leader is harmless too, because it cannot complete a checkpoint.
         let deposed = resource == Resource::Checkpoints
             && self.leader.is_some_and(|leader| leader != event.node);
-        let is_before = |newer| generation < self.spared.generation_of(task, newer);
         if is_before(self.running_generation) && !is_unfenced && !deposed {
             let newer = self.running_generation;
             let finding = Finding::AcceptedOld { resource, task, generation, newer };
             event.report(self.dataflow.subject(task), finding, self.first_restore);
         }
-        let is_newer_fence = |fence: &&(Resource, NodeId, Generation, Instant)| {
-            fence.0 == resource && fence.1 == event.node && is_before(fence.2)
-        };
-        if let Some(&(resource, node, newer, at)) = self.fences.iter().find(is_newer_fence) {
+        if let Some(&Fence { node, generation: newer, at, .. }) = newer_fence {
             let finding = Finding::AcceptedFenced { resource, task, generation, newer };
             let fenced = Observation::Fenced { resource, node, generation: newer };
             let fenced = Witness { at, node, observation: fenced };

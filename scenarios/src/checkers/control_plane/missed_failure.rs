@@ -19,7 +19,7 @@ use crate::checkers::checker::{Checker, ClusterSnapshot, FaultEffects, Frequent,
 const SLACK: Span = Span::secs(1);
 
 /// Tracks the heartbeats of the newest generation's workers at the leading coordinator.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct DetectionChecker {
     /// Maximum time without a heartbeat; `None` if the detector is adaptive.
     max_silence: Option<Span>,
@@ -43,10 +43,7 @@ impl Checker for DetectionChecker {
         DetectionChecker {
             max_silence: fixed.then_some(max_silence),
             clock_ppm: run.clock_ppm,
-            leader: None,
-            generation: Generation(0),
-            is_inherited: false,
-            last_heartbeat: SortedMap::new(),
+            ..Default::default()
         }
     }
 

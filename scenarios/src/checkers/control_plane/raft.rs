@@ -33,7 +33,7 @@ use state_machine::{AppliedEntries, ApplyProgress};
 use votes::Votes;
 
 /// Models the logs, votes and commits of all replicas.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RaftChecker {
     coordinators: Vec<NodeId>,
     replicas: SortedMap<NodeId, Replica>,
@@ -127,17 +127,7 @@ impl Checker for RaftChecker {
 impl RaftChecker {
     /// Creates the checker. All coordinators are voters until the membership changes.
     fn with_replicas(coordinators: Vec<NodeId>) -> Self {
-        RaftChecker {
-            coordinators,
-            replicas: SortedMap::new(),
-            entries: SortedMap::new(),
-            memberships: SortedMap::new(),
-            elections: SortedMap::new(),
-            committed: TermLog::default(),
-            commit_by_term: SortedMap::new(),
-            recent_commits: VecDeque::new(),
-            machines: AppliedEntries::default(),
-        }
+        RaftChecker { coordinators, ..Default::default() }
     }
 
     fn on_trace_point(&mut self, point: RaftPoint, event: &mut CheckedEvent<'_>) {
@@ -235,12 +225,8 @@ impl RaftChecker {
         self.check_election_quorum(term, event);
         let replica = self.replicas.entry(event.node).or_default();
         replica.leader_term = Some(term);
-        let Replica { logs, is_untracked: lost, .. } = replica.clone();
-        self.elections.entry(term).or_insert(Election {
-            witness: **event,
-            logs,
-            is_untracked: lost,
-        });
+        let Replica { logs, is_untracked, .. } = replica.clone();
+        self.elections.entry(term).or_insert(Election { witness: **event, logs, is_untracked });
         let earlier = self
             .commit_by_term
             .iter()

@@ -25,7 +25,7 @@ const SLACK: Span = Span::secs(1);
 const ROUNDING: Span = Span::micros(1);
 
 /// Checks each restart decision against the restart strategy.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RestartStrategyChecker {
     strategy: Option<RestartStrategy>,
     clock_ppm: u32,
@@ -80,14 +80,8 @@ impl Checker for RestartStrategyChecker {
             strategy: run.scenario.restart_strategy,
             clock_ppm: run.clock_ppm,
             clock_offset: run.scenario.clock.offset,
-            generation: Generation(0),
-            since: Instant::ZERO,
-            cause: None,
-            failures: Vec::new(),
             possible_counts: vec![0],
-            delay: Span::ZERO,
-            decision: None,
-            permanent_failure: None,
+            ..Default::default()
         }
     }
 
@@ -134,10 +128,11 @@ impl RestartStrategyChecker {
         let from = self.cause.map_or(self.since, |cause| cause.at);
         let failure = (from, event.at);
         let allowed = self.allowed_decisions(&strategy, failure);
-        let matching = allowed.iter().filter(|ruling| ruling.allows(found));
-        let right: Vec<u32> = matching.map(|ruling| ruling.failure_count).collect();
+        let matching = allowed.iter().filter(|decision| decision.allows(found));
+        let right: Vec<u32> = matching.map(|decision| decision.failure_count).collect();
         if right.is_empty() {
-            let expected = allowed.first().and_then(|ruling| ruling.delay).map(|(least, _)| least);
+            let expected =
+                allowed.first().and_then(|decision| decision.delay).map(|(least, _)| least);
             let generation = self.generation;
             let finding = ClusterFinding::StrategyIgnored { generation, found, expected };
             event.report(Subject::COORDINATOR, finding.for_process(event.node), self.cause);
@@ -146,8 +141,8 @@ impl RestartStrategyChecker {
         self.failures.push(failure);
         (self.delay, self.decision) = (found.unwrap_or_default(), Some(**event));
         if found.is_none() {
-            let (strategy, last) =
-                (Name(strategy.name().to_string()), self.cause.unwrap_or(**event));
+            let strategy = Name(strategy.name().to_string());
+            let last = self.cause.unwrap_or(**event);
             let failures = self.failures.len() as u64;
             self.permanent_failure = Some((event.at, Why::JobFailed { failures, strategy, last }));
         }

@@ -18,7 +18,7 @@ use stormglass_verdict::report::CheckedEvent;
 use crate::checkers::checker::{Checker, RunDescription};
 
 /// Tracks the reasons for a restart since the last generation was granted.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RestartReasonChecker {
     /// Whether the scheduler may reassign tasks because of load.
     is_load_based: bool,
@@ -51,9 +51,8 @@ impl Checker for RestartReasonChecker {
             may_spread,
             requests,
             has_reason: true,
-            is_inherited: false,
             assigned,
-            workers: 0,
+            ..Default::default()
         }
     }
 
@@ -72,12 +71,9 @@ impl Checker for RestartReasonChecker {
             }
             Observation::Granted { generation, workers, .. } => {
                 let spreads = self.may_spread && workers > self.workers;
-                if !self.has_reason
-                    && !self.is_inherited
-                    && !spreads
-                    && !self.is_load_based
-                    && !self.take_request(event.at)
-                {
+                let is_needed =
+                    self.has_reason || self.is_inherited || spreads || self.is_load_based;
+                if !is_needed && self.requests.pop_if(|at| *at <= event.at).is_none() {
                     let finding =
                         ClusterFinding::RestartedInVain { generation }.for_process(event.node);
                     event.report(Subject::COORDINATOR, finding, []);
@@ -87,16 +83,5 @@ impl Checker for RestartReasonChecker {
             }
             _ => {}
         }
-    }
-}
-
-impl RestartReasonChecker {
-    /// Consumes the oldest operator request made up to `now`. Returns whether there was one.
-    fn take_request(&mut self, now: Instant) -> bool {
-        let due = self.requests.last().is_some_and(|at| *at <= now);
-        if due {
-            self.requests.pop();
-        }
-        due
     }
 }

@@ -28,17 +28,17 @@ impl Checker for NonceChecker {
         NonceChecker::default()
     }
 
-    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        let Observation::Wire(WireEvent::Sealed { nonce_life: life, count }) = seen.observation
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        let Observation::Wire(WireEvent::Sealed { nonce_life: life, count }) = event.observation
         else {
             return;
         };
-        match self.last.get(&(seen.node, life)).copied() {
+        match self.last.get(&(event.node, life)).copied() {
             Some((last, before)) if count <= last => {
-                let finding = ClusterFinding::NonceAgain { life, count }.for_process(seen.node);
-                seen.report(Subject::Role(Role::Worker), finding, [before]);
+                let finding = ClusterFinding::NonceAgain { life, count }.for_process(event.node);
+                event.report(Subject::Role(Role::Worker), finding, [before]);
             }
-            _ => drop(self.last.insert((seen.node, life), (count, **seen))),
+            _ => drop(self.last.insert((event.node, life), (count, **event))),
         }
     }
 }

@@ -43,8 +43,8 @@ struct OwnerReply {
 impl Checker for QueryChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::CurrentAnswers];
 
-    fn new(conditions: &RunDescription) -> Self {
-        let dataflow = Arc::clone(&conditions.dataflow);
+    fn new(run: &RunDescription) -> Self {
+        let dataflow = Arc::clone(&run.dataflow);
         QueryChecker { dataflow, newest: None, replies: SortedMap::new() }
     }
 

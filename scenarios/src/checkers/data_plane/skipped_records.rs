@@ -167,11 +167,8 @@ impl PoisonInputChecker {
         if !dataflow.upstream(component).chain([component]).any(Component::has_state) {
             return fails_in_isolation();
         }
-        let stuck = failure.root.is_none_or(|root| {
-            self.failures
-                .get(&(component.id, root))
-                .is_some_and(|(times, _)| *times >= PERMANENT_AFTER)
-        });
+        let times = |root| self.failures.get(&(component.id, root)).map_or(0, |(times, _)| *times);
+        let stuck = failure.root.is_none_or(|root| times(root) >= PERMANENT_AFTER);
         // Evaluate the whole input at most once per doubling of the failure count.
         let fails_on_whole_input = || {
             let is_due = failure.times == PERMANENT_AFTER || failure.times.is_power_of_two();
@@ -204,15 +201,12 @@ impl PoisonInputChecker {
     /// with a queue, which can dead-letter it.
     pub(crate) fn fatal_error(&self) -> Option<&(Instant, Why)> {
         let Scenario { restart_strategy, guarantee, .. } = &*self.scenario;
+        let reads_log = |spout: &Component| spout.source.kind == SourceKind::Log;
         self.permanent_error.as_ref().filter(|(_, why)| {
             matches!(why, Why::ProgramFails { .. })
                 || restart_strategy.is_none()
                     && *guarantee != Guarantee::AtMostOnce
-                    && self
-                        .dataflow
-                        .topology
-                        .spouts()
-                        .all(|spout| spout.source.kind == SourceKind::Log)
+                    && self.dataflow.topology.spouts().all(reads_log)
         })
     }
 
@@ -271,13 +265,12 @@ impl PoisonInputChecker {
     /// Returns the input problem that keeps the run from finishing, if there is one. `committed`
     /// returns the offset that completed checkpoints have reached in a partition.
     pub(crate) fn pending(&self, committed: impl Fn(Partition) -> u64) -> Option<Pending> {
-        if let Some(&(next, start)) =
-            self.lost.values().find(|(next, _)| is_uncommitted(*next, &committed))
-        {
+        if let Some((next, start)) = self.uncommitted_loss(committed) {
             return Some(Pending::RecordsGone { next, records: start - next.offset() });
         }
-        let ((component, root), times) = self.poison_record()?;
-        Some(Pending::RecordFails { root, component, times })
+        let permanent = self.failures.iter().filter(|(_, (times, _))| *times >= PERMANENT_AFTER);
+        let (&(component, root), &(times, _)) = permanent.max_by_key(|(_, (times, _))| *times)?;
+        Some(Pending::RecordFails { root, component, times: times.into() })
     }
 
     /// The records on which a component returned an error, the most frequent first.
@@ -295,18 +288,14 @@ impl PoisonInputChecker {
         facts.collect()
     }
 
-    /// Returns the record that fails permanently and most often, with its number of failures.
-    fn poison_record(&self) -> Option<((ComponentId, Root), u64)> {
-        let permanent = self.failures.iter().filter(|(_, (times, _))| *times >= PERMANENT_AFTER);
-        let most_frequent = permanent.max_by_key(|(_, (times, _))| *times);
-        most_frequent.map(|(which, (times, _))| (*which, u64::from(*times)))
+    /// Returns an entry of `lost` whose record completed checkpoints have not passed.
+    fn uncommitted_loss(&self, committed: impl Fn(Partition) -> u64) -> Option<(Root, u64)> {
+        self.lost.values().copied().find(|(next, _)| committed(next.partition()) <= next.offset())
     }
 
     /// Returns the reason why the run cannot finish, if it is proved.
     pub(crate) fn proof(&self, committed: impl Fn(Partition) -> u64) -> Option<Unjudged> {
-        if let Some(&(next, start)) =
-            self.lost.values().find(|(next, _)| is_uncommitted(*next, &committed))
-        {
+        if let Some((next, start)) = self.uncommitted_loss(committed) {
             let last = Root::new(next.partition(), start - 1);
             let on_request = self.truncated.get(&next.partition()) >= Some(&start);
             let retention = self.retention.filter(|_| !on_request);
@@ -316,9 +305,4 @@ impl PoisonInputChecker {
         let repeats = self.repeated.values().any(|failure| failure.times >= PERMANENT_AFTER);
         self.permanent_error.clone().filter(|_| repeats).map(|(_, why)| Unjudged::job_failed(why))
     }
-}
-
-/// Whether completed checkpoints have not passed the record at which a source stopped.
-fn is_uncommitted(next: Root, committed: impl Fn(Partition) -> u64) -> bool {
-    committed(next.partition()) <= next.offset()
 }

@@ -23,7 +23,7 @@ const MAX_JOB_IDLE: Span = Span::secs(2);
 const MAX_TASK_IDLE: Span = Span::secs(1);
 
 /// Tracks the last progress of the job and of each runnable task.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct StallChecker {
     max_task_idle: Span,
     max_job_idle: Span,
@@ -51,10 +51,8 @@ impl Checker for StallChecker {
         StallChecker {
             max_task_idle: MAX_TASK_IDLE + batch_time * 2,
             max_job_idle: run.scenario.network.patience + MAX_JOB_IDLE + batch_time * 2,
-            runnable: SortedMap::new(),
-            aligning: SortedMap::new(),
-            running: None,
             last_progress: (0, Instant::ZERO),
+            ..Default::default()
         }
     }
 

@@ -192,8 +192,8 @@ impl AckingChecker {
         let ends: Vec<u64> = run.log.partitions.iter().map(|partition| partition.len()).collect();
         let replays = run.scenario.recovery == RecoveryMechanism::Replay;
         let new_effects = |component: &Component| {
-            let (applied, exempt) =
-                (TupleSet::for_component(component, &dataflow), RecordSet::empty(ends.len()));
+            let applied = TupleSet::for_component(component, &dataflow);
+            let exempt = RecordSet::empty(ends.len());
             let rebuilt =
                 if replays && component.is_keyed() { applied.clone() } else { Vec::new() };
             ComponentEffects { applied, rebuilt, exempt, ..ComponentEffects::default() }
@@ -249,15 +249,12 @@ impl AckingChecker {
                 }
             }
             AckingEvent::Acked { task, generation, root } => {
-                if generation == self.generation {
+                let is_current = generation == self.generation;
+                if is_current {
                     self.read_times.remove(&(task, root));
                     self.release_pending(task);
                 }
-                self.required.on_acked(
-                    self.component_of(task),
-                    root,
-                    generation == self.generation,
-                );
+                self.required.on_acked(self.component_of(task), root, is_current);
             }
             AckingEvent::Failed { task, generation, root, timed_out } => {
                 self.required.on_failed(root);
@@ -365,11 +362,7 @@ impl AckingChecker {
     }
 
     fn is_sink(&self, task: TaskId) -> bool {
-        let component = self.component_of(task);
-        matches!(
-            self.dataflow.topology.component(ComponentId(component)).kind,
-            ComponentKind::Sink(_)
-        )
+        matches!(self.dataflow.topology.component_of(task).kind, ComponentKind::Sink(_))
     }
 
     /// Decrements the pending count of a source task. Saturates, because the record may be from an
@@ -381,14 +374,17 @@ impl AckingChecker {
 
     /// Whether a task belongs to a spout with per-partition state.
     fn is_stateful_spout(&self, task: TaskId) -> bool {
-        self.dataflow.topology.component(ComponentId(self.component_of(task))).has_partition_state
+        self.dataflow.topology.component_of(task).has_partition_state
+    }
+
+    fn offset_of(&self, spout: ComponentId, partition: Partition) -> u64 {
+        self.committed_offsets.get(&(spout, partition)).copied().unwrap_or(0)
     }
 
     /// Checks, if state is rebuilt from the input, that a source has started early enough.
     fn check_replay_start(&mut self, task: TaskId, root: Root, findings: &mut Findings) {
         let spout = ComponentId(self.component_of(task));
-        let committed =
-            self.committed_offsets.get(&(spout, root.partition())).copied().unwrap_or(0);
+        let committed = self.offset_of(spout, root.partition());
         let Some(replayed) = &mut self.replay else { return };
         if let Some(expected) = replayed.on_read(spout, root, committed) {
             let finding = Finding::BegunTooLate { task, root, expected, window: replayed.window };
@@ -400,8 +396,8 @@ impl AckingChecker {
     fn on_update(&mut self, task: TaskId, generation: Generation, update: Update, keyed: bool) {
         let component = usize::from(self.component_of(task));
         if generation == self.generation && !self.at_most_once {
-            let (receiver, is_deterministic) =
-                (ComponentId(component as u16), self.is_deterministic[usize::from(update.from)]);
+            let receiver = ComponentId(component as u16);
+            let is_deterministic = self.is_deterministic[usize::from(update.from)];
             self.required.on_executed(receiver, update.root, update.child, is_deterministic);
         }
         if keyed && self.commits_state {
@@ -443,9 +439,8 @@ impl AckingChecker {
     /// Exempts a record from the components that are reachable only over the task's `unused`
     /// streams.
     fn exempt_filtered(&mut self, task: TaskId, root: Root, unused: u16) {
-        let dataflow = Arc::clone(&self.dataflow);
-        let component = dataflow.topology.component(ComponentId(self.component_of(task)));
-        for at in dataflow.reachable_only_over(component, unused) {
+        let component = self.dataflow.topology.component_of(task);
+        for at in self.dataflow.reachable_only_over(component, unused) {
             self.effects[at].exempt.insert(root);
         }
     }
@@ -536,8 +531,7 @@ impl AckingChecker {
     /// Returns the minimum committed offset of a partition over all spouts that feed it to a
     /// component.
     fn min_committed_offset(&self, component: ComponentId, partition: Partition) -> u64 {
-        let committed =
-            |reader| self.committed_offsets.get(&(reader, partition)).copied().unwrap_or(0);
+        let committed = |reader| self.offset_of(reader, partition);
         self.dataflow.readers(component, partition).map(committed).min().unwrap_or(0)
     }
 
@@ -578,8 +572,7 @@ impl AckingChecker {
         }
         let spouts = dataflow.topology.components().iter();
         let readers = spouts.filter(|spout| spout.partitions.contains(&partition.0));
-        let offsets = readers
-            .map(|spout| self.committed_offsets.get(&(spout.id, partition)).copied().unwrap_or(0));
+        let offsets = readers.map(|spout| self.offset_of(spout.id, partition));
         self.required.drop_before(Root::new(partition, offsets.min().unwrap_or(0)));
     }
 }
@@ -708,23 +701,20 @@ impl RecoveryChecker for AckingChecker {
     }
 
     fn pending(&self) -> Option<Pending> {
-        let components = self.dataflow.topology.components().iter();
-        let spouts = components.filter(|c| matches!(c.kind, ComponentKind::Spout(_)));
-        let all = spouts.flat_map(|spout| (0..).zip(&self.ends).map(move |end| (spout, end)));
-        let read = all.filter(|(spout, (partition, _))| spout.partitions.contains(partition));
-        let mut all = read.map(|(spout, (partition, records))| {
-            let partition = Partition(partition);
-            let done = self.committed_offsets.get(&(spout.id, partition)).copied().unwrap_or(0);
-            let rebuilt = self.replay.as_ref().map(|replay| replay.range(spout.id, partition).1);
-            (partition, done.min(rebuilt.unwrap_or(done)), *records)
-        });
-        let Some((partition, done, records)) = all.find(|(_, done, records)| done < records) else {
-            // Rebuilt state is complete only when all replayed records are acknowledged.
-            let (_, root) = self.read_times.keys().next().filter(|_| self.replay.is_some())?;
-            let (partition, done) = (root.partition(), root.offset());
-            let records = self.ends[usize::from(partition.0)];
-            return Some(Pending::Acknowledgements { partition, done, records });
-        };
+        for spout in self.dataflow.topology.spouts() {
+            let ends = (0..).map(Partition).zip(&self.ends);
+            for (partition, &records) in ends.filter(|(at, _)| spout.partitions.contains(&at.0)) {
+                let replayed = self.replay.iter().map(|replay| replay.range(spout.id, partition).1);
+                let done = replayed.fold(self.offset_of(spout.id, partition), u64::min);
+                if done < records {
+                    return Some(Pending::Acknowledgements { partition, done, records });
+                }
+            }
+        }
+        // Rebuilt state is complete only when all replayed records are acknowledged.
+        let (_, root) = self.read_times.keys().next().filter(|_| self.replay.is_some())?;
+        let (partition, done) = (root.partition(), root.offset());
+        let records = self.ends[usize::from(partition.0)];
         Some(Pending::Acknowledgements { partition, done, records })
     }
 
@@ -737,7 +727,7 @@ impl RecoveryChecker for AckingChecker {
     }
 
     fn duplicates(&self) -> DuplicateFacts {
-        let lost = self.effects.iter().map(|book| book.lost).sum();
+        let lost = self.effects.iter().map(|effects| effects.lost).sum();
         let repeated =
             count_duplicates(&self.dataflow, |component| self.effects[component].duplicates);
         DuplicateFacts { lost, ..repeated }

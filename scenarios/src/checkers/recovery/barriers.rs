@@ -1,6 +1,6 @@
 //! Checks runs that recover from barrier checkpoints.
 //!
-//! The [oracle](crate::oracle) computes the expected state and outputs. The modules here:
+//! The [`Oracle`] computes the expected state and outputs. The modules here:
 //!
 //! * `lineage` detects lost and duplicate records.
 //! * `direct` checks non-transactional sinks, and `sums` aggregating sinks.
@@ -233,7 +233,7 @@ impl BarrierChecker {
             }
             // No checkpoint is left to restore.
             None => {
-                restores.mark_unrecoverable();
+                restores.is_unrecoverable = true;
                 self.oracle.disable();
             }
         }
@@ -265,11 +265,10 @@ impl BarrierChecker {
             }
         };
         self.committed.on_published(&self.dataflow, task, &outputs);
-        let first = outputs.first().map(|(root, ..)| *root);
+        let root = outputs.first().map(|(root, ..)| *root);
         let covering = match self.restores.check_publish(transaction) {
             Ok(covering) => Some(covering),
             Err(savepoint) => {
-                let root = first;
                 let finding =
                     Finding::PublishedEarly { task, root, generation, checkpoint, savepoint };
                 event.report(subject(), finding, self.restores.last_completion);
@@ -324,11 +323,6 @@ impl BarrierChecker {
     fn unpublished(&self) -> Option<TransactionKey> {
         let covered = |transaction: &TransactionKey| self.restores.covering(*transaction).is_some();
         self.staging.uncommitted().filter(|_| !self.exactly_once).find(covered)
-    }
-
-    /// Returns, for each spout, the offsets that completed checkpoints have reached.
-    fn spout_offsets(&self) -> impl Iterator<Item = &Vec<u64>> {
-        self.oracle.positions.iter().filter(|positions| !positions.is_empty())
     }
 
     /// Returns input that completed checkpoints do not cover, if there is any.
@@ -464,21 +458,16 @@ impl RecoveryChecker for BarrierChecker {
         rows: &[Witness],
         findings: &mut Findings,
     ) -> Result<(), Skipped> {
-        let BarrierChecker { dataflow, direct, history, .. } = self;
-        let service = rows.first().and_then(|row| direct.services.service_of(row.node));
-        self.committed.compare(dataflow, service, rows, findings);
+        let service = rows.first().and_then(|row| self.direct.services.service_of(row.node));
+        self.committed.compare(&self.dataflow, service, rows, findings);
         for row in rows {
-            let is_keyed = match row.observation {
-                Observation::RowKept { task, .. } => {
-                    dataflow.component(task).is_some_and(|component| {
-                        matches!(component.kind, ComponentKind::Sink(Delivery::Idempotent))
-                    })
-                }
-                _ => true,
-            };
-            if is_keyed {
-                direct.on_observation(dataflow, history, &mut findings.begin_event(*row));
+            if let Observation::RowKept { task, .. } = row.observation
+                && !self.is_sink(task, |delivery| delivery == Delivery::Idempotent)
+            {
+                continue;
             }
+            let mut event = findings.begin_event(*row);
+            self.direct.on_observation(&self.dataflow, &self.history, &mut event);
         }
         Ok(())
     }
@@ -523,15 +512,9 @@ impl RecoveryChecker for BarrierChecker {
                 return Err(Skipped::Upgraded);
             }
             let Oracle { reversed, tables, results, watermarks, .. } = &self.oracle;
-            order_free::compare(
-                &self.dataflow,
-                &self.log,
-                reversed.as_deref(),
-                tables,
-                results,
-                watermarks,
-                findings,
-            )
+            let BarrierChecker { dataflow, log, .. } = &*self;
+            let reversed = reversed.as_deref();
+            order_free::compare(dataflow, log, reversed, tables, results, watermarks, findings)
         });
         findings.record_order_check(&self.dataflow.topology, any_order);
     }
@@ -553,18 +536,13 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     fn committed_offset(&self, partition: Partition) -> u64 {
-        self.spout_offsets()
-            .filter_map(|at| at.get(usize::from(partition.0)).copied())
-            .min()
-            .unwrap_or(0)
+        let spouts = self.oracle.positions.iter();
+        spouts.filter_map(|at| at.get(usize::from(partition.0)).copied()).min().unwrap_or(0)
     }
 
     fn in_flight(&self) -> u64 {
         let read = |partition: u16| {
-            let by_spout = self.dataflow.topology.components().iter().filter_map(|spout| {
-                if !matches!(spout.kind, ComponentKind::Spout(_)) {
-                    return None;
-                }
+            let by_spout = self.dataflow.topology.spouts().filter_map(|spout| {
                 let task = epochs::reader_task(spout, partition.into())?;
                 let entries = self.history.task(task)?.entries.until(u64::MAX).flatten();
                 let of_partition =
@@ -608,8 +586,8 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
-        let Oracle { results, watermarks, late, is_disabled: blind, .. } = &self.oracle;
-        (!blind).then_some(OracleResults { results, watermarks, late })
+        let Oracle { results, watermarks, late, is_disabled, .. } = &self.oracle;
+        (!is_disabled).then_some(OracleResults { results, watermarks, late })
     }
 
     fn is_upgraded(&self) -> bool {

@@ -61,8 +61,8 @@ impl OffsetSet {
             && let Some(chunk) = chunks.get_mut((offset / CHUNK_OFFSETS) as usize)
             && let Chunk::Partial(words) = chunk
         {
-            let (word, bit) =
-                (&mut words[(offset % CHUNK_OFFSETS / 64) as usize], 1 << (offset % 64));
+            let word = &mut words[(offset % CHUNK_OFFSETS / 64) as usize];
+            let bit = 1 << (offset % 64);
             let new = *word & bit == 0;
             *word |= bit;
             if *word == u64::MAX {

@@ -17,9 +17,9 @@ fn events_are_counted_in_their_bucket() {
     recorder.on_read(at(20), true);
     recorder.on_read(at(99), false);
     recorder.on_sample(at(100), 5, 3);
-    recorder.on_executed(at(100), 1);
-    recorder.on_visible(at(310), Span::millis(7));
-    let TimeSeries { width, buckets } = recorder.series();
+    recorder.series.bucket_at(at(100)).hops += 1;
+    recorder.series.on_visible(at(310), Span::millis(7));
+    let TimeSeries { width, buckets } = recorder.series.series();
     assert_eq!((width, buckets.len()), (Span::millis(100), 4));
     let Bucket { arrived, read, replayed: again, hops, lag, .. } = buckets[0];
     assert_eq!((arrived, read, again, hops, lag), (5, 1, 1, 0, 3));

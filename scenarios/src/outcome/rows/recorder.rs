@@ -85,6 +85,15 @@ enum StoredId {
     Row(u64),
 }
 
+/// The copies of an output in a queue or database.
+#[derive(Clone, Copy, Debug, Default)]
+struct StoredCopies {
+    print: u64,
+    visible: u64,
+    /// Number that the target has reported since its last restart.
+    found: u64,
+}
+
 #[derive(Clone, Debug)]
 struct SinkRecorder {
     rows: SinkRows,
@@ -102,9 +111,7 @@ struct SinkRecorder {
     earlier_sums: BTreeMap<u64, i64>,
     /// By key: index of its latest change.
     latest: BTreeMap<u64, usize>,
-    /// For a queue or database: each output's fingerprint, its number of visible copies, and the
-    /// number of copies that the target has reported since its last restart.
-    stored: BTreeMap<StoredId, (u64, u64, u64)>,
+    stored: BTreeMap<StoredId, StoredCopies>,
     /// For a distributed table: fingerprint of the values, by fingerprint of their encoding.
     encodings: BTreeMap<u64, u64>,
     /// For a distributed table: encoding fingerprint of each pending write, by key and timestamp.
@@ -227,13 +234,10 @@ impl RowRecorder {
                     outputs.into_iter().for_each(|id| sink.append(at, id));
                 }
             }
-            Observation::TransactionAborted {
-                task, generation, checkpoint: Some(ends), ..
-            }
-            | Observation::TransactionExpired {
-                task, generation, checkpoint: Some(ends), ..
-            } => {
-                self.staged.remove(&(task, generation, ends));
+            Observation::TransactionAborted { task, generation, checkpoint, .. }
+            | Observation::TransactionExpired { task, generation, checkpoint, .. } => {
+                let Some(checkpoint) = checkpoint else { return };
+                self.staged.remove(&(task, generation, checkpoint));
             }
             Observation::Acking(AckingEvent::Committed { task, number, .. }) => {
                 self.reported.entry(task).or_default().current = (number, 0);
@@ -265,7 +269,7 @@ impl RowRecorder {
             Observation::ServiceReturned { resource: Resource::Receiver, .. } => {
                 let stored =
                     self.sinks.iter_mut().flatten().flat_map(|sink| sink.stored.values_mut());
-                stored.for_each(|(.., found)| *found = 0);
+                stored.for_each(|copies| copies.found = 0);
             }
             Observation::RowKept { task, key, print, .. } => {
                 self.sink(task).into_iter().for_each(|sink| sink.on_row_found(at, key, print));
@@ -277,9 +281,8 @@ impl RowRecorder {
             Observation::Queue(QueueBrokerEvent::Recovered { .. }) => {
                 let queues = self.sinks.iter_mut().flatten();
                 let queues = queues.filter(|sink| sink.target == SinkTarget::Queue);
-                queues
-                    .flat_map(|queue| queue.stored.values_mut())
-                    .for_each(|(.., found)| *found = 0);
+                let stored = queues.flat_map(|queue| queue.stored.values_mut());
+                stored.for_each(|copies| copies.found = 0);
             }
             Observation::Stopped { .. } => self.is_stopped = true,
             _ => {}
@@ -325,12 +328,7 @@ impl SinkRecorder {
             // The first field of a tuple is the kind of the change.
             upsert_key: (upsert_key.filter(|_| delivery.is_transactional()))
                 .map(|key| key.iter().map(|at| *at as u16 + 1).collect()),
-            rows: SinkRows {
-                sink: sink.name.to_string(),
-                fields,
-                changes: Vec::new(),
-                inherited: 0,
-            },
+            rows: SinkRows { sink: sink.name.to_string(), fields, ..SinkRows::default() },
             delivery,
             target,
             limit,
@@ -378,9 +376,11 @@ impl SinkRecorder {
         let (print, root, child) = id;
         match self.target {
             SinkTarget::Queue => {
-                self.stored.entry(StoredId::Message(root, child)).or_default().0 = print
+                self.stored.entry(StoredId::Message(root, child)).or_default().print = print
             }
-            SinkTarget::Database => self.stored.entry(StoredId::Row(print)).or_default().0 = print,
+            SinkTarget::Database => {
+                self.stored.entry(StoredId::Row(print)).or_default().print = print
+            }
             // A tombstone has no values, and is known by its key.
             SinkTarget::Table
                 if without_kind.is_some() && kind.is_some_and(|kind| !kind.adds()) =>
@@ -408,8 +408,8 @@ impl SinkRecorder {
             SinkTarget::Queue => StoredId::Message(root, child),
             _ => StoredId::Row(print),
         };
-        if let Some((_, visible, _)) = self.stored.get_mut(&stored) {
-            *visible += 1;
+        if let Some(copies) = self.stored.get_mut(&stored) {
+            copies.visible += 1;
         }
         self.write(at, id);
     }
@@ -495,11 +495,11 @@ impl SinkRecorder {
 
     /// Handles one copy of an output that a restarted queue or database reports.
     fn on_found(&mut self, at: Instant, stored: StoredId) {
-        let Some((print, visible, found)) = self.stored.get_mut(&stored) else { return };
-        *found += 1;
-        if found > visible {
-            *visible += 1;
-            let print = *print;
+        let Some(copies) = self.stored.get_mut(&stored) else { return };
+        copies.found += 1;
+        if copies.found > copies.visible {
+            copies.visible += 1;
+            let print = copies.print;
             self.find_output(print).into_iter().for_each(|id| self.write(at, id));
         }
     }

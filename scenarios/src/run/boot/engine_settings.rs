@@ -100,19 +100,15 @@ fn input_files(scenario: &Scenario, log: &InputLog) -> InputFiles {
 }
 
 fn state(Scenario { state, topology, .. }: &Scenario) -> StateSettings {
+    let has_vertices = !topology.vertices.is_empty();
     let backend = match state.backend {
         StateBackend::Memory => Backend::Memory,
         StateBackend::File => Backend::File,
         StateBackend::Log => Backend::Log,
         // Vertices have no rows to verify, so only a restore needs a local store. Like RocksDB in
         // Flink, a log keeps the last completed checkpoint while the next one is under way.
-        StateBackend::Embedded if !topology.vertices.is_empty() => {
-            if state.local_recovery {
-                Backend::Log
-            } else {
-                Backend::File
-            }
-        }
+        StateBackend::Embedded if has_vertices && state.local_recovery => Backend::Log,
+        StateBackend::Embedded if has_vertices => Backend::File,
         StateBackend::Embedded => Backend::Embedded(Arc::new(Redb)),
         StateBackend::Remote => Backend::Remote,
     };

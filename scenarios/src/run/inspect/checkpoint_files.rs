@@ -26,9 +26,10 @@ pub(crate) struct FileInspector {
     unreadable: Vec<CheckpointId>,
     /// Files that were acknowledged before they were durable, with their stores.
     volatile: Vec<(FileId, NodeId)>,
-    /// Number of edits to the stores' disks at the last check of checkpoint files, and the files
-    /// (id and checksum) that had all replicas.
-    intact: (u64, SortedSet<(FileId, u64)>),
+    /// Number of edits to the stores' disks at the last check of checkpoint files.
+    edits: u64,
+    /// The files (id and checksum) that had all replicas then.
+    intact: SortedSet<(FileId, u64)>,
     /// Newest checkpoint at the last check, if all files of all checkpoints were intact.
     all_intact: Option<CheckpointId>,
 }
@@ -134,29 +135,25 @@ impl FileInspector {
             cluster.newest_metadata().and_then(Metadata::latest).map(|latest| latest.checkpoint);
         // A killed topology retains no checkpoints.
         let is_killed = cluster.world.watcher().checkers.killed_at().is_some();
-        if is_killed || self.intact.0 == edits && self.all_intact == newest {
+        if is_killed || self.edits == edits && self.all_intact == newest {
             return Vec::new();
         }
-        let (known_edits, mut intact) = std::mem::take(&mut self.intact);
-        if known_edits != edits {
-            intact.clear();
-        }
         // If the disks are unchanged, only the files of newer checkpoints need a check.
-        let known = self.all_intact.filter(|_| known_edits == edits);
-        let damaged = self.find_damaged(cluster, faults, known, &mut intact);
-        self.intact = (edits, intact);
+        if std::mem::replace(&mut self.edits, edits) != edits {
+            self.intact.clear();
+            self.all_intact = None;
+        }
+        let damaged = self.find_damaged(cluster, faults);
         self.all_intact = newest.filter(|_| damaged.is_empty());
         damaged
     }
 
     /// Checks the files that are not in `intact`, and adds the sound ones. Checkpoints up to
-    /// `known` are skipped.
+    /// `all_intact` are skipped.
     fn find_damaged(
-        &self,
+        &mut self,
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
-        known: Option<CheckpointId>,
-        intact: &mut SortedSet<(FileId, u64)>,
     ) -> Vec<FileDefect> {
         let newest = self.completed.last().map(|completed| completed.checkpoint);
         // All up-to-date coordinators may be down. Older metadata names files that were deleted
@@ -166,17 +163,18 @@ impl FileInspector {
         let Some(metadata) = cluster.newest_metadata().filter(is_newest) else { return Vec::new() };
         let kept = metadata.retained().iter().chain(metadata.savepoints());
         let kept = kept.filter(|completed| {
-            Some(completed.checkpoint) > known && !self.unreadable.contains(&completed.checkpoint)
+            Some(completed.checkpoint) > self.all_intact
+                && !self.unreadable.contains(&completed.checkpoint)
         });
         let files = kept.flat_map(|completed| files_of(completed).map(|file| (&**completed, file)));
         let check = |(completed, file): (&CompletedCheckpoint, &FileRef)| {
             let key = (file.id, file.checksum);
-            if intact.contains(&key) {
+            if self.intact.contains(&key) {
                 return None;
             }
             let flaw = check_file(cluster, faults, completed, file);
             if flaw.is_none() {
-                intact.insert(key);
+                self.intact.insert(key);
             }
             flaw
         };
@@ -193,10 +191,8 @@ impl FileInspector {
         let retained = cluster.metadata().flat_map(Metadata::retained);
         let known = self.completed.iter().chain(retained);
         let known = known.filter(|completed| completed.checkpoint == checkpoint);
-        let files = known.flat_map(|completed| &completed.parts).flat_map(|part| &part.files);
-        files
-            .cloned()
-            .find_map(|file| loss_proofs::file_loss_proof(cluster, faults, checkpoint, &file))
+        let mut files = known.flat_map(|completed| files_of(completed));
+        files.find_map(|file| loss_proofs::file_loss_proof(cluster, faults, checkpoint, file))
     }
 }
 

@@ -27,7 +27,7 @@ pub(crate) fn sample(
     now: Instant,
 ) {
     let world = &cluster.world;
-    load.sample_memory(world.memory_in_use());
+    load.peak_memory = load.peak_memory.max(world.memory_in_use());
     let nodes = world.nodes().filter(|node| cluster.layout.contains(*node));
     let nodes = nodes.filter_map(|node| world.process(node));
     let workers = nodes.filter_map(|node| match node {
@@ -73,7 +73,7 @@ pub(crate) fn sample(
 
 /// Returns the resources that all machines have used so far.
 pub(crate) fn resources(load: &LoadSampler, cluster: &SimulatedCluster) -> ResourceFacts {
-    let mut all = ResourceFacts { peak_memory_bytes: load.peak_memory(), ..Default::default() };
+    let mut all = ResourceFacts { peak_memory_bytes: load.peak_memory, ..Default::default() };
     for usage in cluster.layout.machines().filter_map(|machine| cluster.world.usage(machine)) {
         all.cpu += usage.cpu;
         all.network_bytes += usage.network;

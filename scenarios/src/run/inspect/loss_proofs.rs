@@ -49,16 +49,12 @@ pub(crate) fn topic_loss_proofs(
 /// an unfinished run.
 pub(crate) fn prove_losses(cluster: &mut SimulatedCluster, faults: &FaultInjector) {
     let quorum = quorum_loss_proof(cluster, faults);
-    let mut logs: Vec<(NodeId, String)> = Vec::new();
+    let mut outputs = Vec::new();
     for name in cluster.setup.topology.services().iter().map(|service| &service.name) {
         let nodes = cluster.layout.service_nodes(name).into_iter();
-        logs.extend(nodes.map(|node| (node, service_log(name))));
+        let logs = nodes.filter_map(|node| last_damage(cluster, faults, node, &service_log(name)));
+        outputs.extend(logs.map(|log| LossProof::Outputs { log }));
     }
-    let outputs: Vec<LossProof> = logs
-        .iter()
-        .filter_map(|(node, file)| last_damage(cluster, faults, *node, file))
-        .map(|log| LossProof::Outputs { log })
-        .collect();
     for proof in quorum.into_iter().chain(outputs) {
         cluster.world.watcher_mut().checkers.on_loss_proof(proof);
     }
@@ -89,10 +85,8 @@ pub(crate) fn file_loss_proof(
 ) -> Option<LossProof> {
     let (stores, path) = (cluster.layout.nodes(Role::Store), path_of(file.id));
     let is_sound = |node: &NodeId| {
-        let (cached, durable) = (
-            cluster.world.cached_file(node.machine, &path),
-            cluster.world.durable_file(node.machine, &path),
-        );
+        let cached = cluster.world.cached_file(node.machine, &path);
+        let durable = cluster.world.durable_file(node.machine, &path);
         [cached, durable].iter().flatten().any(|copy| checksum(copy) == file.checksum)
     };
     if stores.iter().any(is_sound) {

@@ -105,11 +105,8 @@ impl Run {
         let outcome = match index == 0 || is_cut_short {
             true => Ok(self.conclude(panicked.err()).0),
             false => catch_unwind(AssertUnwindSafe(|| {
-                self.submitted.with_run(
-                    &mut self.first.cluster,
-                    index - 1,
-                    conclusion::final_checks,
-                )
+                let first = &mut self.first.cluster;
+                self.submitted.with_run(first, index - 1, conclusion::final_checks)
             })),
         };
         let Upstream { setup: Setup { scenario, topology, .. }, topic, .. } = upstream;

@@ -301,8 +301,8 @@ impl SubmittedRun {
         let summary = Name(verdict.summary());
         match verdict {
             Verdict::Broken { violations } => {
-                let (places, topology) =
-                    (run.cluster.layout.clone(), Arc::clone(&run.cluster.setup.topology));
+                let places = run.cluster.layout.clone();
+                let topology = Arc::clone(&run.cluster.setup.topology);
                 let owner = FindingTopology { name, places, topology };
                 let found = violations.into_iter().map(|violation| owner.attach(violation));
                 match &mut outcome.verdict {
@@ -311,8 +311,8 @@ impl SubmittedRun {
                 }
             }
             Verdict::CouldNotJudge(unjudged) if outcome.verdict == Verdict::Holds => {
-                let (scenario, seed) =
-                    (Name(run.cluster.setup.scenario.name.clone()), outcome.seed);
+                let scenario = Name(run.cluster.setup.scenario.name.clone());
+                let seed = outcome.seed;
                 let why = match run.cluster.role {
                     JobRole::Upstream => Why::UpstreamFailed { scenario, seed, verdict: summary },
                     _ => Why::SubmittedUnjudged { topology: name, verdict: summary },

@@ -192,17 +192,12 @@ fn catch_user_panic(
 
 /// Returns the spouts that read the topic starting at `first_partition`.
 fn spouts_of(topology: &Topology, first_partition: usize) -> Vec<&dyn Spout> {
-    let components = topology.components().iter();
-    components
-        .filter_map(|component| match &component.kind {
-            ComponentKind::Spout(spout)
-                if usize::from(component.partitions.start) == first_partition =>
-            {
-                Some(&**spout)
-            }
-            _ => None,
-        })
-        .collect()
+    let starts_there = |spout: &&Component| usize::from(spout.partitions.start) == first_partition;
+    let spouts = topology.spouts().filter(starts_there).filter_map(|spout| match &spout.kind {
+        ComponentKind::Spout(spout) => Some(&**spout),
+        _ => None,
+    });
+    spouts.collect()
 }
 
 /// Builds the topic named `input`. It is empty if another job publishes it.
@@ -237,13 +232,7 @@ fn primary_input(
         return Err(error_at("from", format!("topics cannot form a cycle: {names}"), help));
     }
     let upstream_loader = relative_loader(from, loader);
-    let setup = Setup::build(&upstream, registry, seed, |other, topology| {
-        let input = build_input(other, topology, registry, seed, &upstream_loader, &readers)?;
-        let input = input.joined_or_copied(other, topology, seed, &[]);
-        let plan = faults::plan(other, seed, input.duration())?;
-        Ok((input, plan))
-    })?
-    .with_expected_rows(&upstream_loader)?;
+    let setup = Setup::draw(&upstream, registry, &upstream_loader, seed, &readers)?;
     if setup.savepoint.is_some() || setup.upgrade.is_some() {
         let message = format!("`{from}` starts from a savepoint: its topic lacks what came before");
         let help = "read a scenario without `rescaled-from` and `upgrade`".to_string();
@@ -295,20 +284,20 @@ pub(crate) fn load_scenario(
 ) -> Result<Scenario, Diagnostic> {
     let error =
         |message: String, help: String| scenario.origin.error_at_value(path, message).help(help);
+    let read = |loader: &Loader<'_>, file: &str| {
+        let text = loader(file).and_then(|content| content.into_text(file));
+        text.map_err(|why| error(why, String::new()))
+    };
     let loaded = match from.ends_with(".toml") {
-        true => 'file: {
-            let text = loader(from)
-                .and_then(|content| content.into_text(from))
-                .map_err(|why| error(why, String::new()))?;
+        true => {
+            let mut text = read(loader, from)?.to_string();
             let source = &folder_of(scenario.origin.source()).join(from).display().to_string();
             let settings = &Vec::from_iter(settings.iter().map(Into::into));
-            let Ok(Some(file)) = SourceText::missing_script(&text, source, settings) else {
-                break 'file Scenario::parse_with(&text, source, settings);
-            };
-            let script = relative_loader(from, loader)(&file)
-                .and_then(|content| content.into_text(&file))
-                .map_err(|why| error(why, String::new()))?;
-            Scenario::parse_with(&SourceText::with_script(&text, &file, &script), source, settings)
+            if let Ok(Some(file)) = SourceText::missing_script(&text, source, settings) {
+                let script = read(&relative_loader(from, loader), &file)?;
+                text = SourceText::with_script(&text, &file, &script);
+            }
+            Scenario::parse_with(&text, source, settings)
         }
         false if catalog::find(from).is_some() => catalog::load(from, settings),
         false => {

@@ -182,12 +182,9 @@ impl KeyHistory {
     /// Returns at most `limit` steps before `index` whose tuples feed the timer of `time`.
     fn feeders_of(&self, trace: &Trace, time: i64, index: usize, limit: usize) -> Vec<usize> {
         let previous_timer = self.timers.range(..(time, 0)).next_back().map(|(time, _)| *time);
-        let feeds_timer = |(first, at): &&(i64, usize)| match trace
-            .step(*at)
-            .and_then(|step| Some(*step.feeds.as_ref()?.end()))
-        {
-            Some(END) => Some(*first) > previous_timer,
-            last => last >= Some(time),
+        let feeds_timer = |(first, at): &&(i64, usize)| {
+            let last = trace.step(*at).and_then(|step| Some(*step.feeds.as_ref()?.end()));
+            if last == Some(END) { Some(*first) > previous_timer } else { last >= Some(time) }
         };
         let earlier = self.feeders.range(..=(time, usize::MAX)).rev().filter(|(_, at)| *at < index);
         earlier.take_while(feeds_timer).take(limit).map(|(_, at)| *at).collect()

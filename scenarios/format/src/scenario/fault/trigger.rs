@@ -289,11 +289,8 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
         };
         let tasks = match (keys.share, keys.left) {
             (Some(_), Some(_)) => {
-                return invalid(
-                    "left",
-                    "use either `share` or `left`, not both",
-                    "remove one of them",
-                );
+                let message = "use either `share` or `left`, not both";
+                return invalid("left", message, "remove one of them");
             }
             (Some(share), None) => Some(TaskThreshold::Share(share)),
             (None, left) => left.map(TaskThreshold::AllBut),

@@ -90,7 +90,7 @@ impl Handover<'_> {
     }
 
     fn at_trigger_point(&self, rng: &KeyedRng) -> Option<FaultChain> {
-        let FaultWindow { scenario, start: begins, end: ends, .. } = *self.window;
+        let FaultWindow { scenario, start, end, .. } = *self.window;
         let cause = *rng.choose("cause", &PRECONDITIONS)?;
         let events = trigger_points::events(scenario).into_iter().map(TriggerEvent::Observed);
         let mut candidates: Vec<TriggerEvent> = events
@@ -102,7 +102,7 @@ impl Handover<'_> {
             need => need == cause,
         });
         let event = *rng.choose("event", &candidates)?;
-        let at = Instant(rng.stream("since").between(begins.nanos(), ends.nanos()));
+        let at = Instant(rng.stream("since").between(start.nanos(), end.nanos()));
         let prerequisite =
             trigger_points::prerequisite_crash(self.window, event, at, &rng.named("opening"));
         let at = prerequisite.as_ref().and_then(PlannedFault::at).unwrap_or(at);

@@ -81,28 +81,27 @@ impl Votes {
         self.cast.push(vote);
     }
 
+    fn of_this_incarnation(&mut self) -> impl Iterator<Item = &mut Vote> {
+        self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == self.incarnation)
+    }
+
     /// Records the first entry that follows each vote of the current incarnation.
     pub(crate) fn on_appended(&mut self, index: Index) {
-        let incarnation = self.incarnation;
-        for vote in self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == incarnation) {
+        for vote in self.of_this_incarnation() {
             vote.next_entry.get_or_insert(index);
         }
     }
 
     /// Detaches votes from truncated entries, whose indexes may be reused.
     pub(crate) fn on_truncated(&mut self, from: Index) {
-        let current =
-            self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == self.incarnation);
-        current
-            .filter(|vote| vote.next_entry >= Some(from))
-            .for_each(|vote| vote.next_entry = None);
+        for vote in self.of_this_incarnation() {
+            vote.next_entry.take_if(|index| *index >= from);
+        }
     }
 
     /// Marks the votes that precede a durable entry as sent.
     pub(crate) fn on_persisted(&mut self, last: Index) {
-        let current =
-            self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == self.incarnation);
-        for vote in current {
+        for vote in self.of_this_incarnation() {
             vote.was_sent |= vote.next_entry.is_some_and(|index| index <= last);
         }
     }

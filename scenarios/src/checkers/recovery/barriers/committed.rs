@@ -61,8 +61,8 @@ impl CommittedRows {
         let sinks = dataflow.topology.sinks().filter(|sink| sink.service == service);
         for sink in sinks.filter(is_transactional_sink) {
             let digest_in = |all: &SortedMap<ComponentId, RowDigest>| all.get(&sink.id).copied();
-            let (found, expected) =
-                (digest_in(&tables).unwrap_or_default(), digest_in(&self.0).unwrap_or_default());
+            let found = digest_in(&tables).unwrap_or_default();
+            let expected = digest_in(&self.0).unwrap_or_default();
             if found != expected {
                 let (component, rows, committed) = (sink.id, found.0, expected.0);
                 let finding = Finding::CommittedRowsDiffer { component, rows, committed };

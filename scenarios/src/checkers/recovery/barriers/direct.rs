@@ -152,12 +152,8 @@ impl DirectSinkChecker {
     }
 
     /// Records a visible write that no checkpoint will ever cover.
-    fn roll_back(
-        &mut self,
-        task: TaskId,
-        (key, (root, _, fingerprint)): (Key, SinkOutput),
-        dataflow: &Dataflow,
-    ) {
+    fn roll_back(&mut self, task: TaskId, write: (Key, SinkOutput), dataflow: &Dataflow) {
+        let (key, (root, _, fingerprint)) = write;
         match direct_sink(dataflow, task) {
             _ if self.confirmed.contains_key(&task) => {}
             Some((_, delivery)) if delivery.may_duplicate() => self.duplicates += 1,
@@ -193,20 +189,12 @@ impl DirectSinkChecker {
                 self.record_write(task, true, (0, (root, child, print)), dataflow);
             }
             Observation::Appended { task, generation, root, child, print } => {
-                self.record_write(
-                    task,
-                    generation == history.generation_of(task),
-                    (0, (root, child, print)),
-                    dataflow,
-                );
+                let is_current = generation == history.generation_of(task);
+                self.record_write(task, is_current, (0, (root, child, print)), dataflow);
             }
             Observation::Upserted { task, generation, sequence, key, root, child, print } => {
-                self.record_write(
-                    task,
-                    generation == history.generation_of(task),
-                    (key, (root, child, print)),
-                    dataflow,
-                );
+                let is_current = generation == history.generation_of(task);
+                self.record_write(task, is_current, (key, (root, child, print)), dataflow);
                 let row = Row { generation, sequence, fingerprint: print };
                 self.upsert_row(dataflow, task, key, row, event);
             }
@@ -242,35 +230,32 @@ impl DirectSinkChecker {
                 *last = if row.is_after(last) { row } else { *last };
                 self.tombstones.insert(print);
             }
-            Observation::RowsKept { .. } => {
-                self.restarted.remove(&event.node);
-                let recovered = std::mem::take(&mut self.recovered);
-                let service = self.services.service_of(event.node);
-                let is_here = |(sink, _): &(u16, Key)| {
-                    dataflow.topology.component(ComponentId(*sink)).service == service
-                };
-                let mut missing = self.rows.iter_mut().filter(|(key, row)| {
-                    is_here(key)
-                        && !recovered.contains(key)
-                        && !self.tombstones.contains(&row.fingerprint)
-                });
-                // A deletion can become durable just before a crash, without a report.
-                let forgotten = missing.find_map(|(key, row)| {
-                    let deletion =
-                        self.deletions.get(key).filter(|deletion| deletion.is_after(row));
-                    let Some(deletion) = deletion else { return Some(*key) };
-                    *row = *deletion;
-                    self.rolled_back.entry((key.0, key.1, row.fingerprint)).or_insert(None);
-                    None
-                });
-                if let Some((component, key)) = forgotten {
-                    let component = ComponentId(component);
-                    let (subject, finding) =
-                        (dataflow.subject_of(component), Finding::RowForgotten { component, key });
-                    event.report(subject, finding, []);
-                }
-            }
+            Observation::RowsKept { .. } => self.on_rows_listed(dataflow, event),
             _ => {}
+        }
+    }
+
+    /// Checks that a service has listed all its visible rows.
+    fn on_rows_listed(&mut self, dataflow: &Dataflow, event: &mut CheckedEvent<'_>) {
+        self.restarted.remove(&event.node);
+        let recovered = std::mem::take(&mut self.recovered);
+        let service = self.services.service_of(event.node);
+        for (&(sink, key), row) in &mut self.rows {
+            let component = ComponentId(sink);
+            if dataflow.topology.component(component).service != service
+                || recovered.contains(&(sink, key))
+                || self.tombstones.contains(&row.fingerprint)
+            {
+                continue;
+            }
+            // A deletion can become durable just before a crash, without a report.
+            let deletion = self.deletions.get(&(sink, key));
+            let Some(deletion) = deletion.filter(|deletion| deletion.is_after(row)) else {
+                let finding = Finding::RowForgotten { component, key };
+                return event.report(dataflow.subject_of(component), finding, []);
+            };
+            *row = *deletion;
+            self.rolled_back.entry((sink, key, row.fingerprint)).or_insert(None);
         }
     }
 
@@ -335,11 +320,8 @@ impl DirectSinkChecker {
             if visible < expected {
                 let outputs = (expected - visible) as u64;
                 let finding = Finding::OutputsLate { task, outputs, checkpoint };
-                findings.report(
-                    dataflow.subject(task),
-                    finding,
-                    history.cut_witness(task, checkpoint),
-                );
+                let witness = history.cut_witness(task, checkpoint);
+                findings.report(dataflow.subject(task), finding, witness);
             }
             let outputs = written.drain(..visible).collect();
             if self.confirmed.contains_key(&task) {
@@ -397,11 +379,9 @@ impl DirectSinkChecker {
 
     /// Whether a row is deleted, and the oracle has none with its key either.
     fn is_rightly_absent(&self, key: (u16, Key), row: &Row) -> bool {
-        self.tombstones.contains(&row.fingerprint)
-            && self
-                .expected
-                .get(&key)
-                .is_none_or(|((.., print), _)| self.tombstones.contains(print))
+        let is_deletion = |print| self.tombstones.contains(print);
+        is_deletion(&row.fingerprint)
+            && self.expected.get(&key).is_none_or(|((.., print), _)| is_deletion(print))
     }
 
     /// Returns the rows that only a rolled-back write explains.

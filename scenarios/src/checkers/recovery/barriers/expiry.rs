@@ -29,7 +29,7 @@ use super::staging::Staging;
 use crate::outcome::Why;
 
 /// Tracks transactions that timed out or can no longer be committed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ExpiryChecker {
     timeout: Span,
     /// Whether the scenario assumes that outages are shorter than the timeout.
@@ -77,6 +77,11 @@ struct ExpiredTransaction {
 }
 
 impl ExpiredTransaction {
+    fn new(key: TransactionKey, open: OpenPeriod, cause: ExpiryCause, from: &mut Staging) -> Self {
+        let outputs = from.take(key);
+        ExpiredTransaction { key, outputs, open, commit_requested: None, is_lost: false, cause }
+    }
+
     /// Whether a timeout has lost outputs of a completed checkpoint.
     fn is_timeout_loss(&self) -> bool {
         self.is_lost && !self.outputs.is_empty() && matches!(self.cause, ExpiryCause::TimedOut(_))
@@ -99,12 +104,7 @@ impl ExpiryChecker {
         ExpiryChecker {
             timeout: scenario.sink.transaction_timeout,
             assumes_short_outages: scenario.assume.contains(&assumption),
-            start_times: SortedMap::new(),
-            ended: SortedMap::new(),
-            pre_committed: SortedMap::new(),
-            rejected_commits: SortedMap::new(),
-            expired: Vec::new(),
-            undecided: None,
+            ..Default::default()
         }
     }
 
@@ -139,28 +139,16 @@ impl ExpiryChecker {
     /// Handles the expiry of a transaction, or a commit request that failed because of it.
     pub(crate) fn on_observation(&mut self, event: Witness, staging: &mut Staging) {
         match event.observation {
-            Observation::TransactionExpired {
-                task,
-                generation,
-                checkpoint: Some(checkpoint),
-                ..
-            } => {
-                let key = (task, generation, checkpoint);
-                let outputs = staging.take(key);
+            Observation::TransactionExpired { task, generation, checkpoint: Some(id), .. } => {
+                let key = (task, generation, id);
                 let open = self.pre_committed.remove(&key).map(|(open, _)| open);
                 let unknown = OpenPeriod { began: event.at, ended: event.at };
                 let open = open.or(self.ended.remove(&key)).unwrap_or(unknown);
+                let cause = ExpiryCause::TimedOut(event);
+                let mut expired = ExpiredTransaction::new(key, open, cause, staging);
                 if !self.expired.iter().any(|known| known.key == key) {
-                    let (commit_requested, is_lost) = (self.rejected_commits.remove(&key), false);
-                    let cause = ExpiryCause::TimedOut(event);
-                    self.expired.push(ExpiredTransaction {
-                        key,
-                        outputs,
-                        open,
-                        commit_requested,
-                        is_lost,
-                        cause,
-                    });
+                    expired.commit_requested = self.rejected_commits.remove(&key);
+                    self.expired.push(expired);
                 }
             }
             Observation::TransactionLost { task, generation, checkpoint, .. } => {
@@ -184,21 +172,12 @@ impl ExpiryChecker {
         cause: ExpiryCause,
         staging: &mut Staging,
     ) {
-        let (expiring, later) = std::mem::take(&mut self.pre_committed)
+        let (expiring, later): (SortedMap<_, _>, _) = std::mem::take(&mut self.pre_committed)
             .into_iter()
             .partition(|((task, ..), (_, held))| *held <= up_to && is_selected(*task));
         self.pre_committed = later;
-        let now: SortedMap<TransactionKey, (OpenPeriod, Instant)> = expiring;
-        for (key, (open, _)) in now {
-            let (outputs, commit_requested, is_lost) = (staging.take(key), None, false);
-            self.expired.push(ExpiredTransaction {
-                key,
-                outputs,
-                open,
-                commit_requested,
-                is_lost,
-                cause,
-            });
+        for (key, (open, _)) in expiring {
+            self.expired.push(ExpiredTransaction::new(key, open, cause, staging));
         }
     }
 
@@ -258,16 +237,13 @@ impl ExpiryChecker {
         let outage = |expired: &ExpiredTransaction| {
             expired.open.outage(expired.commit_requested.unwrap_or(at), timeout)
         };
-        let is_lost = |expired: &&ExpiredTransaction| expired.is_timeout_loss();
-        let outputs: u64 =
-            self.expired.iter().filter(is_lost).map(|expired| expired.outputs.len() as u64).sum();
+        let lost = || self.expired.iter().filter(|expired| expired.is_timeout_loss());
+        let outputs: u64 = lost().map(|expired| expired.outputs.len() as u64).sum();
         // Without a commit request, an outage is no excuse.
         let is_excused = |expired: &&ExpiredTransaction| {
             assumed && expired.commit_requested.is_some() && outage(expired) >= timeout
         };
-        let Some(longest) =
-            self.expired.iter().filter(is_lost).max_by_key(|expired| outage(expired))
-        else {
+        let Some(longest) = lost().map(outage).max() else {
             return;
         };
         let round_to_millis = |span: Span| Span::millis(span.as_nanos() / 1_000_000);
@@ -276,11 +252,10 @@ impl ExpiryChecker {
         let open_time = |expired: &ExpiredTransaction| {
             Some(expired.commit_requested?.since(expired.open.began))
         };
-        let open_times: Option<Vec<Span>> =
-            self.expired.iter().filter(is_lost).map(open_time).collect();
+        let open_times: Option<Vec<Span>> = lost().map(open_time).collect();
         let longest_open = open_times.and_then(|all| all.into_iter().max());
         let enough = longest_open.map(|open| Span::secs(open.as_nanos() / 1_000_000_000 + 1));
-        match self.expired.iter().filter(is_lost).find(|expired| !is_excused(expired)) {
+        match lost().find(|expired| !is_excused(expired)) {
             Some(first) => {
                 let ((task, _, checkpoint), outage) = (first.key, round_to_millis(outage(first)));
                 let finding =
@@ -294,14 +269,9 @@ impl ExpiryChecker {
                 findings.raise(Violation { subject, finding, at, events });
             }
             None => {
-                let outage = outage(longest);
-                let why = Why::OutputsExpired {
-                    outputs,
-                    outage: round_to_millis(outage),
-                    timeout,
-                    enough,
-                };
-                self.undecided = Some((why, LossProof::Assumption { outage, timeout }));
+                let outage = round_to_millis(longest);
+                let why = Why::OutputsExpired { outputs, outage, timeout, enough };
+                self.undecided = Some((why, LossProof::Assumption { outage: longest, timeout }));
             }
         }
     }

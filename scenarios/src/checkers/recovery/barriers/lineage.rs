@@ -120,7 +120,7 @@ impl Lineage {
     /// Returns the number of checkpointed updates or published outputs of a component.
     #[cfg(test)]
     pub(crate) fn effect_count(&self, component: stormglass_api::ids::ComponentId) -> u64 {
-        self.effects.get(usize::from(component.0)).map_or(0, |book| book.total)
+        self.effects.get(usize::from(component.0)).map_or(0, |effects| effects.total)
     }
 
     /// Counts the updates that a completed checkpoint covers, and reports duplicates under
@@ -149,11 +149,8 @@ impl Lineage {
                     duplicate = duplicate.or(repeated.map(|entry| (task, *entry)));
                 }
                 let ended = chunks().filter(|_| task_history.has_unused_streams).flatten();
-                ends.extend(
-                    ended
-                        .filter(|end| end.unused_streams != 0)
-                        .map(|end| (end.root, end.unused_streams)),
-                );
+                let ended = ended.filter(|end| end.unused_streams != 0);
+                ends.extend(ended.map(|end| (end.root, end.unused_streams)));
             }
             if !tracks_children {
                 effects.mark_records(&dataflow, component, checkpoint, history);

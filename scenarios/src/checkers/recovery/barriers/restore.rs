@@ -29,7 +29,8 @@ pub(crate) struct RestoreChecker {
     completed: Vec<CompletedEntry>,
     /// Completed checkpoints of which no store had an intact copy.
     unreadable: Vec<CheckpointId>,
-    /// Whether no checkpoint is left to restore.
+    /// Whether no checkpoint is left to restore. Later grants are then not checked, because their
+    /// generations cannot start.
     pub(crate) is_unrecoverable: bool,
     pub(crate) last_completion: Option<Witness>,
     grants: Vec<Grant>,
@@ -92,11 +93,6 @@ impl RestoreChecker {
     /// Whether a checkpoint was found unreadable after it had completed.
     pub(crate) fn is_unreadable(&self, checkpoint: CheckpointId) -> bool {
         self.unreadable.contains(&checkpoint)
-    }
-    /// Records that no checkpoint is left to restore. Later grants are not checked, because their
-    /// generations cannot start.
-    pub(crate) fn mark_unrecoverable(&mut self) {
-        self.is_unrecoverable = true;
     }
     #[cfg(test)]
     pub(crate) fn completed_count(&self) -> usize {

@@ -40,22 +40,17 @@ pub(crate) struct RetainedStates {
 
 impl RetainedStates {
     pub(crate) fn new(run: &RunDescription) -> Self {
-        let mut components = run.dataflow.topology.components().iter();
-        let may_duplicate = components.any(|component| match component.kind {
-            ComponentKind::Sink(delivery) => delivery != Delivery::Idempotent,
-            _ => false,
-        });
+        let topology = &run.dataflow.topology;
+        let may_duplicate = topology
+            .sinks()
+            .any(|sink| !matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent)));
         let mut operations = run.scenario.operations.iter();
         let max_retained = run.scenario.checkpoint.retained;
         RetainedStates {
             may_destroy: run.may_destroy,
             data_destroyed: false,
             may_duplicate,
-            reads_queue: run
-                .dataflow
-                .topology
-                .spouts()
-                .any(|spout| spout.source.kind != SourceKind::Log),
+            reads_queue: topology.spouts().any(|spout| spout.source.kind != SourceKind::Log),
             retains_several: max_retained > 1
                 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
             states: Retention::new(max_retained),

@@ -91,8 +91,8 @@ impl Snapshots {
         oracle: &Oracle,
     ) {
         if let Some(retained) = &mut self.retained {
-            let (snapshot, unpublished) =
-                (CheckerSnapshot::new(lineage, oracle), oracle.outputs.clone());
+            let snapshot = CheckerSnapshot::new(lineage, oracle);
+            let unpublished = oracle.outputs.clone();
             retained.push(checkpoint, kind, RetainedSnapshot { snapshot, unpublished });
         }
     }
