@@ -9,7 +9,6 @@ use stormglass_sim::settings::{nearest, suggest};
 #[cfg(test)]
 mod tests;
 
-/// A shipped scenario.
 #[derive(Clone, Copy, Debug)]
 pub struct CatalogEntry {
     /// Name under which users select the scenario.

@@ -169,7 +169,6 @@ checkers! {
     services: service_rules::ServiceRules,
 }
 
-/// All checkers of one run.
 #[derive(Clone, Debug)]
 pub(crate) struct Checkers {
     pub(crate) dataflow: Arc<Dataflow>,
@@ -322,14 +321,12 @@ impl Checkers {
         self.findings.needs_tables
     }
 
-    /// Records an injected fault.
     pub(crate) fn on_fault(&mut self, action: &PlannedAction) {
         self.injected.add(action);
         self.common.on_fault(&self.injected);
         self.recovery.on_fault(&self.injected);
     }
 
-    /// Checks a snapshot of the cluster.
     pub(crate) fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>) {
         self.findings.now = snapshot.now;
         self.common.on_cluster_snapshot(snapshot, &mut self.findings);
@@ -356,7 +353,6 @@ impl Checkers {
             .push(CheckFacts::new(CheckKind::FinalRows, result).with_subject(service));
     }
 
-    /// Adds a finding of the runner.
     pub(crate) fn report(&mut self, subject: Subject, finding: Finding) {
         self.findings.report(subject, finding, []);
     }

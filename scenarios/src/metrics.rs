@@ -58,7 +58,6 @@ const MAX_BURST: Span = Span::secs(1);
 /// Time without progress after which an activity counts as stalled.
 const STALL_THRESHOLD: Span = Span::secs(10);
 
-/// The measurements of a run so far.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     topology: Arc<Topology>,
@@ -92,7 +91,6 @@ pub(crate) struct Metrics {
     positions: Vec<u64>,
     /// Offsets committed at the broker, if the job commits them there.
     committed: Vec<u64>,
-    /// Source offsets of pending checkpoints.
     pending_offsets: SortedMap<CheckpointId, Vec<u64>>,
     /// Source offsets of retained checkpoints.
     retained: Retention<Vec<u64>>,
@@ -115,7 +113,6 @@ pub(crate) struct Metrics {
     published: Vec<u64>,
     /// Number of messages that workers refused, by defect.
     pub(crate) refused: SortedMap<&'static str, u64>,
-    /// Start of the fault phase.
     faults_start: Instant,
     /// Number of samples of each lag value before the fault phase.
     lag_samples: SortedMap<u64, u64>,
@@ -442,7 +439,6 @@ impl Metrics {
         self.retained.push(savepoint, CheckpointKind::Savepoint, positions);
     }
 
-    /// Handles a fault that is being injected.
     pub(crate) fn on_fault(&mut self, now: Instant, fault: &Fault, protocols: &ProtocolTracker) {
         self.leaders.on_fault(now, fault, &protocols.leadership);
         self.detection.on_fault(now, fault);

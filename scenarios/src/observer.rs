@@ -53,7 +53,6 @@ const NEVER: u64 = u64::MAX;
 /// Maximum number of observations kept for a timeline; later ones are dropped.
 const MAX_CONTROL_EVENTS: usize = 100_000;
 
-/// Receives all observations of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct RunObserver {
     pub(crate) checkers: Checkers,
@@ -64,7 +63,6 @@ pub(crate) struct RunObserver {
     can_defer_ends: bool,
     decisions: DecisionDeduplicator,
     triggers: Vec<PendingFault>,
-    /// Total number of observations so far.
     count: u64,
     /// Number of observations so far, by event kind.
     counts: [u64; EVENT_KINDS],
@@ -72,7 +70,6 @@ pub(crate) struct RunObserver {
     next_total: u64,
     /// Count at which the next trigger fires, by event kind.
     next_by_kind: [u64; EVENT_KINDS],
-    /// Whether a trigger waits for a phase.
     awaits_phase: bool,
     pub(crate) protocols: ProtocolTracker,
     layout: ClusterLayout,
@@ -105,7 +102,6 @@ pub(crate) struct RunObserver {
     pub(crate) submitted: Vec<SubmittedObserver>,
 }
 
-/// A fault that waits for its trigger.
 #[derive(Clone, Debug)]
 struct PendingFault {
     /// Index in the plan.
@@ -123,7 +119,6 @@ enum TriggerCondition {
     OfKind(EventKind, u64),
     /// The n-th observation of the whole run.
     OfAll(u64),
-    /// A trigger with further conditions.
     Conditional(Box<ConditionalTrigger>),
 }
 
@@ -133,18 +128,14 @@ pub(crate) enum CheckpointStorageEvent {
     Completed,
     /// This attempt of a task acknowledged the checkpoint.
     Acked(CheckpointId, TaskId, Attempt),
-    /// A replica of a file was reported as damaged.
     ReplicaDamaged,
-    /// The checkpoint was declared unreadable.
     Unreadable(CheckpointId),
 }
 
-/// A fault whose trigger fired.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FiredFault {
     /// Index in the plan.
     pub(crate) fault: usize,
-    /// The process that the target resolved to, if any.
     pub(crate) target: Option<NodeId>,
     /// The observation that fired the trigger; empty for a timed fault.
     pub(crate) context: TriggerContext,
@@ -282,7 +273,6 @@ impl RunObserver {
         Some(&mut other.observer)
     }
 
-    /// Returns the current phase of each protocol.
     pub(crate) fn phases(&self, now: Instant) -> ProtocolPhases {
         self.protocols.phases(now, self.metrics.restarts.backlog())
     }
@@ -574,7 +564,6 @@ impl RunObserver {
         self.trace.iter_mut().for_each(|trace| trace.on_observations(at, observations));
     }
 
-    /// Handles the executions of one batch.
     #[inline]
     fn on_executed(&mut self, at: Stamp, batch: &[Observation]) {
         if self.is_judging {
@@ -625,7 +614,6 @@ impl RunObserver {
         self.track_checkpoint(at, observation)
     }
 
-    /// Tracks the progress of a checkpoint.
     #[inline(never)]
     fn track_checkpoint(&mut self, at: Stamp, observation: &Observation) -> Watch {
         self.protocols.checkpoints.on_observation(at.time, observation);

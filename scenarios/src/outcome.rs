@@ -46,10 +46,8 @@ pub const BOTTLENECK_PPM: u64 = 500_000;
 /// Name of the sink that gets the records that cannot be parsed.
 pub const DEAD_LETTERS: &str = "dead-letters";
 
-/// Verdict and measurements of one run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RunOutcome {
-    /// The scenario's name.
     pub scenario: String,
     /// The seed. Serialized as text, because JSON has no 64-bit integers.
     #[serde(serialize_with = "as_text")]
@@ -59,7 +57,6 @@ pub struct RunOutcome {
     /// The scenario's alternatives drawn for this seed: the chosen label, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub drew: BTreeMap<String, String>,
-    /// Names of the enabled planted bugs.
     pub bugs: Vec<String>,
     /// The verdict. `reports` adds it to the JSON, with its messages.
     #[serde(skip)]
@@ -67,16 +64,13 @@ pub struct RunOutcome {
     /// The checks that ran, and those that did not. `reports` adds them and the warnings to JSON.
     #[serde(skip)]
     pub checks: Vec<CheckFacts>,
-    /// Warnings about the job.
     #[serde(skip)]
     pub warnings: Vec<Warning>,
-    /// The digest of the whole run.
     #[serde(serialize_with = "as_text")]
     pub digest: Digest,
     /// Virtual time at which the run ended.
     #[serde(rename = "ended_ns", serialize_with = "instant")]
     pub ended: Instant,
-    /// Size and duration of the input.
     pub input: InputFacts,
     /// The topic that the input comes from, if another scenario publishes it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,7 +83,6 @@ pub struct RunOutcome {
     pub upgrade: Option<UpgradeFacts>,
     /// The faults of the plan, in order.
     pub faults: Vec<FaultOutcome>,
-    /// Each restart, in order.
     pub restarts: Vec<RestartFacts>,
     /// Each recovery, in order; empty unless the recovery time was measured.
     pub recoveries: Vec<RecoveryFacts>,
@@ -171,9 +164,7 @@ pub struct TopicFacts {
     /// The dialogues with its child processes.
     #[serde(skip)]
     pub children: ChildJournal,
-    /// Name of the publishing sink.
     pub sink: String,
-    /// Isolation level of the consumer.
     pub isolation: &'static str,
     /// Records of aborted transactions, which the job wrote again.
     pub aborted: u64,
@@ -197,15 +188,11 @@ pub struct TopicFacts {
 /// A topology that was submitted to the running cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct SubmittedFacts {
-    /// Name of the topology.
     pub topology: String,
-    /// Time of submission.
     #[serde(rename = "at_ns", serialize_with = "instant")]
     pub at: Instant,
-    /// Time at which it was killed, if it was.
     #[serde(rename = "killed_ns", serialize_with = "optional_instant")]
     pub killed: Option<Instant>,
-    /// Number of records read.
     pub records: u64,
     /// Records that came too late for one of its bolts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -215,14 +202,14 @@ pub struct SubmittedFacts {
     pub verdict: String,
 }
 
-/// The verdict on a run.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verdict {
     /// Every invariant held.
     Holds,
     /// At least one invariant was broken; the first one found comes first.
-    Broken { violations: Vec<Violation> },
-    /// The run is not judged.
+    Broken {
+        violations: Vec<Violation>,
+    },
     CouldNotJudge(Unjudged),
 }
 
@@ -400,7 +387,6 @@ impl Unjudged {
     pub fn overloaded(why: Why) -> Unjudged {
         Unjudged { cause: Cause::Overloaded, why, proofs: Vec::new() }
     }
-    /// The job failed permanently.
     pub fn job_failed(why: Why) -> Unjudged {
         Unjudged { cause: Cause::JobFailed, why, proofs: Vec::new() }
     }
@@ -408,13 +394,11 @@ impl Unjudged {
     pub fn limit_reached(why: Why) -> Unjudged {
         Unjudged { cause: Cause::LimitReached, why, proofs: Vec::new() }
     }
-    /// The checkers cannot decide.
     pub fn undecided(why: Why) -> Unjudged {
         Unjudged { cause: Cause::Undecided, why, proofs: Vec::new() }
     }
 }
 
-/// The input of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct InputFacts {
     /// Number of real records that one simulated record stands for, if the run is scaled down.
@@ -431,12 +415,10 @@ pub struct InputFacts {
     pub digest: Option<Digest>,
 }
 
-/// The effect of one fault of the plan.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct FaultOutcome {
     /// Number of the fault in the plan, from 1. The faults of upstream jobs follow the plan.
     pub number: usize,
-    /// The fault as it was planned.
     #[serde(flatten, serialize_with = "planned")]
     pub planned: PlannedFault,
     /// Name of the target process, such as `worker-2`; the planned target if the fault was never
@@ -451,27 +433,22 @@ pub struct FaultOutcome {
     /// Protocol role of the target at the injection; `None` if there was no target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub part: Option<ProtocolRole>,
-    /// Whether the fault affected anything.
     pub took_effect: bool,
     /// Number of records read but not yet covered by a completed checkpoint at the injection.
     pub in_flight: u64,
     /// Number of in-flight messages that the fault dropped or delayed.
     pub messages_lost: u64,
-    /// Number of durable files that the fault damaged or removed.
     pub files_damaged: u64,
 }
 
-/// Checkpoints of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CheckpointFacts {
     pub triggered: u64,
     /// Number of completed checkpoints, including savepoints.
     pub completed: u64,
-    /// Number of completed savepoints.
     pub savepoints: u64,
     /// Number of generations that restored a checkpoint.
     pub restored: u64,
-    /// Number of aborted checkpoints, by reason.
     #[serde(serialize_with = "aborted")]
     pub aborted: SortedMap<AbortReason, u64>,
     /// Time from trigger to completion.
@@ -486,10 +463,8 @@ pub struct CheckpointFacts {
     pub intervals: Vec<IntervalFact>,
 }
 
-/// A change of the checkpoint interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct IntervalFact {
-    /// Time of the change.
     #[serde(rename = "at_ns", serialize_with = "instant")]
     pub at: Instant,
     /// New time between two triggers.
@@ -517,7 +492,6 @@ pub struct UsefulWork {
 /// A record on which a spout or bolt returned an error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ErrorFacts {
-    /// Name of the component.
     pub component: String,
     /// The record: its partition and offset, such as `p0@33`.
     pub record: String,
@@ -525,14 +499,12 @@ pub struct ErrorFacts {
     pub text: String,
     /// The error that the component returned last.
     pub error: String,
-    /// Number of failures.
     pub times: u64,
 }
 
 /// A record that reached a bolt behind its watermark.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LateRecord {
-    /// The component that found it late.
     pub component: String,
     /// The source record of the late tuple.
     pub record: String,
@@ -553,7 +525,6 @@ pub struct LateRecord {
 /// Load of one component, from the first record to the last execution.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ComponentFacts {
-    /// Name of the component.
     pub component: String,
     pub tasks: u16,
     /// All tasks together: counts are summed, `busy` and `wait` are averaged, and `back_pressured`
@@ -567,7 +538,6 @@ pub struct ComponentFacts {
     pub by_task: Vec<LoadFacts>,
 }
 
-/// Load of one task, or of all tasks of a component.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LoadFacts {
     /// Tuples executed, replays included.
@@ -607,11 +577,9 @@ pub struct FlowFacts {
     pub latency: Quantiles,
     /// 99th percentile of the lag (records arrived but not read) before the fault phase.
     pub calm_lag: u64,
-    /// The largest lag.
     pub max_lag: u64,
     /// Records that came too late for a bolt; each counts once.
     pub late: u64,
-    /// Kernel events of the simulated world.
     pub kernel_events: u64,
 }
 
@@ -645,7 +613,6 @@ pub struct DuplicateFacts {
 /// The coordinators of a run, and the clients of the metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LeaderFacts {
-    /// Elections won.
     pub elections: u64,
     /// Number of leaders that began to serve after the first one.
     pub changes: u64,
@@ -654,13 +621,10 @@ pub struct LeaderFacts {
     pub leaderless: Quantiles,
     /// Number of metadata operations that clients requested.
     pub operations: u64,
-    /// Number of operations that were answered.
     pub answered: u64,
-    /// Time from request to response.
     pub response: Quantiles,
 }
 
-/// The failure detector of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct DetectionFacts {
     /// Number of suspicions, for any reason.
@@ -675,18 +639,13 @@ pub struct DetectionFacts {
 /// A distribution in five numbers; all zero without a sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Quantiles {
-    /// Number of samples.
     pub count: u64,
-    /// Median.
     #[serde(rename = "p50_ns", serialize_with = "span")]
     pub p50: Span,
-    /// 95th percentile.
     #[serde(rename = "p95_ns", serialize_with = "span")]
     pub p95: Span,
-    /// 99th percentile.
     #[serde(rename = "p99_ns", serialize_with = "span")]
     pub p99: Span,
-    /// Maximum.
     #[serde(rename = "max_ns", serialize_with = "span")]
     pub max: Span,
 }
@@ -702,11 +661,9 @@ impl RunOutcome {
     pub fn rows_of(&self, sink: &str) -> Option<&SinkRows> {
         self.rows.iter().find(|rows| rows.sink == sink)
     }
-    /// Returns the number of faults that took effect.
     pub fn effective_faults(&self) -> usize {
         self.faults.iter().filter(|fault| fault.took_effect).count()
     }
-    /// Returns the number of restarts that restored a checkpoint.
     pub fn restored_checkpoints(&self) -> u64 {
         self.restarts.iter().filter(|restart| restart.checkpoint.is_some()).count() as u64
     }
@@ -714,12 +671,10 @@ impl RunOutcome {
     pub fn failovers(&self) -> Vec<&RestartFacts> {
         self.restarts.iter().filter(|restart| restart.reason.is_failure()).collect()
     }
-    /// Returns the longest recovery, if the recovery time is known.
     pub fn longest_recovery(&self) -> Option<&RecoveryFacts> {
         let time = self.recovery_time.known()?;
         self.recoveries.iter().find(|recovery| recovery.length() == time)
     }
-    /// Returns the number of aborted checkpoints, for any reason.
     pub fn aborted_checkpoints(&self) -> u64 {
         self.checkpoints.aborted.values().sum()
     }

@@ -89,7 +89,6 @@ impl ProtocolTracker {
         self.generations.on_fault(now, fault);
     }
 
-    /// Returns the current phase of each protocol.
     pub(crate) fn phases(&self, now: Instant, backlog: Option<Backlog>) -> ProtocolPhases {
         ProtocolPhases::INITIAL
             .with(self.checkpoints.phase())

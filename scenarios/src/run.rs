@@ -72,13 +72,11 @@ pub use setup::{RecordOptions, Setup, Submission, UpgradeSetup, Upstream, Upstre
 type PanicPayload = Box<dyn std::any::Any + Send>;
 
 impl Setup {
-    /// Runs to the end.
     pub fn run(self) -> RunOutcome {
         Run::new(self).finish()
     }
 }
 
-/// A run in progress.
 #[derive(Clone, Debug)]
 pub struct Run {
     /// The scenario's own topology, whose cluster has the world.
@@ -520,17 +518,14 @@ impl Run {
         self.first.cluster.world.now()
     }
 
-    /// Returns the digest of the run so far.
     pub fn digest(&self) -> Digest {
         self.first.cluster.world.digest()
     }
 
-    /// Returns the simulated world, for inspection.
     pub fn world(&self) -> &World<Node, impl stormglass_sim::watch::Watcher<Node> + Clone + use<>> {
         &self.first.cluster.world
     }
 
-    /// Returns the layout of the cluster.
     pub fn layout(&self) -> &ClusterLayout {
         &self.first.cluster.layout
     }

@@ -32,7 +32,6 @@ use stormglass_verdict::expectations::TableDifference;
 /// Maximum number of later results that a stored tuple is followed to, unless it is in a join.
 pub const MAX_LATER_RESULTS: usize = 3;
 
-/// The trace of a finished run.
 #[derive(Clone, Debug)]
 pub struct Trace {
     pub topology: Arc<Topology>,
@@ -62,7 +61,6 @@ impl PartialEq for Trace {
     }
 }
 
-/// An event at a process.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TraceEntry {
     pub at: Instant,
@@ -70,7 +68,6 @@ pub struct TraceEntry {
     pub event: TraceEvent,
 }
 
-/// The contents of an entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TraceEvent {
     /// A step, and the index of the step that emitted its tuple.
@@ -91,7 +88,6 @@ pub struct Focus {
 }
 
 impl Trace {
-    /// Returns the step at an index, if the entry is one.
     pub fn step(&self, index: usize) -> Option<&TaskStep> {
         match &self.entries.get(index)?.event {
             TraceEvent::Step(step, _) => Some(step),
@@ -99,12 +95,10 @@ impl Trace {
         }
     }
 
-    /// Returns all steps with their indices.
     pub fn steps(&self) -> impl DoubleEndedIterator<Item = (usize, &TaskStep)> {
         (0..self.entries.len()).filter_map(|index| Some((index, self.step(index)?)))
     }
 
-    /// Returns a record of the input, if it exists.
     pub fn record(&self, root: Root) -> Option<Record> {
         self.log.partitions.get(usize::from(root.partition().0))?.record(root.offset())
     }

@@ -20,7 +20,6 @@ pub fn diagnostic(json: &str, source: &str, mistake: SettingsError) -> Diagnosti
     problem.at(SourceLocation::from_range(json, mistake.span))
 }
 
-/// Writes a tree as JSON in one line.
 pub fn to_line(tree: &TreeNode) -> String {
     serde_json::to_string(tree).expect("a tree is plain data")
 }

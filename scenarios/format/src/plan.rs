@@ -131,7 +131,6 @@ pub struct Resolved {
 }
 
 impl Plan {
-    /// Creates a plan without faults.
     pub fn new(scenario: &str, seed: u64) -> Plan {
         let (operations, rare_events, faults, forks) = Default::default();
         let (version, scenario) = (VERSION, scenario.to_string());

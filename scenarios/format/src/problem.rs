@@ -29,7 +29,6 @@ pub struct Diagnostic {
     pub source: String,
     pub location: Option<Box<SourceLocation>>,
     pub message: String,
-    /// Suggested remedy.
     pub help: Option<String>,
     /// Further errors in the same source.
     pub others: Vec<Diagnostic>,
@@ -74,11 +73,9 @@ impl SourceLocation {
 }
 
 impl Diagnostic {
-    /// Creates a diagnostic without a location.
     pub fn new(source: &str, message: impl Into<String>) -> Diagnostic {
         Diagnostic { source: source.to_string(), message: message.into(), ..Default::default() }
     }
-    /// Sets the location.
     pub fn at(mut self, location: SourceLocation) -> Diagnostic {
         self.location = Some(Box::new(location));
         self
@@ -106,7 +103,6 @@ impl InvalidValue {
     }
 }
 
-/// Returns an [`InvalidValue`] error.
 pub(crate) fn invalid<T>(
     path: impl Into<String>,
     message: impl Into<String>,

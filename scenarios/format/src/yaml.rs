@@ -7,7 +7,6 @@ use saphyr_parser::{Event, Parser, ScalarStyle};
 
 use crate::problem::Diagnostic;
 
-/// Maximum depth of a document.
 const MAX_DEPTH: usize = 50;
 /// Maximum number of nodes and bytes of text that aliases may copy.
 const MAX_COPIED: usize = 1_000_000;
@@ -30,7 +29,6 @@ pub enum YamlValue {
     Map(Vec<(String, YamlNode)>),
 }
 
-/// Returns an error at a line of a file.
 pub fn error_at(source: &str, line: usize, message: impl Into<String>) -> Diagnostic {
     Diagnostic::new(&format!("{source}:{line}"), message)
 }
@@ -109,7 +107,6 @@ impl YamlNode {
         }
     }
 
-    /// Returns the text of a scalar.
     pub fn text(&self) -> Option<&str> {
         match &self.value {
             YamlValue::Plain(text) | YamlValue::Quoted(text) => Some(text),

@@ -35,7 +35,6 @@ mod shipped;
 mod topology;
 
 impl GeneratedJob {
-    /// Generates the job for a seed.
     pub fn draw(seed: u64) -> GeneratedJob {
         GeneratedJob::draw_among(seed, &|_| true)
     }
@@ -150,5 +149,4 @@ pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, D
 /// Separates the alternatives of one dimension in [`Scenario::drew`].
 pub const SEPARATOR: &str = " + ";
 
-/// Name of the script of a generated job.
 pub const GENERATED_SCRIPT: &str = "generated-job";

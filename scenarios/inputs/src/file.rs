@@ -25,7 +25,6 @@ pub type ReadBytes = Box<dyn FnMut(usize, &mut Vec<u8>) -> Result<usize, String>
 /// `catalog::file` of `stormglass-scenarios` loads the shipped files.
 pub type Loader<'a> = dyn Fn(&str) -> Result<InputFile, String> + 'a;
 
-/// An open file that a scenario names.
 pub struct InputFile {
     pub reader: ReadBytes,
     /// Takes the records of the file. With `None` they stay in memory.
@@ -33,7 +32,6 @@ pub struct InputFile {
 }
 
 impl InputFile {
-    /// Creates a file with this text.
     pub fn from_text(text: impl Into<Cow<'static, str>>) -> InputFile {
         let (text, mut start) = (text.into(), 0);
         let reader: ReadBytes = Box::new(move |wanted, bytes| {

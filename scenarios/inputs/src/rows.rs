@@ -23,10 +23,8 @@ use crate::file::Loader;
 #[cfg(test)]
 mod tests;
 
-/// A field of published rows.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RowField {
-    /// Name of the field, or of the column in SQL.
     pub name: String,
     /// Column type, such as `DECIMAL(10, 2)`; `None` outside SQL.
     pub sql_type: Option<String>,
@@ -166,7 +164,6 @@ impl PublishedRow {
         object([("sink", quoted(sink)), ("row", self.json())].into_iter()) + "\n"
     }
 
-    /// Returns the JSON line for a change that a sink published.
     pub fn change_line(&self, sink: &str, at: Instant, kind: RowKind) -> String {
         let (time, change) = (at.nanos().to_string(), quoted(kind.name()));
         let all =
@@ -277,9 +274,7 @@ pub const NO_ROWS: &str = "none";
 /// The rows that the table of a sink must have at the end of each run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectedRows {
-    /// Name of the sink.
     pub sink: String,
-    /// File name as written in the scenario.
     pub file: String,
     /// Source text and expected count of each row.
     rows: BTreeMap<NormalizedRow, (String, i64)>,
@@ -356,7 +351,6 @@ impl ExpectedRows {
     }
 }
 
-/// Reads the rows of one sink from JSON lines.
 fn read_lines(
     text: &str,
     topology: &Topology,

@@ -33,12 +33,10 @@ pub struct Dataflow {
     pub(crate) channel_count: usize,
 }
 
-/// Routing information of one component.
 #[derive(Debug)]
 pub struct ComponentRouting {
     /// Subscriptions to the component's streams, ordered by subscriber name, then by declaration.
     pub outlets: Vec<Outlet>,
-    /// Index of the default stream.
     pub default_stream: Option<u16>,
     /// By sending task: the channel to this component's first task. Channels to its other tasks
     /// follow consecutively.
@@ -64,7 +62,6 @@ pub(crate) enum FastPath {
     None,
     /// Fields grouping on this single field.
     ByKey(u16),
-    /// Shuffle grouping.
     Shuffle,
 }
 
@@ -179,11 +176,9 @@ impl Dataflow {
         }
     }
 
-    /// Whether any bolt sets timers.
     pub fn has_timers(&self) -> bool {
         self.topology.components().iter().any(|component| component.timing.timer_slot.is_some())
     }
-    /// Returns the components upstream of `component`.
     pub fn upstream(&self, component: &Component) -> impl Iterator<Item = &Component> {
         let both = self
             .topology
@@ -192,26 +187,21 @@ impl Dataflow {
             .zip(&self.routing[usize::from(component.id.0)].upstream);
         both.filter(|(_, leads)| **leads).map(|(component, _)| component)
     }
-    /// The component of a task, if there is such a task.
     pub fn component(&self, task: TaskId) -> Option<&Component> {
         let known = (1..self.component_of.len()).contains(&usize::from(task.0));
         known.then(|| self.topology.component_of(task))
     }
-    /// Returns the component of a task as the subject of a violation.
     pub fn subject(&self, task: TaskId) -> Subject {
         self.component(task).map_or(Subject::Cluster, |component| self.subject_of(component.id))
     }
-    /// Returns a component as the subject of a violation.
     pub fn subject_of(&self, component: ComponentId) -> Subject {
         Subject::Component(Name(self.topology.component(component).name.to_string()))
     }
-    /// Returns the service of a component as the subject of a violation.
     pub fn service_subject(&self, component: ComponentId) -> Subject {
         let service = self.topology.component(component).service;
         let name = service.map(|id| Name(self.topology.service(id).name.to_string()));
         name.map_or(Subject::Cluster, Subject::Service)
     }
-    /// Returns the channel from task `from` to task `index` of component `to`, if there is one.
     #[inline]
     pub fn channel(&self, from: TaskId, to: &Component, index: u16) -> Option<usize> {
         let channels = &self.routing[usize::from(to.id.0)].channels_from;
@@ -340,7 +330,6 @@ pub(crate) fn floor_mod(hash: i32, n: u16) -> u16 {
     }
 }
 
-/// Assignment of key hashes to key groups.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyGroupAssigner {
     pub groups: u16,
@@ -440,7 +429,6 @@ pub fn last_write_wins(topology: &Topology, sink: &Component) -> bool {
     sink.service.is_some_and(|id| topology.service(id).is::<TableSettings>())
 }
 
-/// Returns the settings of the queue broker that a component uses, if it uses one.
 pub fn queue_broker_of(topology: &Topology, component: &Component) -> Option<RabbitMqSettings> {
     topology.service(component.service?).settings().copied()
 }

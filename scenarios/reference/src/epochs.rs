@@ -530,7 +530,6 @@ fn initial_offsets(component: &Component, log: &InputLog) -> Vec<u64> {
 /// passed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ReopenedWindow {
-    /// Name of the component.
     pub component: String,
     /// The key, its values separated by commas.
     pub key: String,

@@ -18,7 +18,6 @@ pub type TransactionKey = (TaskId, Generation, CheckpointId);
 /// One output: its root record, its child number, and the fingerprint of its values.
 pub type SinkOutput = (Root, Child, u64);
 
-/// Returns the id of the tuple from which an output was made.
 pub fn tuple_id((root, child, _): SinkOutput) -> TupleId {
     TupleId { root, child }
 }
@@ -55,7 +54,6 @@ impl ExpectedOutputs {
         }
     }
 
-    /// Returns the index of an open transaction.
     #[inline]
     fn position(&self, key: TransactionKey) -> Option<usize> {
         self.open.iter().position(|open| open.key == key)
@@ -94,7 +92,6 @@ impl ExpectedOutputs {
         (!open.unmatched.is_empty()).then(|| open.difference()).flatten()
     }
 
-    /// Drops the expected outputs of a lost checkpoint.
     pub(crate) fn drop_checkpoint(&mut self, checkpoint: CheckpointId) {
         self.open.retain(|open| open.key.2 != checkpoint);
     }
@@ -143,7 +140,6 @@ impl Transaction {
     }
 }
 
-/// The writes of one sink task in one epoch.
 #[derive(Clone, Debug)]
 pub struct EpochWrites {
     pub task: TaskId,

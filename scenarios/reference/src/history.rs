@@ -33,11 +33,9 @@ pub struct ExecutionEntry {
 }
 
 impl ExecutionEntry {
-    /// The input that was executed.
     pub fn tuple(&self) -> TupleId {
         TupleId { root: self.root, child: self.child }
     }
-    /// The key group that was updated.
     pub fn group(&self) -> Option<KeyGroup> {
         (self.group != NO_GROUP).then_some(KeyGroup(self.group))
     }
@@ -59,7 +57,6 @@ pub struct CutPosition {
 pub struct StateRead {
     /// Position in the task's entries. The row reflects all entries before it.
     pub entries: u64,
-    /// The hash of the key.
     pub hash: i32,
     /// Fingerprint of the key.
     pub key: u64,
@@ -87,7 +84,6 @@ pub struct TaskHistory {
     pub attempt: Option<Attempt>,
     /// Executions not yet covered by a completed checkpoint.
     pub entries: ChunkedQueue<ExecutionEntry>,
-    /// Whether any execution has left a stream unused.
     pub has_unused_streams: bool,
     /// Nondeterministic values that the executions consumed, in order.
     pub(crate) nondet_values: ChunkedQueue<u64>,
@@ -174,12 +170,10 @@ pub struct History {
 }
 
 impl History {
-    /// Creates empty histories for tasks `1..=tasks`.
     pub fn new(tasks: u16) -> Self {
         let tasks = vec![TaskHistory::default(); usize::from(tasks) + 1];
         History { generation: Generation(0), spared: SparedHistory::default(), tasks }
     }
-    /// The newest generation.
     pub fn generation(&self) -> Generation {
         self.generation
     }
@@ -195,7 +189,6 @@ impl History {
     pub(crate) fn was_idle(&self, checkpoint: CheckpointId) -> bool {
         self.tasks.iter().all(|task| task.was_idle(checkpoint))
     }
-    /// Returns the history of a task, if the task exists.
     pub fn task(&self, task: TaskId) -> Option<&TaskHistory> {
         self.tasks.get(usize::from(task.0)).filter(|_| task.0 >= 1)
     }
@@ -321,7 +314,6 @@ impl History {
         }
     }
 
-    /// Drops the history that a completed checkpoint covers.
     pub fn drop_covered(&mut self, checkpoint: CheckpointId) {
         for task in &mut self.tasks {
             if let Some(cut) = task.cut(checkpoint) {
@@ -333,7 +325,6 @@ impl History {
         }
     }
 
-    /// Reconstructs the observation of an execution.
     pub fn witness(&self, task: TaskId, entry: &ExecutionEntry) -> Witness {
         let observation = Observation::Executed {
             task,

@@ -30,7 +30,6 @@ pub struct OracleTable {
     assigner: KeyGroupAssigner,
     /// Null cells, handed out for a key without a row.
     empty_cells: Vec<Value>,
-    /// Reusable buffer for encoding a group.
     encode_buffer: Vec<u8>,
     /// Slot of the cell that holds a key's timers, if the component has timers.
     timer_slot: Option<usize>,
@@ -456,7 +455,6 @@ impl OracleTable {
     pub(crate) fn group_count(&self) -> u16 {
         self.groups.len() as u16
     }
-    /// Whether a group has no key.
     pub fn is_empty(&self, group: u16) -> bool {
         self.groups.get(usize::from(group)).is_none_or(|group| group.keys == 0)
     }

@@ -288,7 +288,6 @@ impl ReorderedEvaluator {
         self
     }
 
-    /// Runs all records in event-time order.
     fn by_event_time(mut self, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
         let mut watermarks = watermarks.clone();
         watermarks.iter_mut().for_each(|times| times.cold_sort());
@@ -391,7 +390,6 @@ impl ReorderedEvaluator {
         }
     }
 
-    /// Evaluates consecutive records.
     fn run_block(&mut self, partition: Partition, records: &RecordRange) {
         let dataflow = Arc::clone(&self.dataflow);
         self.arenas.iter_mut().for_each(Vec::clear);
@@ -642,7 +640,6 @@ impl BlockReplay<'_> {
         Ok(())
     }
 
-    /// Fires the event-time timers up to `until`.
     #[inline(never)]
     fn fire_timers(
         &mut self,

@@ -23,7 +23,6 @@ impl SparedHistory {
         self.0.get(&(generation, task)).copied().unwrap_or(generation)
     }
 
-    /// Returns the tasks that a generation has spared.
     pub fn tasks(&self, generation: Generation) -> impl Iterator<Item = TaskId> {
         self.0
             .range((generation, TaskId(0))..=(generation, TaskId(u16::MAX)))

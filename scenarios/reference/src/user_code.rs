@@ -26,7 +26,6 @@ pub(crate) enum UserCode {
     Sink,
 }
 
-/// A bolt with the state of one of its tasks.
 pub(crate) struct BoltTask<'a> {
     pub(crate) bolt: &'a mut dyn Bolt,
     pub(crate) table: Option<&'a mut OracleTable>,
@@ -34,7 +33,6 @@ pub(crate) struct BoltTask<'a> {
 }
 
 impl UserCode {
-    /// Creates a fresh instance for a task.
     pub(crate) fn new(component: &Component, task: TaskId) -> UserCode {
         match &component.kind {
             ComponentKind::Spout(spout) => UserCode::Spout(spout.clone()),
@@ -94,9 +92,7 @@ pub(crate) trait ExecutionHost {
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]);
     /// Returns the next nondeterministic value: a clock reading or a random number.
     fn next_nondet(&mut self) -> u64;
-    /// The watermark of the task.
     fn watermark(&self) -> i64;
-    /// Handles a tuple that the bolt reports as late.
     fn on_late_tuple(&mut self, _kind: LateKind, _time: i64, _values: &[Value]) {}
 }
 
@@ -126,7 +122,6 @@ impl<O: ExecutionHost> ExecutionHost for &mut O {
     }
 }
 
-/// One execution of user code.
 pub(crate) struct Execution<'a, O> {
     pub(crate) out: O,
     /// Row of the current key; `None` unless the bolt is keyed.

@@ -32,7 +32,6 @@ pub(crate) struct RunDescription {
     /// The scenario, with the values that the seed selected.
     pub(crate) scenario: Arc<Scenario>,
     pub(crate) dataflow: Arc<Dataflow>,
-    /// The input records.
     pub(crate) log: InputLog,
     /// The input before compaction, if its topic was compacted.
     pub(crate) uncompacted: Option<InputLog>,
@@ -53,7 +52,6 @@ pub(crate) struct RunDescription {
 }
 
 impl RunDescription {
-    /// Describes a run of `topology` over `log`.
     pub(crate) fn new(
         scenario: &Arc<Scenario>,
         topology: &Arc<Topology>,
@@ -100,7 +98,6 @@ pub(crate) struct FaultEffects {
     pub(crate) trimmed: bool,
     /// Maximum clock drift so far, in parts per million.
     pub(crate) clock_ppm: u32,
-    /// Whether a wall clock has jumped.
     pub(crate) clock_jumped: bool,
 }
 
@@ -152,7 +149,6 @@ pub(crate) struct ClusterSnapshot<'a> {
     /// Incomplete uploads to object stores.
     pub(crate) uploads: Vec<UploadStatus>,
     pub(crate) ackers: Vec<AckerStatus>,
-    /// Number of tuples executed so far.
     pub(crate) executed: u64,
     /// Number of tasks that wait for credit.
     pub(crate) stalled_tasks: u64,
@@ -166,7 +162,6 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) memberships: Vec<(NodeId, (u16, bool))>,
     /// Input replicas that their leader considers in sync, except those with a damaged disk.
     pub(crate) in_sync: Vec<ReplicaStatus>,
-    /// Defects of the files of retained checkpoints.
     pub(crate) file_defects: Vec<FileDefect>,
     /// Number of files of retained checkpoints; 0 if no file has a defect.
     pub(crate) retained_files: u64,
@@ -176,7 +171,6 @@ pub(crate) struct ClusterSnapshot<'a> {
 /// received, and the time of the last request.
 pub(crate) type UploadStatus = (NodeId, FileId, u32, u32, Instant);
 
-/// A replica of a partition of the input.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReplicaStatus {
     pub(crate) partition: Partition,
@@ -187,12 +181,10 @@ pub(crate) struct ReplicaStatus {
     pub(crate) records: u64,
 }
 
-/// State of the acker of a source task.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AckerStatus {
     pub(crate) task: TaskId,
     pub(crate) node: NodeId,
-    /// Number of tuple trees that the acker tracks.
     pub(crate) trees: u64,
     pub(crate) records_read: u64,
 }
@@ -202,7 +194,6 @@ pub(crate) struct AckerStatus {
 pub(crate) struct RunnableTask {
     pub(crate) task: TaskId,
     pub(crate) node: NodeId,
-    /// Number of records or tuples executed so far.
     pub(crate) executed: u64,
     /// Time since which all processes that supply the task's input have been up and free of faults.
     pub(crate) healthy_since: Instant,
@@ -232,7 +223,6 @@ pub(crate) enum Frequent {
 }
 
 impl Frequent {
-    /// Returns a bit set of kinds.
     pub(crate) const fn bits(kinds: &[Frequent]) -> u16 {
         match kinds {
             [] => 0,

@@ -385,7 +385,6 @@ impl WholeInputCheck {
     }
 }
 
-/// Keeps the wrong rows of a sink for a trace.
 fn keep_difference(
     findings: &mut Findings,
     sink: &Component,

@@ -28,7 +28,6 @@ fn bucket_of(value: u64) -> usize {
     (SUB_BUCKETS * shift + (value >> shift)) as usize
 }
 
-/// Returns the largest value in a bucket.
 fn upper_bound(bucket: usize) -> u64 {
     let step = bucket as u64;
     if step < 2 * SUB_BUCKETS {

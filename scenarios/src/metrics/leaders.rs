@@ -78,7 +78,6 @@ impl LeaderMetrics {
         }
     }
 
-    /// Handles a commit by the leader of `term`.
     fn on_commit(&mut self, now: Instant, term: Term) {
         let before = self.commit_term.replace(term);
         let Some(lost) = self.leader_lost_at.take() else { return };

@@ -43,7 +43,6 @@ impl HistoryRecorder {
         self.arrived = arrived;
     }
 
-    /// Records whether an incarnation of a process is up.
     pub(crate) fn on_liveness(
         &mut self,
         now: Instant,

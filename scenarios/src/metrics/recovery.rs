@@ -40,7 +40,6 @@ pub(crate) struct FaultHistory<'a> {
     pub(crate) unfinished: Option<UnknownRecovery>,
 }
 
-/// Time interval of one recovery.
 #[derive(Clone, Copy, Debug)]
 struct Period {
     fault: Option<usize>,
@@ -64,7 +63,6 @@ impl Evidence<'_> {
 }
 
 impl FaultHistory<'_> {
-    /// Returns the recoveries of the run, in order.
     pub(crate) fn recoveries(&self, timeliness: &Timeliness) -> Vec<RecoveryFacts> {
         let late = timeliness.late_executions.iter().chain(&timeliness.late_outputs);
         self.recoveries_from(late.copied(), &timeliness.long_gaps)

@@ -41,7 +41,6 @@ pub(crate) struct InjectedFault {
 /// The offsets of the sources, by spout and partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SourceOffsets<'a> {
-    /// Highest offsets ever reached.
     pub(super) highest: &'a [u64],
     /// Offsets of the newest generation.
     pub(super) current: &'a [u64],
@@ -76,7 +75,6 @@ pub(crate) struct RestartTracker {
     is_active_replication: bool,
 }
 
-/// A failure that a coordinator detected.
 #[derive(Clone, Debug)]
 struct Failure {
     kind: FailureKind,
@@ -111,15 +109,12 @@ enum RestartCause {
     Planned(RestartReason),
 }
 
-/// Progress of one restart.
 #[derive(Clone, Debug)]
 struct Restart {
     cause: RestartCause,
-    /// Number of the fault that caused the restart.
     fault: Option<usize>,
     /// Injection time of that fault, if the failure began with it.
     injected_at: Option<Instant>,
-    /// Time at which the previous generation was granted.
     previous_grant: Instant,
     generation: Generation,
     checkpoint: Option<CheckpointId>,
@@ -182,7 +177,6 @@ impl RestartTracker {
         Some(if last.replay_until.is_some() { Backlog::Replay } else { Backlog::Lag })
     }
 
-    /// Returns the time of the failure that caused the last restart.
     pub(super) fn last_failure_time(&self) -> Option<Instant> {
         self.all.last().map(Restart::began)
     }
@@ -278,7 +272,6 @@ impl RestartTracker {
         }
     }
 
-    /// Infers the cause of a generation that is granted now to `workers` workers.
     fn infer_cause(
         &mut self,
         now: Instant,

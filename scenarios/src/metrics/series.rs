@@ -5,11 +5,9 @@ use stormglass_sim::time::{Instant, Span};
 use super::histogram::Histogram;
 use crate::outcome::recording::{Bucket, TimeSeries};
 
-/// Interval at which the lag is sampled.
 pub(crate) const SAMPLE_INTERVAL: Span = Span::millis(100);
 
 impl TimeSeries {
-    /// Maximum number of buckets.
     pub const MAX_BUCKETS: usize = 1_200;
 }
 

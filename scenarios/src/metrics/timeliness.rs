@@ -24,7 +24,6 @@ const NEIGHBOURHOOD: Span = Span::secs(10);
 /// Number of buckets of an [`Envelope`] per neighbourhood.
 const BUCKETS: u64 = 4;
 
-/// Whether and how the recovery time of a run is measured.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RecoveryMeasurement {
     Off,
@@ -108,7 +107,6 @@ pub(crate) struct Timeliness {
     /// Maximum wait of a record for the checkpoint that covers it.
     max_checkpoint_wait: Span,
     mechanism: RecoveryMechanism,
-    /// Trigger time of the last completed checkpoint.
     pub(super) last_trigger: Instant,
     last_output: Option<Instant>,
     pub(super) late_executions: Vec<Overdue>,

@@ -20,7 +20,6 @@ pub(crate) struct QueueReader {
     seen: Option<BTreeSet<(Root, Child)>>,
     /// Number of records until the limit is reached.
     remaining: u64,
-    /// The records so far, by partition.
     pub(crate) records: Vec<Vec<Record>>,
 }
 
@@ -37,7 +36,6 @@ impl QueueReader {
         }))
     }
 
-    /// Handles a message that a process has accepted.
     pub(super) fn on_accepted(&mut self, now: Instant, message: &Message) {
         let Message::Service(request) = message else { return };
         let Some(SinkBatch { data, .. }) = request.body() else { return };

@@ -20,7 +20,6 @@ const fn is_aggregating(kind: &ComponentKind) -> bool {
 }
 
 impl SumValidator {
-    /// Creates a validator if the topology has an aggregating sink.
     pub(crate) fn for_topology(topology: &Topology) -> Option<SumValidator> {
         topology.sinks().any(|sink| is_aggregating(&sink.kind)).then(SumValidator::default)
     }

@@ -16,9 +16,7 @@ mod tests;
 /// The details of a triggering observation that targets can refer to; empty for a timed fault.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TriggerContext {
-    /// The process that reported the observation.
     pub(crate) reporter: Option<NodeId>,
-    /// The checkpoint that the observation refers to.
     pub(crate) checkpoint: Option<CheckpointId>,
 }
 
@@ -31,7 +29,6 @@ pub(crate) struct TargetResolver<'a> {
 }
 
 impl TargetResolver<'_> {
-    /// Returns the current protocol role of a process.
     pub(crate) fn protocol_role(&self, node: NodeId) -> Option<ProtocolRole> {
         let leadership = &self.protocols.leadership;
         Some(match self.layout.role_of(node)?.0 {
@@ -121,7 +118,6 @@ impl TargetResolver<'_> {
         }
     }
 
-    /// Whether a task belongs to the named component.
     pub(crate) fn is_task_of(&self, task: TaskId, component: &str) -> bool {
         *self.topology.component_of(task).name == *component
     }

@@ -14,7 +14,6 @@ use crate::protocol_state::Backlog;
 /// Number of checkpoints or generations whose tasks are counted. Older ones produce no more events.
 const MAX_GROUPS: usize = 8;
 
-/// A trigger with conditions, and its progress.
 #[derive(Clone, Debug)]
 pub(crate) struct ConditionalTrigger {
     /// Events that must occur, in order.

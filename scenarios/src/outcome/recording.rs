@@ -11,7 +11,6 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::outcome::Quantiles;
 
-/// The recorded history of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RunHistory {
     /// Throughput, latency and lag from the start of the run to its end.
@@ -32,11 +31,9 @@ pub struct TimeSeries {
     /// Width of a bucket: 100 ms, 500 ms, 1 s, 5 s and so on, so that there are at most
     /// [`TimeSeries::MAX_BUCKETS`] of them.
     pub width: Span,
-    /// The buckets, from time zero on.
     pub buckets: Vec<Bucket>,
 }
 
-/// Measurements of one time bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bucket {
     /// Records that arrived in the input log.
@@ -55,12 +52,10 @@ pub struct Bucket {
     pub lag: u64,
 }
 
-/// Timeline of one checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointHistory {
     pub checkpoint: CheckpointId,
     pub kind: CheckpointKind,
-    /// The generation that took it.
     pub generation: Generation,
     pub triggered: Instant,
     /// Time and result of its end; `None` if it was still pending when the run ended.
@@ -69,7 +64,6 @@ pub struct CheckpointHistory {
     pub parts: Vec<TaskCheckpointHistory>,
 }
 
-/// Result of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckpointEnd {
     Completed {
@@ -86,21 +80,17 @@ pub struct TaskCheckpointHistory {
     pub task: TaskId,
     /// Start of alignment: the first of several barriers arrived.
     pub aligning: Option<Instant>,
-    /// Time of the state snapshot.
     pub snapshot: Option<Instant>,
-    /// Time at which the task sent its barriers.
     pub barriers_sent: Option<Instant>,
     /// Start of the upload to the durable store.
     pub uploading: Option<Instant>,
     /// Time at which the coordinator accepted the acknowledgement.
     pub acked: Option<Instant>,
-    /// Time at which the task was notified of the completion.
     pub notified: Option<Instant>,
     /// Logical size of the snapshot in bytes.
     pub bytes: u64,
 }
 
-/// Timeline of one generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GenerationHistory {
     pub generation: Generation,
@@ -112,7 +102,6 @@ pub struct GenerationHistory {
     pub tasks: Vec<(TaskId, NodeId)>,
 }
 
-/// Lifetime of one incarnation of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessLifetime {
     pub node: NodeId,
@@ -125,14 +114,11 @@ pub struct ProcessLifetime {
     pub until: Option<Instant>,
 }
 
-/// Time interval in which a fault was active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultInterval {
     /// Number of the fault in the plan, from 1.
     pub fault: usize,
-    /// The target process.
     pub node: NodeId,
-    /// Time of injection.
     pub from: Instant,
     /// Planned end; equal to `from` for an instantaneous fault.
     pub until: Instant,

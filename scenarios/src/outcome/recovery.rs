@@ -20,7 +20,6 @@ pub struct RestartFacts {
     pub reason: RestartReason,
     /// The number of the fault that caused it, if one did.
     pub fault: Option<usize>,
-    /// The checkpoint that it restored, if there was one.
     pub checkpoint: Option<u32>,
     /// Number of tasks that continued, if only some regions restarted.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -62,11 +61,9 @@ impl RestartFacts {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestartReason {
-    /// The coordinator suspected this worker.
     Suspected(Name, Suspicion),
     /// More checkpoints failed than are tolerated, the last one for this reason.
     CheckpointFailed(AbortReason),
-    /// The checkpoint to restore was unreadable.
     CheckpointUnreadable,
     /// A new leading coordinator did not find the job running on all its workers.
     NewLeader,
@@ -81,7 +78,6 @@ pub enum RestartReason {
 }
 
 impl RestartReason {
-    /// Returns the machine-readable name.
     pub const fn name(&self) -> &'static str {
         match self {
             RestartReason::Suspected(_, why) => suspicion_name(*why),
@@ -180,7 +176,6 @@ impl Serialize for RecoveryFacts {
 /// The recovery time of a run, which is that of its longest recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryTime {
-    /// The measurement was not requested.
     NotMeasured,
     /// No fault took effect, and the job did not fail.
     NoFaults,
@@ -191,7 +186,6 @@ pub enum RecoveryTime {
 }
 
 impl RecoveryTime {
-    /// Returns the time, if it is known.
     pub const fn known(self) -> Option<Span> {
         match self {
             RecoveryTime::Known(time) => Some(time),
@@ -199,7 +193,6 @@ impl RecoveryTime {
         }
     }
 
-    /// Returns the reason, if the time is unknown.
     pub const fn unknown(self) -> Option<UnknownRecovery> {
         match self {
             RecoveryTime::Unknown(why) => Some(why),

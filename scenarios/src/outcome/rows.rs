@@ -27,7 +27,6 @@ pub enum RowRecording {
     All,
 }
 
-/// A change that a sink has made visible.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VisibleChange {
     /// Time at which it became visible. Changes from before a savepoint have the times of their own

@@ -18,9 +18,7 @@ pub struct UpgradeFacts {
     pub records: u64,
     /// Number of records that came too late for the old job.
     pub late: u64,
-    /// Number of restarts of the old job.
     pub restarts: u64,
-    /// Whether the new job has started.
     pub has_started: bool,
     pub states: Vec<UpgradedState>,
 }

@@ -16,7 +16,6 @@ use crate::outcome::recording::{CheckpointEnd, CheckpointHistory, TaskCheckpoint
 /// Number of checkpoints that are tracked. No more than this are ever pending at once.
 const MAX_TRACKED: usize = 4;
 
-/// Tracks the most recent checkpoints.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CheckpointTracker {
     /// In trigger order.
@@ -48,15 +47,12 @@ pub(crate) enum SnapshotProgress {
     Aligning,
     /// The snapshot is taken, and the barriers are being sent.
     Snapshotted,
-    /// The snapshot is being uploaded to the store.
     Uploading,
     /// The coordinator has accepted the acknowledgement.
     Acknowledged,
-    /// The task was notified that the checkpoint is complete.
     Notified,
 }
 
-/// Progress of one checkpoint.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TrackedCheckpoint {
     pub(crate) checkpoint: CheckpointId,
@@ -89,7 +85,6 @@ impl CheckpointTracker {
             ..Default::default()
     }
 
-    /// Starts recording the history of all checkpoints.
     pub(crate) fn start_recording(&mut self) {
         self.recording = Some(Recording::default());
     }

@@ -6,7 +6,6 @@ use stormglass_format::scenario::Phase;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 
-/// The current leader and its activity.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeaderTracker {
     /// The newest serving leader, unless it has stepped down or crashed.
@@ -18,9 +17,7 @@ pub(crate) struct LeaderTracker {
     pub(crate) elected: Option<(NodeId, Term)>,
     /// Candidate or winner of the newest election, until a leader serves in that term.
     candidate: Option<Candidate>,
-    /// The coordinator that last granted a vote.
     pub(crate) last_voter: Option<NodeId>,
-    /// Whether a leadership transfer is in progress.
     is_transferring: bool,
     /// Log index of the newest membership, if that is a joint configuration.
     joint_index: Option<Index>,

@@ -33,7 +33,6 @@ impl<T> Retention<T> {
         }
     }
 
-    /// Drops a checkpoint that is unreadable.
     pub(crate) fn remove(&mut self, checkpoint: CheckpointId) {
         self.retained.retain(|(id, ..)| *id != checkpoint);
     }

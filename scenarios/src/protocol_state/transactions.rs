@@ -29,10 +29,8 @@ pub(crate) fn take_part<T: Copy + Ord>(
     part
 }
 
-/// Tracks the transactions at the receiver.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TransactionTracker {
-    /// Records staged so far in each transaction.
     staged: Vec<(TransactionKey, Vec<Root>)>,
     /// Pre-committed transactions in order of pre-commit, each with whether its checkpoint is
     /// complete.

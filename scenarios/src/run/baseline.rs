@@ -29,7 +29,6 @@ pub(super) fn track_timeliness(run: &mut TopologyRun) {
     run.recovery_measurement = RecoveryMeasurement::WithoutFaults;
 }
 
-/// Compares the rest of a run with a baseline.
 pub(super) fn compare_with(run: &mut TopologyRun, baseline: Result<Baseline, UnknownRecovery>) {
     let timeliness = run.cluster.world.watcher_mut().metrics.timeliness.as_mut();
     run.recovery_measurement = match baseline {
@@ -69,7 +68,6 @@ pub(super) fn take_baseline(run: &mut TopologyRun) -> Result<Baseline, UnknownRe
     baseline.filter(Baseline::has_outputs).ok_or(UnknownRecovery::BaselineSilent)
 }
 
-/// Returns the recoveries of the run and its recovery time.
 pub(super) fn recoveries(
     run: &TopologyRun,
     restarts: &[RestartFacts],

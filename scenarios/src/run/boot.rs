@@ -72,7 +72,6 @@ pub fn add_to_world<W: Watcher<Node>>(
     boot(layout, scenario, topology, log, plan, origin, world);
 }
 
-/// Adds the cluster's machines to a world.
 pub(crate) fn add_machines<W: Watcher<Node>>(
     layout: &ClusterLayout,
     scenario: &Scenario,
@@ -105,7 +104,6 @@ pub(crate) fn add_machines<W: Watcher<Node>>(
     }
 }
 
-/// Starts all processes.
 pub(crate) fn boot<W: Watcher<Node>>(
     layout: &ClusterLayout,
     scenario: &Scenario,

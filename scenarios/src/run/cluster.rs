@@ -229,7 +229,6 @@ impl SimulatedCluster {
         })
     }
 
-    /// Returns the metadata with the newest checkpoint.
     pub(super) fn newest_metadata(&self) -> Option<&Metadata> {
         self.metadata().max_by_key(|metadata| metadata.latest().map(|latest| latest.checkpoint))
     }

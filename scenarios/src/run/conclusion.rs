@@ -18,7 +18,6 @@ use super::{baseline, programs, sink_rows, upgrade, warnings};
 use crate::outcome::rows::RowRecording;
 use crate::outcome::{Cause, InputFacts, RunOutcome, Unjudged, Verdict, Why};
 
-/// Runs the final checks of this run's topology.
 pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     if run.cluster.setup.cannot_start() {
         return outcome(run, Vec::new(), None, None);

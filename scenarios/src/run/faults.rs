@@ -20,7 +20,6 @@ use crate::observer::{FiredFault, RunObserver};
 use crate::outcome::FaultOutcome;
 use crate::outcome::recording::FaultInterval;
 
-/// Effects of one fault so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FaultState {
     pub resolved: Option<Resolved>,
@@ -40,21 +39,17 @@ pub(super) struct FaultState {
 #[derive(Clone, Debug)]
 struct ScheduledStep {
     at: Instant,
-    /// Index of the fault in the plan.
     plan_index: usize,
     fault: Fault,
 }
 
-/// The progress of a fault plan.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FaultInjector {
     /// State of each fault, by plan index.
     pub states: Vec<FaultState>,
-    /// Time at which all faults injected so far have healed.
     pub healed_at: Instant,
     /// Timed faults that are not injected yet: time and plan index, in chronological order.
     timed_faults: Vec<(Instant, usize)>,
-    /// Remaining steps of injected faults.
     scheduled_steps: Vec<ScheduledStep>,
     /// Total hits of armed faults at the last sample.
     armed_hits: u64,
@@ -107,7 +102,6 @@ impl FaultInjector {
         self.scheduled_steps.iter().map(|later| later.at).chain(next_fault).min()
     }
 
-    /// Injects the scheduled steps and timed faults that are due.
     pub(super) fn inject_due(&mut self, cluster: &mut SimulatedCluster) {
         let now = cluster.world.now();
         self.inject_due_steps(cluster);
@@ -193,7 +187,6 @@ impl FaultInjector {
         cluster.record_lifetimes();
     }
 
-    /// Injects the scheduled steps that are due.
     fn inject_due_steps(&mut self, cluster: &mut SimulatedCluster) {
         let now = cluster.world.now();
         while let Some(at) = self.scheduled_steps.iter().position(|later| later.at <= now) {
@@ -370,7 +363,6 @@ impl FaultInjector {
     }
 }
 
-/// Returns the injection time of a timed fault.
 pub(super) fn injection_time(fault: &PlannedFault) -> Option<Instant> {
     match (&fault.resolved, &fault.trigger) {
         (Some(Resolved { at, observation: None, .. }), _) => Some(*at),

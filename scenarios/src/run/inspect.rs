@@ -38,7 +38,6 @@ pub(super) mod state_tables;
 
 /// Inspection interval while a checkpoint file is damaged or missing.
 const DAMAGED_INTERVAL: Span = Span::millis(100);
-/// Default inspection interval.
 const DEFAULT_INTERVAL: Span = Span::secs(1);
 /// Inspection interval while nothing is executed and no fault has been active for `IDLE_AFTER`.
 const IDLE_INTERVAL: Span = Span::secs(5);

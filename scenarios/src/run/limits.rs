@@ -26,7 +26,6 @@ const PER_RECORD: Work = Work { events: 1_000, bytes: 8_000 };
 const PER_BYTE: Work = Work { events: 4, bytes: 64 };
 /// Additional events per machine, task and planned second, for heartbeats and checkpoints.
 const IDLE_EVENTS: u64 = 100;
-/// Maximum total of the idle events.
 const MAX_IDLE_EVENTS: u64 = 200_000_000;
 /// Number of copies of the state: in the task, in the oracle, and in snapshots.
 const STATE_COPIES: u64 = 3;
@@ -88,7 +87,6 @@ impl Limits {
         cluster.world.limit_work(limit);
     }
 
-    /// Returns the limit that ended the run, if any.
     pub(super) fn exceeded(&self, cluster: &SimulatedCluster) -> Option<Why> {
         let (exceeded, max) = (cluster.world.exceeded()?, self.max);
         // Task ids are ambiguous if there are submitted topologies.

@@ -183,13 +183,11 @@ impl Setup {
         })
     }
 
-    /// Loads the expected rows that the scenario names.
     pub(super) fn with_expected_rows(self, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
         let expected = ExpectedRows::load(&self.scenario, &self.topology, loader)?.into();
         Ok(Setup { expected, ..self })
     }
 
-    /// Adds the topologies that the scenario submits.
     fn with_submissions(
         mut self,
         registry: &Registry,
@@ -276,7 +274,6 @@ fn on_cluster(other: Scenario, host: &Scenario, spec: &SubmissionSpec) -> Scenar
     }
 }
 
-/// Returns the same records with all arrivals delayed by `by`.
 fn delayed(log: &InputLog, by: Span) -> InputLog {
     let record = |record: Record| record.arriving_at(record.arrival + by);
     let partitions =

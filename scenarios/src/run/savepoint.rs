@@ -44,7 +44,6 @@ pub struct Savepoint {
     file_count: usize,
     /// The input, which the next run continues to read.
     pub(crate) log: InputLog,
-    /// Checker state as of the savepoint.
     pub(crate) checkers: CheckerSnapshot,
     /// The changes that sinks had made visible, as far as the run has recorded them.
     pub(crate) rows: Vec<SinkRows>,

@@ -41,7 +41,6 @@ pub struct Setup {
     pub upstream_notes: UpstreamNotes,
     /// Seed and faults.
     pub plan: Plan,
-    /// Planted bugs to switch on.
     pub bugs: Vec<PlantedBug>,
     pub record: RecordOptions,
     /// The steps that [`RecordOptions::trace`] keeps even in a long run.
@@ -112,7 +111,6 @@ pub struct RecordOptions {
 /// A topology that is submitted to the running cluster.
 #[derive(Clone, Debug)]
 pub struct Submission {
-    /// Time of submission.
     pub at: Instant,
     /// The topology, with its input and its operations.
     pub setup: Setup,
@@ -169,7 +167,6 @@ pub(super) fn table_input<'a>(
 }
 
 impl Setup {
-    /// Returns the setup with changed [`RecordOptions`].
     #[must_use]
     pub fn recording(mut self, change: impl FnOnce(&mut RecordOptions)) -> Setup {
         change(&mut self.record);
@@ -214,7 +211,6 @@ impl Setup {
             || self.upstream.as_ref().is_some_and(|upstream| upstream.setup.has_faults())
     }
 
-    /// Whether the caller or a threshold needs the recovery time.
     pub(super) fn needs_recovery_time(&self) -> bool {
         let mut thresholds = self.scenario.thresholds.iter();
         self.record.recovery_time

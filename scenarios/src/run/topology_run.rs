@@ -89,7 +89,6 @@ impl TopologyRun {
         }
     }
 
-    /// Handles the checkpoint events that the observer has queued.
     pub(super) fn drain_storage_events(&mut self) {
         for event in std::mem::take(&mut self.cluster.world.watcher_mut().storage_events) {
             if self.cluster.world.watcher().is_judging {

@@ -20,7 +20,6 @@ use crate::outcome::{
     Cause, RecoveryTime, RunOutcome, Unjudged, UpgradeEffect, UpgradeFacts, Verdict, Why,
 };
 
-/// Returns the setup of the job before the upgrade, if there is one.
 pub(super) fn old_job(setup: &mut Setup) -> Option<Setup> {
     let topology = Arc::clone(&setup.upgrade.as_ref()?.from);
     // The number of an observation does not say in which of the runs a trigger fired.

@@ -55,7 +55,6 @@ pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &Simulate
     event_times.sample(world.now(), dataflow, tasks);
 }
 
-/// Returns the warnings for a finished run.
 pub(super) fn of_run(
     cluster: &SimulatedCluster,
     progress: &Progress,

@@ -113,14 +113,12 @@ impl<'a> Lineage<'a> {
         self.trace.topology.component_of(step.task)
     }
 
-    /// Returns the steps that read a record.
     pub fn readings(&self, root: Root) -> impl Iterator<Item = usize> {
         let is_read =
             |at: &usize| self.trace.step(*at).is_some_and(|step| step.kind == StepKind::Read);
         listed(&self.by_record, &root).iter().copied().filter(is_read)
     }
 
-    /// Returns the steps of a component for a key.
     pub fn steps_of_key(&self, component: ComponentId, key: &[Value]) -> Vec<usize> {
         self.by_key.get(&(component, key)).map(|history| history.steps.clone()).unwrap_or_default()
     }
@@ -228,7 +226,6 @@ impl<'a> Lineage<'a> {
         listed(&self.outputs, &(sink, row)).to_vec()
     }
 
-    /// Returns the observations about something.
     pub fn observations(&self, concern: Concern) -> &[usize] {
         listed(&self.observed, &concern)
     }
@@ -285,7 +282,6 @@ impl<'a> Lineage<'a> {
             })
     }
 
-    /// Whether the task of a step ever saves its state.
     pub fn is_saved(&self, step: &TaskStep) -> bool {
         !self.observations(Concern::Saves(step.task)).is_empty()
     }
@@ -380,7 +376,6 @@ impl<'a> Lineage<'a> {
         steps.extend(Vec::from_iter(children.filter(|at| places.contains(&place(at))).copied()));
     }
 
-    /// Returns the records that some of `steps` read.
     pub fn records_of(&self, steps: &BTreeSet<usize>) -> BTreeSet<Root> {
         let steps = steps.iter().filter_map(|at| self.trace.step(*at));
         steps.filter(|step| step.kind == StepKind::Read).map(TaskStep::root).collect()

@@ -22,11 +22,8 @@ use super::flights::{self, Clean, FLIGHTS, LineSpout};
 
 /// Last delays of an airport: at most `MAX_RECENT`, and none older than 4 s.
 pub const RECENT: ListState = ListState::new(0, "recent").ttl(Ttl::new(Span::secs(4)));
-/// Number of flights per destination.
 pub const DESTINATIONS: MapState = MapState::new(1, "to");
-/// The longest delay.
 pub const WORST: ReducingState = ReducingState::new(2, "worst", |a, b| a.max(b).clone());
-/// The mean delay.
 pub const MEAN: AggregatingState = AggregatingState::new(3, "mean", &Mean);
 pub const DELAY_HISTOGRAM: UserState = UserState::new(4, "spread", &Histogram);
 /// Destination of the last flight. Expires if it is not accessed for 2 s.
@@ -39,7 +36,6 @@ pub const WAITING: OperatorListState = OperatorListState::new(0, "waiting");
 
 /// Maximum number of recent delays kept per airport.
 const MAX_RECENT: usize = 6;
-/// Number of board updates per batch.
 const BATCH_SIZE: usize = 8;
 /// Minimum delay in minutes for which an alert is broadcast.
 const VERY_LATE: i64 = 60;

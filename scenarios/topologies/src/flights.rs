@@ -13,17 +13,14 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
-/// Number of flights.
 pub const COUNT: ValueState = ValueState::new(0, "count");
 /// Total delay in minutes.
 pub const TOTAL: ValueState = ValueState::new(1, "total");
 
-/// Stream of valid flights.
 pub const FLIGHTS: &str = "flights";
 /// Stream of malformed rows.
 pub const DEAD_LETTERS: &str = "dead-letters";
 
-/// Emits each record as a line.
 #[derive(Clone, Debug)]
 pub struct LineSpout;
 
@@ -63,7 +60,6 @@ impl Bolt for Clean {
     }
 }
 
-/// A parsed row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flight<'a> {
     /// Departure airport, as three capital letters.

@@ -14,7 +14,6 @@ use super::words::{COUNT, Count, Words};
 
 /// The last count that was read for a word.
 const LATEST: ValueState = ValueState::new(0, "latest");
-/// Number of words with this initial.
 const TOTAL: ValueState = ValueState::new(0, "total");
 
 /// Emits each word with its current count, which may have risen since the tuple was emitted.

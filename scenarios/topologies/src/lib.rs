@@ -252,7 +252,6 @@ impl Registry {
     pub fn connectors(&self) -> impl Iterator<Item = &ConnectorKind> + Clone {
         self.connectors.values()
     }
-    /// Returns the generator with this name.
     pub fn generator(&self, name: &str) -> Option<fn(u64, Root) -> Option<String>> {
         self.generators.get(name).copied()
     }

@@ -14,7 +14,6 @@ use stormglass_sim::settings::settings;
 
 use super::words::{Count, Words};
 
-/// Stream of batch sizes.
 const SIZES: &str = "sizes";
 
 /// Lookups in batches.
@@ -32,7 +31,6 @@ pub struct Lookups {
 /// A batch that is not full is looked up after this time, in milliseconds.
 const LINGER: i64 = 50;
 
-/// Looks up words in batches.
 #[derive(Clone, Debug)]
 pub struct WordLookup {
     batch_size: usize,

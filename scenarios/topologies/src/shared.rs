@@ -37,7 +37,6 @@ fn topology() -> TopologyBuilder {
     builder
 }
 
-/// Adds this topology to `registry`.
 #[must_use]
 pub fn register(registry: Registry) -> Registry {
     registry.with("shared-counter", topology)

@@ -88,7 +88,6 @@ impl Bolt for KindFilter {
 }
 
 impl ShopEvents {
-    /// Adds the spout `events`.
     fn add_spout(&self, builder: &mut TopologyBuilder) {
         let delays = Delays::new(self.delay, self.stragglers);
         let strategy = WatermarkStrategy::bounded(self.disorder).idle_after(self.idle);

@@ -160,7 +160,6 @@ impl Bolt for VisitorTimeout {
 }
 
 impl PageViews {
-    /// Adds the spout `visits`.
     pub fn add_spout(&self, builder: &mut TopologyBuilder) {
         let delays = Delays::new(self.delay, self.stragglers);
         let visits = Visits { delays, visitors: self.visitors.into() };

@@ -13,10 +13,8 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
 
-/// Number of occurrences of a word.
 pub const COUNT: ValueState = ValueState::new(0, "count");
 
-/// Emits each record as a word.
 #[derive(Clone, Debug)]
 pub struct Words;
 

@@ -34,7 +34,6 @@ pub use invariant::Invariant;
 pub use raft::RaftFinding;
 
 impl Violation {
-    /// Returns the broken invariant.
     pub const fn invariant(&self) -> Invariant {
         self.finding.invariant()
     }
@@ -45,12 +44,10 @@ impl Violation {
 pub struct Witness {
     /// Time of the observation, in true time.
     pub at: Instant,
-    /// The reporting process.
     pub node: NodeId,
     pub observation: Observation,
 }
 
-/// A broken invariant.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
     pub subject: Subject,
@@ -72,7 +69,6 @@ impl fmt::Display for UserText {
     }
 }
 impl UserText {
-    /// Extracts the message from a panic payload.
     pub fn from_panic(payload: &(dyn std::any::Any + Send)) -> UserText {
         let text = payload.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
@@ -95,13 +91,9 @@ impl From<&ComponentError> for UserText {
 /// The part of the system that broke an invariant, as far as the checker can determine.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Subject {
-    /// A component of the topology.
     Component(Name),
-    /// The processes of a role.
     Role(Role),
-    /// A service of the job.
     Service(Name),
-    /// The cluster as a whole.
     Cluster,
     /// A metric that misses its threshold.
     Metric(Metric),
@@ -166,7 +158,6 @@ macro_rules! named {
 }
 pub use named;
 
-/// A message template and its named arguments.
 pub type MessageTemplate = (&'static str, Vec<(&'static str, Fact)>);
 
 #[doc(hidden)]
@@ -725,14 +716,12 @@ impl PartialEq for FindingTopology {
 impl Eq for FindingTopology {}
 
 impl RaftFinding {
-    /// Wraps this as a finding about `replica`.
     pub const fn for_replica(self, replica: NodeId) -> Finding {
         Finding::Raft { replica, what: self }
     }
 }
 
 impl ClusterFinding {
-    /// Wraps this as a finding about `process`.
     pub const fn for_process(self, process: NodeId) -> Finding {
         Finding::Cluster { process, what: self }
     }

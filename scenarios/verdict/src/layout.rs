@@ -31,7 +31,6 @@ pub struct ClusterLayout {
     table_nodes: u16,
     /// Name and number of processes of each named service.
     services: Arc<[(String, u16)]>,
-    /// Number of processes of all named services.
     service_nodes: u16,
     pub writers: u16,
     racks: u16,
@@ -97,7 +96,6 @@ impl ClusterLayout {
         ClusterLayout { first_machine: machines, ..self }
     }
 
-    /// Returns the layouts of the jobs of one world.
     pub fn of_jobs(jobs: &[(&Scenario, &Topology)]) -> Vec<ClusterLayout> {
         let mut all = vec![ClusterLayout::new(jobs[0].0)];
         for (scenario, topology) in &jobs[1..] {
@@ -161,7 +159,6 @@ impl ClusterLayout {
         self.guest.as_ref().map_or(String::new(), |guest| format!("topology-{}/", guest.port))
     }
 
-    /// Returns the directory of the files of one process.
     pub fn directory_of(&self, node: NodeId) -> String {
         let may_share = self.worker_machines().contains(&node.machine.0)
             || self.numbered(node.machine) != node.machine;
@@ -227,7 +224,6 @@ impl ClusterLayout {
         self.first_service() + self.service_nodes
     }
 
-    /// Returns the name and the machines of each named service.
     fn service_machines(&self) -> impl Iterator<Item = (&str, std::ops::Range<u16>)> {
         self.services.iter().scan(self.first_service(), |next, (name, nodes)| {
             *next += nodes;
@@ -235,7 +231,6 @@ impl ClusterLayout {
         })
     }
 
-    /// Returns the processes of a named or a default service.
     pub fn service_nodes(&self, name: &str) -> Vec<NodeId> {
         if let Some(role) = Role::ALL.iter().find(|role| role.name() == name) {
             return self.nodes(*role);
@@ -245,7 +240,6 @@ impl ClusterLayout {
         machines.map(|at| placed(self.guest.as_deref(), NodeId::new(at, SERVICE_PORT))).collect()
     }
 
-    /// Returns the processes of each service of a topology.
     pub fn services_of(&self, topology: &Topology) -> Vec<Vec<NodeId>> {
         topology.services().iter().map(|service| self.service_nodes(&service.name)).collect()
     }
@@ -261,7 +255,6 @@ impl ClusterLayout {
         self.first_machine + self.coordinators + self.brokers + 1 + self.stores
     }
 
-    /// Returns the machine of the first client.
     const fn first_client(&self) -> u16 {
         self.first_worker() + if self.shared_supervisor.is_some() { 0 } else { self.workers }
     }
@@ -384,7 +377,6 @@ impl ClusterLayout {
         NodeId { machine, port: SERVICE_PORT }
     }
 
-    /// Returns all machines except `machine`.
     pub fn other_machines(&self, machine: MachineId) -> Vec<MachineId> {
         self.used_machines().filter(|other| *other != machine).collect()
     }

@@ -71,16 +71,16 @@ pub enum StalledActivity {
 /// Reason why checkpoints do not complete.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Obstacle {
-    /// Checkpoints were aborted.
     Aborted {
         times: u64,
         reason: AbortReason,
         /// `checkpoint.timeout`.
         timeout: Span,
     },
-    /// An activity has stalled.
-    Stalled { activity: StalledActivity, since: Instant },
-    /// The job restarted.
+    Stalled {
+        activity: StalledActivity,
+        since: Instant,
+    },
     Restarted {
         times: u64,
         reason: Suspicion,

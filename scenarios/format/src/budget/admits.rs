@@ -14,13 +14,10 @@ use crate::scenario::{Harm, Operation, Role, Scenario, Target};
 /// Reason why a fault would exceed the budget of a plan.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BudgetExceeded {
-    /// Effect of the fault.
     pub harm: Harm,
-    /// Role of the affected process.
     pub role: Role,
     /// Guarantee that would remain after the fault.
     pub guarantee: BudgetGuarantee,
-    /// Explanation for users.
     pub reason: String,
 }
 

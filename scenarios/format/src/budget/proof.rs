@@ -37,19 +37,15 @@ impl fmt::Display for Name {
     }
 }
 
-/// A copy that a fault destroyed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct DestroyedCopy {
-    /// Node that held the copy.
     #[serde(skip)]
     pub node: NodeId,
     /// Name of the node, for example `store-2`.
     pub who: Name,
-    /// Path of the damaged file.
     pub file: Name,
     #[serde(serialize_with = "how")]
     pub how: DamageKind,
-    /// Time of the damage.
     #[serde(rename = "at_ns", serialize_with = "instant")]
     pub at: Instant,
     /// Number of the fault in the plan, counted from 1, if known.
@@ -61,16 +57,10 @@ pub struct DestroyedCopy {
 #[serde(rename_all = "kebab-case", tag = "gone")]
 pub enum LossProof {
     /// The remaining coordinators do not form a quorum.
-    Quorum {
-        voters: usize,
-        /// The logs that were destroyed.
-        logs: Vec<DestroyedCopy>,
-    },
+    Quorum { voters: usize, logs: Vec<DestroyedCopy> },
     /// No store has an intact copy of a file that a completed checkpoint needs.
     Checkpoint {
-        /// ID of the checkpoint.
         checkpoint: u32,
-        /// Path of the lost file.
         file: Name,
         /// Stores that held a copy.
         #[serde(skip)]
@@ -85,13 +75,11 @@ pub enum LossProof {
         /// Time for which the transaction waited for its commit.
         #[serde(rename = "outage_ns", serialize_with = "span")]
         outage: Span,
-        /// The transaction timeout.
         #[serde(rename = "timeout_ns", serialize_with = "span")]
         timeout: Span,
     },
 }
 
-/// Returns the size of a majority of `voters`.
 pub const fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }

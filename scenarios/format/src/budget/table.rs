@@ -16,7 +16,6 @@ pub enum BudgetGuarantee {
     Outside,
 }
 
-/// One cell of the fault budget table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BudgetCell {
     pub guarantee: BudgetGuarantee,
@@ -53,7 +52,6 @@ pub enum Service {
 }
 
 impl Service {
-    /// Returns the service that processes of `role` provide in `scenario`.
     pub fn for_role(role: Role, scenario: &Scenario) -> Service {
         match role {
             Role::Worker | Role::Supervisor => Service::Worker,

@@ -20,7 +20,6 @@ use super::overrides::Override;
 pub struct DrawSpec {
     /// Name of the choice in reports, such as `backend`.
     pub name: String,
-    /// Alternatives, all equally likely.
     pub one_of: Vec<Alternative>,
 }
 
@@ -108,7 +107,6 @@ fn flatten(table: &[TreeEntry], path: &[&str], all: &mut Vec<Override>, values: 
 }
 
 impl DrawSpec {
-    /// Returns the choices of `unusual-settings`.
     pub(crate) fn unusual() -> Vec<DrawSpec> {
         let choice = |TreeEntry { key, value, .. }: &TreeEntry| {
             let one_of = Vec::<TreeNode>::read(value)

@@ -274,7 +274,6 @@ impl Profile {
 }
 
 impl ClusterSettings {
-    /// Returns the defaults of a profile.
     pub fn for_profile(profile: Profile) -> ClusterSettings {
         let catalog = ClusterSettings::default();
         match profile {

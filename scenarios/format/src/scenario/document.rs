@@ -45,7 +45,6 @@ pub enum ScenarioBase {
     Swarm,
 }
 
-/// Python files by name.
 type PythonFiles = BTreeMap<String, Arc<PythonFile>>;
 
 #[derive(Debug)]
@@ -133,7 +132,6 @@ fn script_keys(tree: &TreeNode) -> ([Option<&str>; 3], Vec<(String, String)>) {
     )
 }
 
-/// Removes an entry of a table.
 fn take_entry(table: &mut TreeNode, key: &str) -> Option<TreeEntry> {
     let SettingsTree::Table(entries) = &mut table.tree else { return None };
     Some(entries.remove(entries.iter().position(|entry| entry.key == key)?))
@@ -286,7 +284,6 @@ impl SourceText {
         format!("{scenario}{}", to_toml(&tree, ""))
     }
 
-    /// Returns the script of `topology.script`.
     pub fn script(&self) -> Option<&ScenarioScript> {
         self.0.as_ref()?.script.as_deref()
     }
@@ -377,7 +374,6 @@ impl SourceText {
     pub fn error_at_value(&self, path: &str, message: impl Into<String>) -> Diagnostic {
         self.error_at(path, |found| found.value, message.into())
     }
-    /// Creates a diagnostic for the key at `path`.
     pub fn error_at_key(&self, path: &str, message: impl Into<String>) -> Diagnostic {
         self.error_at(path, |found| found.key, message.into())
     }
@@ -471,7 +467,6 @@ impl ParsedFile {
         Ok(tree)
     }
 
-    /// Parses the script that `tree` names, if any.
     fn script(
         &self,
         tree: &TreeNode,

@@ -231,7 +231,6 @@ pub struct Burst {
 }
 
 impl InputSource {
-    /// Returns the file from which the records are read, if there is one.
     pub fn file(&self) -> Option<&str> {
         match self {
             InputSource::Csv { file, .. } | InputSource::Jsonl { file, .. } => Some(file),
@@ -274,7 +273,6 @@ impl InputSettings {
 /// Keys that only apply to records that are generated or read from a file.
 const ARRIVAL_KEYS: [&str; 6] = ["rate", "burst", "poison", "repeats", "shares", "for"];
 
-/// An input without its source.
 #[derive(Serialize, Deserialize)]
 struct DeclaredKeys(#[serde(with = "InputSettings")] InputSettings);
 

@@ -159,7 +159,6 @@ impl Operation {
         }
     }
 
-    /// Returns a short description for users.
     pub fn describe(&self) -> String {
         let list =
             |numbers: &[u16]| numbers.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");

@@ -83,7 +83,6 @@ impl Override {
         })
     }
 
-    /// Returns the tree of an override that was built, located in its `line`.
     pub(super) fn built_tree(&self, line: Range<usize>) -> Option<TreeNode> {
         let (path, mut node) = self.built.clone()?;
         let key_span = line.start..line.start + dotted(&path).len();

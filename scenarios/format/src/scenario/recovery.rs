@@ -33,7 +33,6 @@ pub enum RecoveryMechanism {
 }
 
 impl RecoveryMechanism {
-    /// Returns the engine's recovery configuration for a scenario.
     pub const fn engine_config(scenario: &Scenario) -> Recovery {
         let Scenario { acking, changelog, micro_batches, active_replication, replay, .. } =
             *scenario;

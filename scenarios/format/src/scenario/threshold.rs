@@ -84,7 +84,6 @@ pub enum UnknownRecovery {
 /// The value of a metric. Values of one metric have the same variant.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum MetricValue {
-    /// A duration.
     Time(Span),
     /// A number of records or events.
     Records(u64),
@@ -92,7 +91,6 @@ pub enum MetricValue {
     Rate(u64),
 }
 
-/// A limit on a metric.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Threshold {
     pub metric: Metric,
@@ -102,7 +100,6 @@ pub struct Threshold {
 }
 
 impl Threshold {
-    /// Whether a value of the metric meets the threshold.
     pub fn is_met(&self, value: MetricValue) -> bool {
         match self.comparison {
             Comparison::Less => value < self.limit,

@@ -310,7 +310,6 @@ impl Scenario {
     }
 }
 
-/// The fields of each stream of each component.
 type DeclaredFields<'a> = BTreeMap<&'a str, BTreeMap<String, Vec<String>>>;
 
 fn declared_fields(builder: &TopologyBuilder) -> DeclaredFields<'_> {

@@ -12,7 +12,6 @@ pub trait Quantum: Text + SettingsValue + Copy + Ord + Debug {
     fn word(self) -> u64;
     /// Decodes a value from the result of [`Quantum::word`].
     fn of_word(word: u64) -> Self;
-    /// Rounds to the given number of significant digits.
     fn rounded(self, digits: u32) -> Self {
         Self::of_word(rounded(self.word(), digits))
     }
@@ -22,7 +21,6 @@ pub trait Quantum: Text + SettingsValue + Copy + Ord + Debug {
     }
 }
 
-/// Rounds `n` to the given number of significant digits.
 pub fn rounded(n: u64, digits: u32) -> u64 {
     let length = n.checked_ilog10().map_or(0, |log| log + 1);
     let unit = 10u64.pow(length.saturating_sub(digits));
@@ -31,7 +29,6 @@ pub fn rounded(n: u64, digits: u32) -> u64 {
 
 /// Form of quantities: ranges ([`Stated`]) or values ([`Drawn`]).
 pub trait Form: Clone + Debug + PartialEq + Eq {
-    /// A quantity in this form.
     type Of<T: Quantum>: Text + SettingsValue + Clone + Debug + PartialEq + Eq;
 }
 

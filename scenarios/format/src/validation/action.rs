@@ -13,7 +13,6 @@ use crate::units::{Pick, Quantum, Stated};
 /// Maximum slowdown of a clock, in parts per million.
 const MAX_SLOWDOWN_PPM: i32 = 500_000;
 
-/// Checks an action on a target with this role.
 pub(super) fn check(
     cluster: &ClusterSettings,
     action: &ActionSpec,
@@ -35,7 +34,6 @@ pub(super) fn check(
     }
 }
 
-/// Checks that the action applies to a process of this role.
 fn check_role(kind: ActionKind, target: &Target, role: Role) -> Result<(), InvalidValue> {
     let key = kind.entry().keys[0].name;
     let is_external = matches!(role, Role::Client | Role::Operator);

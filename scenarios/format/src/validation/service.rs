@@ -22,7 +22,6 @@ use super::{source, table};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{Medium, RecoveryMechanism, Role, Scenario, Target};
 
-/// Maximum number of processes of all named services.
 const MAX_PROCESSES: u32 = 1_000;
 
 /// A default service: its role, its kind and its settings.
@@ -60,7 +59,6 @@ fn default_services(scenario: &Scenario) -> Vec<DefaultService> {
     services
 }
 
-/// Returns the role of the default service for a component that names none.
 fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
     let looks_up = component.table == TableAccess::LookUps;
     match component.kind {

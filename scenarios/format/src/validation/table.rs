@@ -25,7 +25,6 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     }
 }
 
-/// Checks the source of timestamps in the settings under `path`.
 fn check_timestamps(
     scenario: &Scenario,
     table: &TableSettings,

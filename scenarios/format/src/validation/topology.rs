@@ -241,7 +241,6 @@ impl Scenario {
         Ok(builder)
     }
 
-    /// Compiles the topology of an SQL script and query.
     fn sql_topology(&self, script: &str) -> Result<TopologyBuilder, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
         if !choice.settings.is_absent() {

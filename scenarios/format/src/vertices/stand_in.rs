@@ -102,7 +102,6 @@ impl Outlet {
         Outlet { stream: stream.into(), ratio, steps, keys }
     }
 
-    /// Emits the children of a tuple.
     fn emit(&self, id: i64, out: &mut dyn Collector) {
         let [count_step, key_step] = self.steps;
         // Rounds up or down, so that the mean is `ratio`.

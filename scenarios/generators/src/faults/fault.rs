@@ -35,7 +35,6 @@ pub(super) fn draw_fault(
     PlannedFault { trigger, action, target, resolved: None }
 }
 
-/// Draws an instant from the range of `time`.
 pub(super) fn draw_instant(
     time: &Time,
     purpose: &str,

@@ -17,9 +17,7 @@ pub type Feature = (&'static str, &'static str);
 /// Randomly generated scenario that Stormglass accepts.
 #[derive(Clone, Debug, Default)]
 pub struct GeneratedJob {
-    /// Seed of the job and of its run.
     pub seed: u64,
-    /// Chosen alternatives.
     pub features: BTreeSet<Feature>,
     /// All alternatives of the dimensions that were drawn for it.
     pub offered: BTreeSet<Feature>,
@@ -89,7 +87,6 @@ pub(super) struct Draft<'a> {
     pub(super) repeats_keys: bool,
 }
 
-/// Alternative of a cluster dimension.
 #[derive(Clone, Copy)]
 pub(super) struct ClusterOption {
     pub(super) name: &'static str,
@@ -141,7 +138,6 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Appends an item to a list.
     pub(super) fn add(&mut self, key: &str, item: &str) {
         let list = self.job.settings.entry(key.to_string()).or_insert("[]".into());
         let items = list[1..list.len() - 1].trim().trim_end_matches(',');
@@ -153,7 +149,6 @@ impl Draft<'_> {
         self.job.features.contains(&feature)
     }
 
-    /// Draws a number in `min..=max`.
     pub(super) fn between(&mut self, min: u64, max: u64) -> u64 {
         self.random.between(min, max)
     }
@@ -297,7 +292,6 @@ pub(super) use options;
 
 pub(super) const AT_LEAST_ONCE: &str = "guarantee = 'at-least-once'";
 
-/// Returns the names of the components for which `test` holds.
 pub(super) fn components(draft: &Draft<'_>, test: fn(&Component) -> bool) -> Vec<String> {
     let all = draft.topology.iter().flat_map(|topology| topology.components());
     all.filter(|component| test(component)).map(|component| component.name.to_string()).collect()

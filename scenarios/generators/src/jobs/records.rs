@@ -2,7 +2,6 @@
 
 use super::draft::Draft;
 
-/// Names of the topics.
 const TOPICS: [&str; 3] = ["input", "second", "third"];
 
 pub(super) fn settings_key(topic: &str) -> String {

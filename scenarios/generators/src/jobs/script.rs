@@ -200,7 +200,6 @@ const CONFLICTS: &[Fragment] = fragments! {
     "nothing", hazard: "disorder" => "ON CONFLICT DO NOTHING";
 };
 
-/// Number of recorded expressions in a script.
 const EXPRESSIONS: usize = 30;
 
 /// Draws a fragment with equal weights. Also returns its text with all choices made.

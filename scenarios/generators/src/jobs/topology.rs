@@ -16,10 +16,8 @@ const STAGES: &str = "stages = [{ except = 0<<||, repeats = 1>> }, \
     |'first', repeats = 9, greedy = true }, { except = 2>> }, \
     <<||{ except = 1, optional = true }, >>{ except = 2, after = '<<next|first|any>>' }]";
 
-/// Topology under construction.
 #[derive(Default)]
 struct GraphDraft {
-    /// The components in TOML.
     components: Vec<String>,
     /// The streams of the spouts, then those of the operators.
     streams: Vec<Stream>,
@@ -31,7 +29,6 @@ struct Stream {
     name: String,
     /// Whether the stream has fields other than those of an event.
     wide: bool,
-    /// Whether the stream has a subscriber.
     is_read: bool,
 }
 

@@ -237,7 +237,6 @@ impl<'a> CsvFile<'a> {
         error(names.len(), format!("there is no column `{}`", columns[missing]))
     }
 
-    /// Returns the position of each column that `named` has.
     fn find_named<'n>(
         &self,
         named: RecordFields<'n>,

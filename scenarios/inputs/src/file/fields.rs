@@ -8,7 +8,6 @@ use stormglass_sql::timestamp_millis;
 pub(crate) const TIMESTAMP_HELP: &str =
     "write milliseconds since 1970, or a time such as 2026-01-31 10:00:00.000";
 
-/// Names of the columns or fields.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RecordFields<'a> {
     pub(crate) key: Option<&'a str>,

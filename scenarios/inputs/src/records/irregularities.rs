@@ -147,7 +147,6 @@ impl Arrivals {
         self.nanos
     }
 
-    /// Starts or ends a burst.
     #[cold]
     fn toggle_burst(&mut self) {
         let Some(Burst { times, every, lasting }) = self.burst else { return };

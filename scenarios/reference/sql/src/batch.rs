@@ -93,7 +93,6 @@ pub struct BatchEvaluator<'a> {
     pub settling: Option<Settling>,
 }
 
-/// Groups rows by the columns in `keys`.
 fn group_rows(rows: Vec<Row>, keys: &[usize]) -> BTreeMap<Row, Vec<Row>> {
     let mut groups: BTreeMap<Row, Vec<Row>> = BTreeMap::new();
     let mut key = Row::new();

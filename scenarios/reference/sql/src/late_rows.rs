@@ -31,7 +31,6 @@ impl LateRows {
         LateRows(RefCell::new(bolts.iter().map(rows_of_bolt).collect()))
     }
 
-    /// Removes and returns the late rows of an operator.
     pub fn take(&self, operator: &Relation) -> Vec<LateRow> {
         let mut entries = self.0.borrow_mut();
         let at = entries.iter().position(|(other, _)| other == operator);

@@ -25,7 +25,6 @@ pub(super) use self::values::is_known_type;
 mod patterns;
 mod values;
 
-/// Maximum number of input records.
 pub(super) const MAX_RECORDS: u64 = 1_000;
 /// Maximum number of evaluated expressions and joined pairs.
 const MAX_STEPS: u32 = 1_000_000;

@@ -12,11 +12,9 @@ use stormglass_sql_syntax::error_at;
 
 use crate::batch::{BatchEvalError, BatchEvaluator, Row, TableContents};
 
-/// An in-memory table with named columns.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StaticTable {
     pub name: String,
-    /// Names of the columns.
     pub columns: Vec<String>,
     /// Declared SQL types of the leading columns. Other types are inferred from the values.
     pub types: Vec<Option<String>>,
@@ -43,7 +41,6 @@ fn column_type(StaticTable { types, rows, .. }: &StaticTable, column: usize) -> 
     }
 }
 
-/// Converts a value to the type of its column.
 fn coerce_value(value: &Value, ty: SqlType) -> Value {
     match (value, ty) {
         (Value::Str(text), ty) if !ty.is_text() => {

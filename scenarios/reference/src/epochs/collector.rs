@@ -17,7 +17,6 @@ use crate::grouping::{ExpectedTargets, GroupingRouter};
 use crate::order_free::QueuedTuple;
 use crate::user_code::{Execution, ExecutionHost};
 
-/// A tuple in a channel.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SentTuple {
     pub(crate) root: Root,
@@ -50,7 +49,6 @@ impl TupleContents {
 }
 
 impl SentTuple {
-    /// Returns the tuple's id.
     pub(crate) fn tuple(&self) -> TupleId {
         TupleId { root: self.root, child: self.child }
     }
@@ -158,7 +156,6 @@ pub(crate) struct OracleCollector<'a> {
     pub(crate) later_values: &'a [u64],
     /// Number of nondeterministic values requested for the current input.
     pub(crate) nondet_calls: usize,
-    /// The first misrouted tuple.
     pub(crate) misrouted: Option<MisroutedTuple>,
     /// Digest of the emitted tuples, while the repeatability check is active.
     pub(crate) digest: Option<u64>,
@@ -168,7 +165,6 @@ pub(crate) struct OracleCollector<'a> {
     step: Option<Box<TaskStep>>,
 }
 
-/// An execution of user code in the oracle.
 pub(crate) type OracleExecution<'a, 'b> = Execution<'b, &'b mut OracleCollector<'a>>;
 
 impl OracleExecution<'_, '_> {
@@ -207,7 +203,6 @@ impl OracleExecution<'_, '_> {
     }
 }
 
-/// Adds an emission to a digest.
 pub(crate) fn add_to_digest(
     digest: u64,
     stream: Option<u16>,

@@ -59,7 +59,6 @@ impl Scratch {
         self.arenas.iter_mut().for_each(Vec::clear);
     }
 
-    /// Returns the channels to the tasks of a component, each with its sender.
     fn channels_to(
         &self,
         dataflow: &Dataflow,
@@ -133,7 +132,6 @@ pub(crate) struct EpochReplay<'a> {
     pub(crate) task_history: &'a TaskHistory,
     /// Whether the epoch has no in-flight tuples and no executions at all.
     pub(crate) is_idle_epoch: bool,
-    /// Number of input partitions.
     partitions: usize,
     cut: CutPosition,
 }
@@ -144,7 +142,6 @@ pub(crate) type CheckResult<T> = Result<T, Box<Violation>>;
 type DirectWrites = (Vec<(u64, SinkOutput)>, Vec<(u64, i64)>);
 
 impl Oracle {
-    /// Evaluates the epoch that a checkpoint ends.
     pub(crate) fn evaluate(
         &mut self,
         checkpoint: CheckpointId,
@@ -881,7 +878,6 @@ pub(super) fn watermark(component: &Component, operator_state: &[Value]) -> i64 
     )
 }
 
-/// Returns the watermark stored in a state cell.
 fn cell_watermark(state: Option<&Value>) -> i64 {
     match state {
         Some(Value::List(all)) => all.first().and_then(Value::as_int).unwrap_or(BEGINNING),

@@ -81,7 +81,6 @@ impl Oracle {
     }
 }
 
-/// Returns the tasks that send to a component.
 pub(super) fn senders<'a>(
     topology: &'a stormglass_api::topology::Topology,
     component: &'a Component,
@@ -89,7 +88,6 @@ pub(super) fn senders<'a>(
     component.inputs.iter().flat_map(|input| topology.component(input.from).tasks())
 }
 
-/// Returns a fingerprint of the tuple ids, in order.
 fn ids_fingerprint(tuples: &[SentTuple]) -> u64 {
     let mut mixer = Mixer::new();
     tuples.iter().for_each(|sent| mixer.pair(sent.root.0, sent.child.0.into()));

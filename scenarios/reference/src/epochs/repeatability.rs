@@ -47,7 +47,6 @@ fn copy(cells: &[Value]) -> Cells {
 /// Emissions and resulting state of one execution.
 #[derive(PartialEq, Eq)]
 pub(crate) struct ExecutionResult {
-    /// Digest of the emitted tuples.
     digest: u64,
     row: Option<Cells>,
     operator_state: Cells,

@@ -17,7 +17,6 @@ impl EpochReplay<'_> {
         Box::new(Violation { subject, finding, at: self.at, events })
     }
 
-    /// Builds the violation for an execution that is out of order.
     #[cold]
     pub(crate) fn order_violation(
         &self,

@@ -20,12 +20,10 @@ pub(super) struct Rows {
     slots: Vec<u32>,
 }
 
-/// Metadata of a row.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RowHeader {
     pub(super) hash: i32,
     pub(super) group: u16,
-    /// Number of values in the key.
     key_len: u16,
 }
 
@@ -66,7 +64,6 @@ impl Rows {
         &mut self.values[at * self.width + key_len..]
     }
 
-    /// Returns the row number of a key.
     #[inline(always)]
     pub(super) fn find(&self, hash: i32, key: &[Value]) -> Option<usize> {
         let (mask, mixed) = (self.slots.len().checked_sub(1)?, mix(hash));
@@ -207,7 +204,6 @@ impl Rows {
         }
     }
 
-    /// Returns the slot that refers to a row.
     fn slot_of(&self, at: usize) -> usize {
         let mut slot = self.home_slot(at);
         while self.slots[slot] != self.slot_entry(at) {

@@ -30,7 +30,6 @@ pub(crate) struct LossProofs {
     data_destroyed: bool,
     /// Number of voters in each membership that any replica has used.
     voter_counts: SortedSet<usize>,
-    /// Checkpoints that were declared unreadable.
     unreadable: Vec<(CheckpointId, Witness)>,
     proofs: Vec<LossProof>,
 }

@@ -49,15 +49,12 @@ pub(crate) struct DurableFilesChecker {
     verified_after: Span,
     monitor_interval: Span,
     copy_time_per_mib: Span,
-    /// Size of the largest checkpoint so far.
     largest_bytes: u64,
     /// Time that a store needs to sync one copy.
     sync_time: Span,
     /// Peak number of defects since the last snapshot without any.
     peak_defects: u64,
-    /// Number of retained checkpoints.
     retained: u64,
-    /// The leading coordinator.
     leader: Option<Witness>,
     /// Files with too few intact replicas, and the time at which each was first seen.
     under_replicated: SortedMap<(CheckpointId, TaskId), Instant>,

@@ -84,7 +84,6 @@ impl ConditionalRow {
     }
 }
 
-/// The increments of a counter.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counter {
     sent: Sums,

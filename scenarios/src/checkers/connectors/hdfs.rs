@@ -30,7 +30,6 @@ pub(crate) struct GrowingFilesChecker {
 
 #[derive(Clone, Default, Debug)]
 struct FolderState {
-    /// The newest lease.
     lease: u32,
     /// One past the last record that was appended.
     end: u64,

@@ -22,7 +22,6 @@ use crate::checkers::checker::{Checker, Frequent, RunDescription, ServiceAddress
 /// The tuple from which a message was made.
 type Origin = (ComponentId, Root, Child);
 
-/// Tracks the contents of the output queue.
 #[derive(Clone, Debug)]
 pub(crate) struct OutputQueueChecker {
     dataflow: Arc<Dataflow>,

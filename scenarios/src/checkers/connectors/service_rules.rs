@@ -13,7 +13,6 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, RunDescription, ServiceAddresses};
 
-/// The checkers of all services that have one.
 #[derive(Clone, Debug)]
 pub(crate) struct ServiceRules {
     addresses: ServiceAddresses,

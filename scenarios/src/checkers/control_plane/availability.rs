@@ -18,7 +18,6 @@ use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
 /// Time allowed for a client to try the coordinators in turn until it finds the leader.
 const LEADER_SEARCH: Span = Span::secs(2);
 
-/// Checker of the availability of the replicated metadata.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AvailabilityChecker {
     /// Maximum election timeout.

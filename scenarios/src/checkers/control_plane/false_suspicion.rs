@@ -17,7 +17,6 @@ use stormglass_verdict::report::CheckedEvent;
 
 use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
 
-/// Checker of `fair-suspicion`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SuspicionChecker {
     /// Minimum time from a heartbeat to a suspicion: the timeout of a fixed detector, or the

@@ -21,7 +21,6 @@ use crate::outcome::Why;
 
 /// Maximum duration of a restart decision, during which more workers may be suspected.
 const SLACK: Span = Span::secs(1);
-/// Tolerance for rounding errors in delays.
 const ROUNDING: Span = Span::micros(1);
 
 /// Checks each restart decision against the restart strategy.
@@ -148,7 +147,6 @@ impl RestartStrategyChecker {
         }
     }
 
-    /// Returns the decisions that the strategy allows for a failure between `from` and `to`.
     fn allowed_decisions(
         &self,
         strategy: &RestartStrategy,

@@ -14,7 +14,6 @@ use stormglass_verdict::report::CheckedEvent;
 
 use crate::checkers::checker::{Checker, RunDescription};
 
-/// Checker of `unique-nonces`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NonceChecker {
     /// Last nonce, by process and incarnation. Nonces must increase.

@@ -35,7 +35,6 @@ const BROKER: Subject = Subject::Role(Role::Broker);
 const PERMANENT_AFTER: u32 = 3;
 
 const MAX_REPORTED_ERRORS: usize = 5;
-/// Maximum number of characters of a record in a report.
 const MAX_RECORD_CHARS: usize = 100;
 
 /// Tracks input records that were dropped or that make user code fail.

@@ -62,7 +62,6 @@ mod tests;
 use replayed::ReplayTracker;
 use required_tuples::RequiredTuples;
 
-/// Checker for the recovery mechanisms that are based on acking.
 #[derive(Clone, Debug)]
 pub(crate) struct AckingChecker {
     dataflow: Arc<Dataflow>,
@@ -85,7 +84,6 @@ pub(crate) struct AckingChecker {
     fingerprints: BTreeMap<(TaskId, Option<CheckpointId>), u64>,
     /// With remote state: fingerprint of each committed row, by task and key.
     committed_rows: BTreeMap<(TaskId, u64), u64>,
-    /// Committed offset of each spout and partition.
     committed_offsets: SortedMap<(ComponentId, Partition), u64>,
     /// Records, by spout, that were read in this generation and have not failed.
     already_read: BTreeSet<(u16, Root)>,
@@ -129,7 +127,6 @@ struct Update {
     from: u16,
 }
 
-/// The tuples that have taken effect in one component.
 #[derive(Clone, Debug, Default)]
 struct ComponentEffects {
     /// Committed updates, in one set per emitting component; or a sink's published outputs, in a
@@ -150,7 +147,6 @@ fn min_true_time(timeout: Span, clock_ppm: u32) -> Span {
 }
 
 impl ComponentEffects {
-    /// Records an update that has taken effect.
     fn apply(&mut self, Update { root, child, from }: Update) {
         self.total += 1;
         if let Some(applied) = self.applied.get_mut(usize::from(from)) {
@@ -166,7 +162,6 @@ impl ComponentEffects {
         }
     }
 
-    /// Whether a record has an effect here or is exempt.
     fn accounts_for(&self, root: Root) -> bool {
         let effects = if self.rebuilt.is_empty() { &self.applied } else { &self.rebuilt };
         self.exempt.0[usize::from(root.partition().0)].contains(root.offset())
@@ -175,7 +170,6 @@ impl ComponentEffects {
 }
 
 impl AckingChecker {
-    /// The invariants that this checker verifies.
     #[cfg_attr(not(test), expect(dead_code, reason = "a test finds those that nobody checks"))]
     pub(super) const INVARIANTS: &[Invariant] = &[
         Invariant::NoLoss,

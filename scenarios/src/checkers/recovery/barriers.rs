@@ -84,12 +84,10 @@ pub(crate) struct BarrierChecker {
     committed: CommittedRows,
     /// The destruction of the receiver's log by a fault, if it happened.
     destroyed_log: Option<DestroyedCopy>,
-    /// Whether the job has ended.
     is_stopped: bool,
 }
 
 impl BarrierChecker {
-    /// The invariants that this checker verifies.
     #[cfg_attr(not(test), expect(dead_code, reason = "a test finds those that nobody checks"))]
     pub(crate) const INVARIANTS: &[Invariant] = &[
         Invariant::NoLoss,

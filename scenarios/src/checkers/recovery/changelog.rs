@@ -47,7 +47,6 @@ pub(crate) struct ChangelogChecker {
     inboxes: Vec<Inbox>,
     /// By component.
     effects: Vec<ComponentEffects>,
-    /// Committed offset of each spout and partition.
     committed_offsets: SortedMap<(ComponentId, Partition), u64>,
     waiting_batches: u32,
     /// Whether the current transaction is a repeated report, whose outputs must not be counted
@@ -74,7 +73,6 @@ struct Inbox {
     newest: Option<(Generation, NodeId)>,
 }
 
-/// A tuple that a task has consumed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct ConsumedTuple {
     tuple: TupleId,
@@ -84,7 +82,6 @@ struct ConsumedTuple {
     is_keyed: bool,
 }
 
-/// The tuples that have taken effect in one component.
 #[derive(Clone, Debug, Default)]
 struct ComponentEffects {
     /// One set per emitting component for a keyed component; a single set for a sink.
@@ -95,7 +92,6 @@ struct ComponentEffects {
 }
 
 impl ChangelogChecker {
-    /// The invariants that this checker verifies.
     #[cfg_attr(not(test), expect(dead_code, reason = "a test finds those that nobody checks"))]
     pub(crate) const INVARIANTS: &[Invariant] = &[
         Invariant::NoLoss,

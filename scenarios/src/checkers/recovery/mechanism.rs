@@ -138,7 +138,6 @@ pub(crate) trait RecoveryChecker {
     fn final_snapshot(&self) -> Option<CheckerSnapshot> {
         None
     }
-    /// Returns the checker snapshot at a retained checkpoint.
     fn snapshot_at(
         &self,
         _checkpoint: CheckpointId,

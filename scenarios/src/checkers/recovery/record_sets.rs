@@ -12,7 +12,6 @@ use stormglass_reference::dataflow::Dataflow;
 
 use crate::outcome::DuplicateFacts;
 
-/// Number of 64-bit words per chunk.
 const CHUNK_WORDS: usize = 64;
 const CHUNK_OFFSETS: u64 = CHUNK_WORDS as u64 * 64;
 
@@ -206,7 +205,6 @@ impl TupleSet {
         };
         offsets.is_some_and(|offsets| offsets.contains(root.offset()))
     }
-    /// Returns the child numbers of a record that are in the set.
     pub(crate) fn children(&self, root: Root) -> impl Iterator<Item = Child> {
         let marks = self.partitions.get(usize::from(root.partition().0)).into_iter();
         let children = marks.flat_map(PartitionTuples::children);

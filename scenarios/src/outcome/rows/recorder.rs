@@ -58,7 +58,6 @@ struct ReportPosition {
     furthest: (u64, u64),
 }
 
-/// The system that a sink writes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SinkTarget {
     Receiver,
@@ -68,7 +67,6 @@ enum SinkTarget {
     Table,
 }
 
-/// A tuple that a sink has executed.
 #[derive(Clone, Debug)]
 struct ExecutedTuple {
     /// The kind of change, if the tuple has one.
@@ -178,7 +176,6 @@ impl RowRecorder {
         self.sinks.iter().flatten().map(|sink| sink.rows.clone()).collect()
     }
 
-    /// Returns the changes of one sink so far.
     pub(crate) fn rows_of(&self, sink: ComponentId) -> Option<&SinkRows> {
         self.sinks[usize::from(sink.0)].as_ref().map(|sink| &sink.rows)
     }

@@ -22,7 +22,6 @@ use crate::run::faults::FaultInjector;
 pub(crate) struct FileInspector {
     /// Checkpoints that the coordinators retain.
     completed: Vec<Arc<CompletedCheckpoint>>,
-    /// Checkpoints that were declared unreadable.
     unreadable: Vec<CheckpointId>,
     /// Files that were acknowledged before they were durable, with their stores.
     volatile: Vec<(FileId, NodeId)>,
@@ -123,7 +122,6 @@ impl FileInspector {
         }
     }
 
-    /// Returns the damaged or missing files of retained checkpoints.
     pub(crate) fn damaged_files(
         &mut self,
         cluster: &SimulatedCluster,

@@ -71,7 +71,6 @@ pub(crate) fn sample(
     }
 }
 
-/// Returns the resources that all machines have used so far.
 pub(crate) fn resources(load: &LoadSampler, cluster: &SimulatedCluster) -> ResourceFacts {
     let mut all = ResourceFacts { peak_memory_bytes: load.peak_memory, ..Default::default() };
     for usage in cluster.layout.machines().filter_map(|machine| cluster.world.usage(machine)) {

@@ -14,7 +14,6 @@ use crate::run::cluster::{ProcessFile, SimulatedCluster};
 use crate::run::faults::FaultInjector;
 
 impl ProcessFile {
-    /// Returns the last damage that a fault did to the file.
     fn last_damage(
         &self,
         cluster: &SimulatedCluster,
@@ -100,7 +99,6 @@ pub(crate) fn file_loss_proof(
     Some(LossProof::Checkpoint { checkpoint, file, holders, copies })
 }
 
-/// Returns the last damage that a fault did to a file.
 fn last_damage(
     cluster: &SimulatedCluster,
     faults: &FaultInjector,

@@ -36,7 +36,6 @@ pub(crate) struct SubmittedRuns(Vec<SubmittedRun>);
 
 #[derive(Clone, Debug)]
 struct SubmittedRun {
-    /// Time of submission.
     at: Instant,
     has_begun: bool,
     has_ended: bool,
@@ -95,7 +94,6 @@ impl SubmittedRuns {
         self.0[index].with_world(first, index, act)
     }
 
-    /// Injects the fault steps and timed faults that are due.
     pub(crate) fn inject_due(&mut self, first: &mut SimulatedCluster) {
         for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
             if other.run.faults.next_due().is_some_and(|at| at <= first.world.now()) {
@@ -187,7 +185,6 @@ impl SubmittedRuns {
         }
     }
 
-    /// Handles the checkpoint events that the observers have queued.
     pub(crate) fn drain_storage_events(&mut self, first: &mut SimulatedCluster) {
         for (index, other) in self.0.iter_mut().enumerate() {
             if !first.world.watcher().submitted[index].observer.storage_events.is_empty() {

@@ -25,7 +25,6 @@ pub(super) fn event(tuple: &Tuple<'_>) -> [i64; 3] {
     FIELDS.map(|field| tuple.get(field).and_then(Value::as_int).unwrap_or(0))
 }
 
-/// Emits each record as an event.
 #[derive(Clone, Debug)]
 pub(super) enum Events {
     Plain,

@@ -34,7 +34,6 @@ impl Event {
     }
 }
 
-/// A row with its event time.
 #[derive(Clone)]
 struct TimedRow {
     time: i64,

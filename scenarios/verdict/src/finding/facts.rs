@@ -18,7 +18,6 @@ pub struct TupleId {
     pub child: Child,
 }
 
-/// An entry of a Raft log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogEntry {
     pub index: Index,
@@ -29,9 +28,7 @@ pub struct LogEntry {
 /// An output that a non-transactional sink wrote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SinkWrite {
-    /// The input tuple of the sink.
     pub tuple: TupleId,
-    /// Fingerprint of the values.
     pub fingerprint: u64,
     /// Fingerprint of the key; 0 if the sink is not keyed.
     pub key: u64,
@@ -110,7 +107,6 @@ macro_rules! texts {
 }
 texts!(LogEntry StateRow OutputRow MissingStep UserText);
 
-/// A key with its state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StateRow {
     pub key: Vec<Value>,
@@ -128,9 +124,7 @@ pub struct RegisterCall {
     pub call: RegisterOp,
     /// The returned value; `None` if there was no reply.
     pub answer: Option<u64>,
-    /// Time of the invocation.
     pub invoked_at: Instant,
-    /// Time of the reply.
     pub replied_at: Option<Instant>,
 }
 

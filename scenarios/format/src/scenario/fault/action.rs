@@ -88,7 +88,6 @@ impl Harm {
         matches!(self, Harm::Corruption | Harm::LostWrites | Harm::LostDisk)
     }
 
-    /// Returns a short description.
     pub const fn description(self) -> &'static str {
         match self {
             Harm::Delay => "work takes longer, nothing is lost",
@@ -111,7 +110,6 @@ impl Harm {
 #[derive(Clone, Copy, Debug)]
 pub struct ActionEntry {
     pub kind: ActionKind,
-    /// Description of the action.
     pub doc: &'static str,
     /// Part of the cluster that the action affects.
     pub scope: Scope,
@@ -122,9 +120,7 @@ pub struct ActionEntry {
 #[derive(Clone, Copy, Debug)]
 pub struct ActionKey {
     pub name: &'static str,
-    /// Description of the key.
     pub doc: &'static str,
-    /// A valid value.
     pub example: &'static str,
     /// Whether the key may be omitted.
     pub optional: bool,
@@ -354,7 +350,6 @@ table::actions!(define);
 /// An action as written in a scenario, with ranges as quantities.
 pub type ActionSpec = Action<Stated>;
 
-/// Conversion that keeps each range.
 struct KeepRange;
 
 impl Pick<Stated, Stated> for KeepRange {
@@ -364,7 +359,6 @@ impl Pick<Stated, Stated> for KeepRange {
 }
 
 impl ActionSpec {
-    /// Reads an action and its target from a scenario.
     pub(crate) fn read_with_target(entry: &TreeEntry) -> Result<(Self, Target), SettingsError> {
         let kind = ActionKind::parse(&entry.key).map_err(|_| entry.unknown(ActionKind::NAMES))?;
         let (keys, table) = (kind.entry().keys, &entry.value);
@@ -429,7 +423,6 @@ impl<F: Form> Action<F> {
         let table = TreeNode::table(Vec::from([who])).concat(self.to_table());
         TreeNode::table(Vec::from([TreeEntry::new(self.name(), table)]))
     }
-    /// Writes the action as a table under its name, without the target.
     pub fn write_without_target(&self) -> TreeNode {
         TreeNode::table(Vec::from([TreeEntry::new(self.name(), self.to_table())]))
     }

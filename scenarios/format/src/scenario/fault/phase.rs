@@ -84,7 +84,6 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// Returns the protocol to which the phase belongs.
     pub const fn protocol(self) -> ProtocolKind {
         let index = self as usize;
         if index < Phase::SinksOpen as usize {
@@ -104,7 +103,6 @@ impl Phase {
 pub struct ProtocolPhases([Phase; ProtocolKind::ALL.len()]);
 
 impl ProtocolPhases {
-    /// Phases at the start of a run.
     pub const INITIAL: ProtocolPhases = ProtocolPhases([
         Phase::BetweenCheckpoints,
         Phase::SinksOpen,
@@ -115,7 +113,6 @@ impl ProtocolPhases {
     pub const fn phase_of(self, protocol: ProtocolKind) -> Phase {
         self.0[protocol as usize]
     }
-    /// Whether the protocol of `phase` is in that phase.
     pub fn contains(self, phase: Phase) -> bool {
         self.phase_of(phase.protocol()) == phase
     }

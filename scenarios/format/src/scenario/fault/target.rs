@@ -125,7 +125,6 @@ impl Target {
         })
     }
 
-    /// Whether the target always resolves to a coordinator.
     pub const fn is_coordinator(&self) -> bool {
         matches!(self.role(), Some(Role::Coordinator))
     }
@@ -139,7 +138,6 @@ impl Target {
         }
     }
 
-    /// Returns the component that the target names, if any.
     pub fn component(&self) -> Option<&str> {
         match self {
             Target::WorkerOf(component) => Some(component),

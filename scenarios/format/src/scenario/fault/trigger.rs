@@ -31,7 +31,6 @@ use crate::units::{Drawn, Form, Stated};
 /// A trigger that counts events or phase entries. `T` is the type of the time in `since`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventTrigger<F: Form, T: Text> {
-    /// Event or phase that is counted.
     pub event: TriggerEvent,
     /// Occurrence at which the trigger fires, counted from 1.
     pub nth: F::Of<u32>,
@@ -60,10 +59,8 @@ pub type EventTriggerSpec = EventTrigger<Stated, Time>;
 /// An event trigger in a plan, with the seed's values. `since` is relative to the start of the run.
 pub type PlannedEventTrigger = EventTrigger<Drawn, Span>;
 
-/// The event or phase that a trigger counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TriggerEvent {
-    /// Observations of a kind.
     Observed(EventKind),
     /// Entries into a phase. Checkpoint and sink phases refer to the trigger's checkpoint. Without
     /// one, they refer to the newest checkpoint and to all transactions.
@@ -80,7 +77,6 @@ pub enum TaskThreshold {
 }
 
 impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
-    /// Creates a trigger without conditions.
     pub fn new(event: TriggerEvent, nth: F::Of<u32>) -> Self {
         let (tasks, checkpoint, generation, component, by) = (None, None, None, None, None);
         let (during, since, after) = (Vec::new(), None, None);
@@ -107,7 +103,6 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
         }
     }
 
-    /// Returns the name of the event or phase.
     pub const fn event_name(&self) -> &'static str {
         match self.event {
             TriggerEvent::Observed(kind) => kind.name(),
@@ -115,7 +110,6 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
         }
     }
 
-    /// Whether the trigger waits for a phase.
     pub const fn is_phase(&self) -> bool {
         matches!(self.event, TriggerEvent::Entered(_))
     }
@@ -272,7 +266,6 @@ struct Written<Number, Since, After> {
 type WrittenTrigger<F, T> = Written<<F as Form>::Of<u32>, T, EventTrigger<F, T>>;
 
 impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
-    /// Creates a trigger from its keys, and validates it.
     fn from_keys(keys: WrittenTrigger<F, T>) -> Result<Self, InvalidValue> {
         let event = match (keys.event, keys.phase) {
             (Some(kind), None) => TriggerEvent::Observed(kind),
@@ -370,7 +363,6 @@ where
 serde_as_tree!(EventTriggerSpec, schema = WrittenTrigger::<Stated, Time>::json_schema);
 serde_as_tree!(PlannedEventTrigger);
 
-/// One phase, or a list of them.
 struct PhaseList(Vec<Phase>);
 
 impl TreeForm for PhaseList {

@@ -14,7 +14,6 @@ pub struct TopicPlace<'a> {
     /// Name in `topics`; `None` for `input`.
     name: Option<&'a str>,
     pub settings: &'a InputSettings,
-    /// Range within the partitions of all topics.
     pub partitions: Range<u16>,
     /// `None` if the records lie in a named service.
     pub medium: Option<Medium>,
@@ -81,7 +80,6 @@ impl Scenario {
         self.topic_places().filter_map(|place| place.medium)
     }
 
-    /// Returns the first topic that lies in a medium.
     pub fn topic_in(&self, medium: Medium) -> Option<TopicPlace<'_>> {
         self.topic_places().find(|place| place.medium == Some(medium))
     }

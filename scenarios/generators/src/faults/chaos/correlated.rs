@@ -84,7 +84,6 @@ pub(super) fn bursts(
     window.poisson(mean, rng).into_iter().flat_map(burst).collect()
 }
 
-/// Maximum number of faults in a cascade.
 const MAX_CASCADE: u32 = 8;
 
 /// Generates cascades: each fault may spread to another process of the same role.

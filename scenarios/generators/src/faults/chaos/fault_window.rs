@@ -50,7 +50,6 @@ impl<'a> FaultWindow<'a> {
         Some(fault)
     }
 
-    /// Plans a fault at a random time within the window.
     pub(super) fn fault_at_random(
         &self,
         template: &FaultTemplate,

@@ -33,7 +33,6 @@ pub(super) fn faults(
         .collect()
 }
 
-/// Generates all faults of one kind.
 fn faults_of_kind(
     window: &FaultWindow<'_>,
     rng: &KeyedRng,

@@ -22,13 +22,11 @@ pub enum Precondition {
     Transactions,
     WorkerLost,
     LeaderLost,
-    /// An operator transfers leadership.
     Transfer,
     /// An operator changes the members of the Raft group.
     MembershipChange,
     /// A coordinator is down until the leader has compacted its log.
     CoordinatorLags,
-    /// An operator requests a rebalance.
     Rebalance,
     /// An operator ends the job with a savepoint.
     StopWithSavepoint,
@@ -111,7 +109,6 @@ pub fn phase_trigger(
     Some((EventTriggerSpec::phase(phase), target))
 }
 
-/// Returns the phases that can occur in a scenario.
 pub(super) fn phases(scenario: &Scenario) -> Vec<Phase> {
     Phase::ALL.iter().copied().filter(|phase| can_occur(*phase, scenario)).collect()
 }
@@ -132,7 +129,6 @@ fn can_occur(phase: Phase, scenario: &Scenario) -> bool {
         }
 }
 
-/// Whether an operation of the scenario meets a precondition.
 fn has_operation(needed: Precondition, scenario: &Scenario) -> bool {
     scenario.operations.iter().any(|spec| match spec.operation {
         Operation::Transfer {} => needed == Precondition::Transfer,
@@ -143,7 +139,6 @@ fn has_operation(needed: Precondition, scenario: &Scenario) -> bool {
     })
 }
 
-/// Returns the events that can occur in a scenario.
 pub(super) fn events(scenario: &Scenario) -> Vec<EventKind> {
     EventKind::ALL.iter().copied().filter(|event| event_profile(*event, scenario).0).collect()
 }

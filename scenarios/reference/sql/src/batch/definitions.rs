@@ -106,7 +106,6 @@ impl Fold {
         Ok(())
     }
 
-    /// Adds the values of another fold.
     pub(super) fn merge(&mut self, call: &AggregateCall, other: &Fold) -> Outcome {
         if call.distinct {
             return other

@@ -14,7 +14,6 @@ use super::result::BatchResult;
 use super::scan::{ByKey, Emit, Stage, time_of};
 use super::{BatchEvalError, BatchEvaluator, Row};
 
-/// The calls of a `GROUP BY`.
 #[derive(Clone, Copy)]
 pub(super) struct GroupCalls<'a> {
     calls: &'a [AggregateCall],
@@ -22,7 +21,6 @@ pub(super) struct GroupCalls<'a> {
     order_dependence: Option<&'static str>,
 }
 
-/// The folded rows of a group.
 #[derive(Clone)]
 struct Group {
     folds: SmallVec<[Fold; 2]>,

@@ -14,7 +14,6 @@ use stormglass_sql_operators::late::LateRow;
 
 use super::result::{BatchEvalError, BatchResult, Row};
 
-/// Receives a row.
 pub(crate) type Emit<'a> = &'a mut dyn FnMut(&[Value]) -> BatchResult<()>;
 
 /// The rows of a relation. Each call emits some, and returns whether more can follow.
@@ -178,7 +177,6 @@ pub(crate) struct ByKey<T, A: Array = [Value; 1]> {
     entries: Vec<(SmallVec<A>, T)>,
     /// The fingerprint of each key, and the index of its entry.
     index: HashTable<(u64, usize)>,
-    /// Buffer for the key of a row.
     key: Row,
 }
 

@@ -12,7 +12,6 @@ use super::result::BatchResult;
 use super::scan::{Emit, Scan};
 use super::set_arrival;
 
-/// The records of a table.
 #[derive(Clone, Debug)]
 pub struct TableScan {
     pub(crate) table: Table,

@@ -215,7 +215,6 @@ impl Env<'_> {
         }
     }
 
-    /// Returns the position of the column that an expression names.
     pub(super) fn column(&self, expr: &Expr) -> Option<usize> {
         let ExprKind::Name(path) = &expr.kind else { return None };
         self.labels.iter().position(|(table, column)| match &path[..] {

@@ -6,7 +6,6 @@
 
 use stormglass_cluster::raft::{Index, Term};
 
-/// A log as runs of terms.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct TermLog {
     /// Last index covered by a snapshot. Terms before this index are unknown.
@@ -17,7 +16,6 @@ pub(crate) struct TermLog {
 }
 
 impl TermLog {
-    /// Creates a log that begins after a snapshot.
     pub(crate) fn after_snapshot(index: Index, term: Term) -> Self {
         TermLog { base: index, runs: vec![(index, term)], last: index }
     }
@@ -33,7 +31,6 @@ impl TermLog {
         let after = self.runs.partition_point(|(first, _)| *first <= index);
         after.checked_sub(1).map(|at| self.runs[at].1)
     }
-    /// The term of the last entry.
     pub(crate) fn last_term(&self) -> Term {
         self.runs.last().map_or(Term(0), |(_, term)| *term)
     }
@@ -80,7 +77,6 @@ impl TermLog {
     }
 }
 
-/// The possible logs of one replica.
 #[derive(Clone, Debug)]
 pub(crate) struct PossibleLogs {
     /// Never empty. All have the same last index.
@@ -99,7 +95,6 @@ impl PossibleLogs {
     pub(crate) fn possible(&self) -> &[TermLog] {
         &self.possible
     }
-    /// Returns the log if only one is possible.
     pub(crate) fn certain(&self) -> Option<&TermLog> {
         match self.possible.as_slice() {
             [log] => Some(log),

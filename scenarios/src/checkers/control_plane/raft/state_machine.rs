@@ -58,7 +58,6 @@ impl ApplyProgress {
 }
 
 impl AppliedEntries {
-    /// Checks an entry that a replica applies.
     pub(crate) fn on_applied(
         &mut self,
         index: Index,

@@ -13,7 +13,6 @@ use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{RaftFinding, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;
 
-/// The votes of one replica.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Votes {
     cast: Vec<Vote>,
@@ -27,7 +26,6 @@ struct Vote {
     term: Term,
     to: ReplicaId,
     incarnation: u32,
-    /// Whether the vote was certainly sent.
     was_sent: bool,
     /// First entry appended after the vote. Once that entry is durable, so is the vote.
     next_entry: Option<Index>,
@@ -48,12 +46,10 @@ impl Votes {
         self.term = term;
     }
 
-    /// Whether the replica voted for `to` in `term`, in any incarnation.
     pub(crate) fn has_voted(&self, term: Term, to: ReplicaId) -> bool {
         self.cast.iter().rev().any(|vote| vote.term == term && vote.to == to)
     }
 
-    /// Records a vote and checks it against earlier votes.
     pub(crate) fn on_vote(&mut self, term: Term, to: ReplicaId, event: &mut CheckedEvent<'_>) {
         if term < self.term {
             let (replica, newest) = (event.node, self.term);

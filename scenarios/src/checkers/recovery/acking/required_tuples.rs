@@ -16,7 +16,6 @@ use stormglass_sim::sorted::SortedSet;
 #[derive(Clone, Debug, Default)]
 pub(super) struct RequiredTuples(BTreeMap<Root, LastDelivery>);
 
-/// The last delivery of a record.
 #[derive(Clone, Debug, Default)]
 struct LastDelivery {
     /// Tuples that keyed components and sinks have executed.

@@ -30,7 +30,6 @@ fn is_transactional_sink(component: &&Component) -> bool {
 }
 
 impl CommittedRows {
-    /// Adds the outputs of a committed transaction.
     pub(super) fn on_published(
         &mut self,
         dataflow: &Dataflow,
@@ -43,7 +42,6 @@ impl CommittedRows {
         }
     }
 
-    /// Compares the final rows of a service with the committed rows.
     pub(super) fn compare(
         &self,
         dataflow: &Dataflow,

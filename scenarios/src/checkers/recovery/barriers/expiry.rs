@@ -32,7 +32,6 @@ use crate::outcome::Why;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ExpiryChecker {
     timeout: Span,
-    /// Whether the scenario assumes that outages are shorter than the timeout.
     assumes_short_outages: bool,
     /// Earliest possible start time of each sink task's current transaction.
     start_times: SortedMap<TaskId, Instant>,
@@ -69,7 +68,6 @@ struct ExpiredTransaction {
     key: TransactionKey,
     outputs: Vec<SinkOutput>,
     open: OpenPeriod,
-    /// Time of the first commit request.
     commit_requested: Option<Instant>,
     /// Whether a completed checkpoint covers the transaction, so that its outputs are lost.
     is_lost: bool,

@@ -36,7 +36,6 @@ pub(crate) struct Lineage {
     effects: Arc<Vec<ComponentEffects>>,
 }
 
-/// The records that have taken effect in one component.
 #[derive(Clone, Debug, Default)]
 struct ComponentEffects {
     /// One set per emitting component for a keyed component; a single set for a sink.
@@ -68,7 +67,6 @@ impl Lineage {
         Lineage { dataflow, exactly_once, effects }
     }
 
-    /// Whether the child numbers of a component's inputs are tracked.
     fn tracks_children(&self, component: usize) -> bool {
         self.dataflow.routing[component].depth <= EXACT_DEPTH || !self.exactly_once
     }
@@ -169,7 +167,6 @@ impl Lineage {
         }
     }
 
-    /// Returns the numbers of duplicate updates and outputs.
     pub(crate) fn duplicates(&self) -> DuplicateFacts {
         count_duplicates(&self.dataflow, |component| self.effects[component].duplicates)
     }

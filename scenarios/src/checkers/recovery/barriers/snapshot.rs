@@ -82,7 +82,6 @@ pub(crate) enum SnapshotUnavailable {
 }
 
 impl Snapshots {
-    /// Saves a snapshot at a completed checkpoint.
     pub(crate) fn save(
         &mut self,
         checkpoint: CheckpointId,
@@ -106,7 +105,6 @@ impl Snapshots {
         }
     }
 
-    /// Drops the snapshot of an unreadable checkpoint.
     pub(crate) fn remove(&mut self, checkpoint: CheckpointId) {
         self.retained.iter_mut().for_each(|kept| kept.remove(checkpoint));
     }

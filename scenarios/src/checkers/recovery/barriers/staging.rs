@@ -18,7 +18,6 @@ pub(crate) struct Staging {
     visible: BTreeSet<(TransactionKey, CommitNumber)>,
 }
 
-/// Result of publishing a transaction.
 #[derive(Debug)]
 pub(crate) enum PublishResult {
     /// The transaction becomes visible with these outputs.
@@ -29,7 +28,6 @@ pub(crate) enum PublishResult {
 }
 
 impl Staging {
-    /// Adds outputs to a transaction.
     #[inline]
     pub(crate) fn stage(&mut self, key: TransactionKey, new_outputs: Vec<SinkOutput>) {
         match self.uncommitted.iter_mut().rev().find(|(other, _)| *other == key) {
@@ -53,7 +51,6 @@ impl Staging {
         self.uncommitted.retain(|(other, _)| *other != key);
     }
 
-    /// Removes a transaction and returns its outputs.
     pub(crate) fn take(&mut self, key: TransactionKey) -> Vec<SinkOutput> {
         let at = self.uncommitted.iter().position(|(other, _)| *other == key);
         at.map(|at| self.uncommitted.swap_remove(at).1).unwrap_or_default()

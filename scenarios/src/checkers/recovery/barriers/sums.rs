@@ -17,7 +17,6 @@ use stormglass_verdict::report::Findings;
 /// The component of a row, and the fingerprint of its key.
 type SumKey = (u16, u64);
 
-/// A sum, and the number of records in it.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(crate) struct Sum {
     pub(crate) value: i64,
@@ -60,7 +59,6 @@ impl SumChecker {
         self.is_incomparable = true;
     }
 
-    /// Records the visible value of a row.
     pub(crate) fn set_visible(&mut self, key: SumKey, sum: Sum) {
         if std::mem::take(&mut self.expects_reload) {
             self.visible.clear();

@@ -11,11 +11,9 @@ use super::words::DescribeValue;
 use crate::scenario::Target;
 use crate::units::{Drawn, Form, Pick, Quantum, Stated};
 
-/// Type of a field of an action.
 pub trait ActionField {
     /// Representation in a scenario or in a plan.
     type Of<F: Form>: SettingsValue + Clone + Debug + PartialEq + Eq;
-    /// A valid value.
     const EXAMPLE: &'static str;
     /// Whether the field may be omitted.
     const OPTIONAL: bool = false;
@@ -33,7 +31,6 @@ pub trait ActionField {
         to: Option<&Target>,
         pick: &mut impl Pick<F, G>,
     ) -> Self::Of<G>;
-    /// Formats a value for descriptions.
     fn words(value: &Self::Of<Drawn>) -> String;
     /// Returns the text, with a leading space, that distinguishes kinds of faults; empty if the
     /// field does not.
@@ -63,7 +60,6 @@ pub struct Lasting;
 /// The receiving end of a link.
 #[derive(Debug)]
 pub struct LinkEnd;
-/// An optional field.
 #[derive(Debug)]
 pub struct Maybe<K>(PhantomData<K>);
 /// One of a closed set of names.

@@ -7,7 +7,6 @@ use stormglass_sim::units::{Bandwidth, Drift, Names, Share, SignedSpan, Size, Te
 
 use crate::scenario::{Role, Target};
 
-/// Formatting of a value in the description of an action.
 pub trait DescribeValue: Text {
     /// Returns one or two words, or nothing for a default that needs no mention.
     fn describe(&self) -> String {
@@ -121,7 +120,6 @@ impl DescribeValue for Thaw {
     }
 }
 
-/// Returns the role of the processes that allocate memory at a site.
 pub const fn allocating_role(site: Site) -> Role {
     match site {
         Site::StoreBuffers => Role::Store,
