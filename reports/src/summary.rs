@@ -7,7 +7,7 @@ use stormglass_format::scenario::Guarantee;
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_scenarios::outcome::{
     BOTTLENECK_PPM, Cause, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts, FaultOutcome,
-    LateRecord, Quantiles, RunOutcome, Unjudged, Verdict, abort_name,
+    LateRecord, Quantiles, RunOutcome, Unjudged, Verdict,
 };
 use stormglass_sim::time::Span;
 use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
@@ -456,7 +456,7 @@ impl Report<'_> {
     fn add_checkpoints(&self, line: &mut impl FnMut(&'static str, String)) {
         let facts = &self.outcome.checkpoints;
         let reasons =
-            facts.aborted.iter().map(|(why, n)| format!("{} {}", count(*n), abort_name(*why)));
+            facts.aborted.iter().map(|(why, n)| format!("{} {}", count(*n), why.name()));
         let reasons = words::unless_empty(" (", &Vec::from_iter(reasons).join(", "), ")");
         let aborted = format!("{} aborted{reasons}", count(facts.aborted.values().sum()));
         let completed = format!("{} of {}", count(facts.completed), count(facts.triggered));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 use stormglass_api::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
-use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
+use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole, Threshold};
@@ -747,28 +747,6 @@ impl Verdict {
 fn is_zero(n: &u64) -> bool {
     *n == 0
 }
-/// Returns the machine-readable name of a reason to suspect a worker.
-pub const fn suspicion_name(reason: Suspicion) -> &'static str {
-    match reason {
-        Suspicion::HeartbeatTimeout => "heartbeat-timeout",
-        Suspicion::ConnectionLost => "connection-lost",
-        Suspicion::Reincarnated => "reincarnated",
-        Suspicion::TaskFailed => "task-failed",
-        Suspicion::DeployTimeout => "deploy-timeout",
-    }
-}
-/// Returns the machine-readable name of a reason to abort a checkpoint.
-pub const fn abort_name(reason: AbortReason) -> &'static str {
-    match reason {
-        AbortReason::Expired => "expired",
-        AbortReason::Superseded => "superseded",
-        AbortReason::Declined => "declined",
-        AbortReason::Subsumed => "subsumed",
-        AbortReason::Io => "io",
-        AbortReason::Async => "async",
-        AbortReason::Finalize => "finalize",
-    }
-}
 
 /// Serializes a fault as its kind, by which campaigns count, and a description.
 fn planned<S: Serializer>(fault: &PlannedFault, serializer: S) -> Result<S::Ok, S::Error> {
@@ -783,7 +761,7 @@ fn aborted<S: Serializer>(
     counts: &SortedMap<AbortReason, u64>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    serializer.collect_map(counts.iter().map(|(reason, times)| (abort_name(*reason), times)))
+    serializer.collect_map(counts.iter().map(|(reason, times)| (reason.name(), times)))
 }
 fn as_text<T: ToString, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
     to.serialize_str(&value.to_string())

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use stormglass_harness::export::prometheus::MetricsWriter;
 use stormglass_scenarios::outcome::{
-    ComponentFacts, LoadFacts, Quantiles, RecoveryTime, RunOutcome, abort_name,
+    ComponentFacts, LoadFacts, Quantiles, RecoveryTime, RunOutcome,
 };
 use stormglass_sim::time::Span;
 
@@ -144,8 +144,7 @@ fn write_checkpoints(writer: &mut MetricsWriter, outcome: &RunOutcome) {
     let facts = &outcome.checkpoints;
     writer.counter("checkpoints_triggered_total", "Checkpoints triggered.", facts.triggered);
     writer.counter("checkpoints_completed_total", "Checkpoints completed.", facts.completed);
-    let aborted: Vec<(&str, u64)> =
-        facts.aborted.iter().map(|(why, n)| (abort_name(*why), *n)).collect();
+    let aborted: Vec<(&str, u64)> = facts.aborted.iter().map(|(why, n)| (why.name(), *n)).collect();
     writer.counters("checkpoints_aborted_total", "Checkpoints aborted.", "reason", &aborted);
     summary(writer, "checkpoint_seconds", "Time from trigger to completion.", &facts.duration);
     let help = "Logical size of the last completed checkpoint.";

@@ -11,8 +11,9 @@
 //! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
 //! a clause to `query`. A test notices the new alternative, and fails if it never ran.
 //!
-//! In reading order: this file; `draft`; `records` (the input); `topology`, `query`, `script`
-//! and `shipped` (the kinds of jobs); `cluster`, `connectors` and `faults` (the other dimensions).
+//! In reading order: this file; `draft`; `records` (the input); `fragment` (pieces of SQL);
+//! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster`, `connectors` and
+//! `faults` (the other dimensions).
 
 use stormglass_sim::draw::RandomStream;
 use stormglass_sim::hash::fingerprint;

@@ -106,15 +106,14 @@ impl<'a> FileRecords<'a> {
         parser: &'a mut dyn RecordParser,
         limit: usize,
     ) -> Self {
-        let (reader, unparsed, parsed) = (Some(reader), Vec::new(), VecDeque::new());
         FileRecords {
             name,
-            reader,
+            reader: Some(reader),
             parser,
-            unparsed,
+            unparsed: Vec::new(),
             line: 1,
             remaining: limit,
-            parsed,
+            parsed: VecDeque::new(),
             error: None,
         }
     }
@@ -134,13 +133,10 @@ impl<'a> FileRecords<'a> {
             unreadable(format!("line {line} is not UTF-8 text")).help("save the file as UTF-8")
         })?;
         let mut records = Vec::from(std::mem::take(&mut self.parsed));
+        let chunk = Chunk { text, line: self.line, is_last };
         let used = match end {
             0 if !is_last => 0,
-            _ => self.parser.parse(
-                Chunk { text, line: self.line, is_last },
-                self.remaining,
-                &mut records,
-            )?,
+            _ => self.parser.parse(chunk, self.remaining, &mut records)?,
         };
         (self.line, self.remaining) = (line_at(used), self.remaining - records.len());
         bytes.drain(..used);

@@ -66,28 +66,22 @@ pub fn for_topic(
     let readers = if is_captured { &[] } else { readers };
     let script = scenario.origin.script();
     let table = script.and_then(|script| Some(TopicTable { script, table: script.table_at(key)? }));
-    build(&scenario.simulated_input(input), readers, table, registry, seed, loader).map_err(
-        |problem| {
-            if problem.location.is_some() {
-                return problem;
-            }
-            let path = match &input.source {
-                InputSource::Generator { .. } => "generator.name",
-                InputSource::Jsonl { .. } => "jsonl.file",
-                InputSource::Rows { .. } => "rows",
-                _ => "csv.file",
-            };
-            let located =
-                scenario.origin.error_at_value(&format!("{key}.{path}"), problem.message.clone());
-            Diagnostic { help: problem.help, ..located }
-        },
-    )
+    let log = build(&scenario.simulated_input(input), readers, table, registry, seed, loader);
+    log.map_err(|problem| {
+        if problem.location.is_some() {
+            return problem;
+        }
+        let path = match &input.source {
+            InputSource::Generator { .. } => "generator.name",
+            InputSource::Jsonl { .. } => "jsonl.file",
+            InputSource::Rows { .. } => "rows",
+            _ => "csv.file",
+        };
+        let located = scenario.origin.error_at_value(&format!("{key}.{path}"), problem.message);
+        Diagnostic { help: problem.help, ..located }
+    })
 }
 
-/// Builds the input log of a seed.
-///
-/// # Errors
-/// If a file cannot be read or has no rows.
 fn build(
     input: &InputSettings,
     readers: &[&dyn Spout],
@@ -125,7 +119,8 @@ fn build(
                 let help = "give them the same `record_layout`, or a topic each";
                 return Err(Diagnostic::new("", message).help(help));
             }
-            let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
+            let named =
+                RecordFields { key: key.as_deref(), timestamp: timestamp.as_deref(), headers };
             let csv = CsvParser { name: file, layout, named, columns: None };
             let log =
                 read_file(file, limit, &mut TableCsvParser { csv, table, json_columns: None })?;
@@ -136,14 +131,10 @@ fn build(
             Ok(log)
         }
         InputSource::Jsonl { file, limit, key, timestamp, headers } => {
-            let named = RecordFields::new(key.as_deref(), timestamp.as_deref(), headers);
-            let mut parser = JsonlParser {
-                name: file,
-                readers,
-                named,
-                convert: &read_line,
-                seen: BTreeSet::new(),
-            };
+            let named =
+                RecordFields { key: key.as_deref(), timestamp: timestamp.as_deref(), headers };
+            let seen = BTreeSet::new();
+            let mut parser = JsonlParser { name: file, readers, named, convert: &read_line, seen };
             let log = read_file(file, limit, &mut parser)?;
             if log.is_empty() {
                 let problem = Diagnostic::new("", format!("`{file}` is empty"));

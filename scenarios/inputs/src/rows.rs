@@ -258,10 +258,8 @@ fn canonical_text(value: &TreeNode, json: &str) -> String {
             written.trim_end_matches('0').trim_end_matches('.').to_string()
         }
         SettingsTree::List(all) => {
-            format!(
-                "[{}]",
-                all.iter().map(|item| canonical_text(item, json)).collect::<Vec<_>>().join(",")
-            )
+            let items = Vec::from_iter(all.iter().map(|item| canonical_text(item, json)));
+            format!("[{}]", items.join(","))
         }
         SettingsTree::Table(_) if written != "null" => format!("{:?}", normalize(value, json)),
         _ => written.to_string(),
@@ -308,12 +306,9 @@ impl ExpectedRows {
                 let help = suggest(name, topology.sinks().map(|sink| sink.name.as_str()), "sinks");
                 return Err(error(format!("the topology has no sink `{name}`")).help(help));
             };
+            let expected = |rows| ExpectedRows { sink: name.clone(), file: file.clone(), rows };
             if file == NO_ROWS {
-                return Ok(ExpectedRows {
-                    sink: name.clone(),
-                    file: file.clone(),
-                    rows: BTreeMap::new(),
-                });
+                return Ok(expected(BTreeMap::new()));
             }
             let text = loader(file).and_then(|content| content.into_text(file)).map_err(|why| {
                 error(why).help(format!(
@@ -322,8 +317,7 @@ impl ExpectedRows {
                 ))
             })?;
             let rows = read_lines(&text, topology, sink);
-            let rows = rows.map_err(|mistake| json::diagnostic(&text, file, mistake))?;
-            Ok(ExpectedRows { sink: name.clone(), file: file.clone(), rows })
+            rows.map(expected).map_err(|mistake| json::diagnostic(&text, file, mistake))
         };
         scenario.expected_rows.iter().map(read).collect()
     }
@@ -366,10 +360,8 @@ fn read_lines(
             continue;
         }
         let row = read_line(line.trim_end(), topology, sink, &fields).map_err(|mistake| {
-            SettingsError {
-                span: mistake.span.start + offset..mistake.span.end + offset,
-                ..mistake
-            }
+            let span = mistake.span.start + offset..mistake.span.end + offset;
+            SettingsError { span, ..mistake }
         })?;
         if let Some(row) = row {
             let written = line[row.span.clone()].to_string();

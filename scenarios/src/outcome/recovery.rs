@@ -10,7 +10,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::UnknownRecovery;
 use stormglass_sim::time::{Instant, Span};
 
-use super::{abort_name, instant, span, suspicion_name};
+use super::{instant, span};
 
 /// One restart: a generation after the first. Its phases follow one another from `began`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -80,7 +80,7 @@ pub enum RestartReason {
 impl RestartReason {
     pub const fn name(&self) -> &'static str {
         match self {
-            RestartReason::Suspected(_, why) => suspicion_name(*why),
+            RestartReason::Suspected(_, why) => why.name(),
             RestartReason::CheckpointFailed(_) => "checkpoint-failed",
             RestartReason::CheckpointUnreadable => "checkpoint-unreadable",
             RestartReason::NewLeader => "new-leader",
@@ -105,7 +105,7 @@ impl Serialize for RestartReason {
         match self {
             RestartReason::Suspected(worker, _) => map.serialize_entry("suspected", worker)?,
             RestartReason::CheckpointFailed(why) => {
-                map.serialize_entry("aborted", abort_name(*why))?;
+                map.serialize_entry("aborted", why.name())?;
             }
             _ => {}
         }

@@ -11,6 +11,9 @@ use stormglass_format::scenario::Phase;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
+use self::SnapshotProgress::{
+    Acknowledged, Aligning, NotStarted, Notified, Snapshotted, Uploading,
+};
 use crate::outcome::recording::{CheckpointEnd, CheckpointHistory, TaskCheckpointHistory};
 
 /// Number of checkpoints that are tracked. No more than this are ever pending at once.
@@ -60,7 +63,7 @@ pub(crate) struct TrackedCheckpoint {
     /// Progress of each task, indexed by task id - 1.
     progress: Vec<SnapshotProgress>,
     /// Number of participating tasks at each step of `SnapshotProgress`.
-    tasks_at_step: [u16; SnapshotProgress::Notified as usize + 1],
+    tasks_at_step: [u16; Notified as usize + 1],
     is_complete: bool,
     /// Whether all steps are done, including notifications.
     is_finished: bool,
@@ -75,12 +78,10 @@ impl CheckpointTracker {
             let component = topology.component_of(task);
             let participates =
                 !acking || component.is_keyed() && matches!(component.kind, ComponentKind::Bolt(_));
-            if participates { SnapshotProgress::NotStarted } else { SnapshotProgress::Notified }
+            if participates { NotStarted } else { Notified }
         };
         let initial_progress = (1..=topology.tasks()).map(|task| initial(TaskId(task))).collect();
-        let sinks =
-            topology.components().iter().filter(|c| matches!(c.kind, ComponentKind::Sink(_)));
-        let sink_tasks = sinks.map(|sink| sink.tasks().count() as u16).sum();
+        let sink_tasks = topology.sinks().map(|sink| sink.tasks().count() as u16).sum();
         CheckpointTracker { initial_progress, tasks_to_notify: (!acking).then_some(sink_tasks) }
             ..Default::default()
     }
@@ -101,23 +102,19 @@ impl CheckpointTracker {
         match *observation {
             Observation::CheckpointTriggered { checkpoint, .. } => self.begin(checkpoint, now),
             Observation::Stepped { step, task, checkpoint, .. } => match step {
-                CheckpointStep::Aligning => {
-                    self.advance(checkpoint, task, SnapshotProgress::Aligning)
-                }
-                CheckpointStep::Uploading => {
-                    self.advance(checkpoint, task, SnapshotProgress::Uploading)
-                }
+                CheckpointStep::Aligning => self.advance(checkpoint, task, Aligning),
+                CheckpointStep::Uploading => self.advance(checkpoint, task, Uploading),
                 CheckpointStep::Notified => {
-                    self.advance(checkpoint, task, SnapshotProgress::Notified);
+                    self.advance(checkpoint, task, Notified);
                     self.finish_if_notified(checkpoint);
                 }
                 CheckpointStep::BarrierSent => {}
             },
             Observation::Cut { task, checkpoint, .. } => {
-                self.advance(checkpoint, task, SnapshotProgress::Snapshotted)
+                self.advance(checkpoint, task, Snapshotted)
             }
             Observation::CheckpointAcked { checkpoint, task, .. } => {
-                self.advance(checkpoint, task, SnapshotProgress::Acknowledged);
+                self.advance(checkpoint, task, Acknowledged);
             }
             Observation::CheckpointCompleted { checkpoint, kind, .. } => {
                 if let Some(tracked) = self.find(checkpoint) {
@@ -137,11 +134,11 @@ impl CheckpointTracker {
                 }
             }
             Observation::CheckpointAborted { checkpoint, .. } => {
-                self.recent.retain(|round| round.checkpoint != checkpoint);
+                self.recent.retain(|tracked| tracked.checkpoint != checkpoint);
             }
             // A new leader does not know the checkpoints that still wait for acknowledgements.
             Observation::Leads { .. } => {
-                self.recent.retain(|round| round.is_complete || round.is_acknowledged());
+                self.recent.retain(|tracked| tracked.is_complete || tracked.is_acknowledged());
             }
             // Checkpoints of the previous generation are abandoned.
             Observation::Granted { .. }
@@ -155,12 +152,9 @@ impl CheckpointTracker {
         if self.recent.len() == MAX_TRACKED {
             self.recent.pop_front();
         }
-        let mut tasks_at_step = [0; SnapshotProgress::Notified as usize + 1];
-        tasks_at_step[SnapshotProgress::NotStarted as usize] = self
-            .initial_progress
-            .iter()
-            .filter(|come| **come == SnapshotProgress::NotStarted)
-            .count() as u16;
+        let mut tasks_at_step = [0; Notified as usize + 1];
+        tasks_at_step[NotStarted as usize] =
+            self.initial_progress.iter().filter(|step| **step == NotStarted).count() as u16;
         self.recent.push_back(TrackedCheckpoint {
             checkpoint,
             triggered,
@@ -174,14 +168,14 @@ impl CheckpointTracker {
     fn finish_if_notified(&mut self, checkpoint: CheckpointId) {
         let to_notify = self.tasks_to_notify;
         if let Some(tracked) = self.find(checkpoint) {
-            let notified = tracked.tasks_at_step[SnapshotProgress::Notified as usize];
+            let notified = tracked.tasks_at_step[Notified as usize];
             tracked.is_finished |=
                 tracked.is_complete && to_notify.is_some_and(|told| notified >= told);
         }
     }
 
     fn find(&mut self, checkpoint: CheckpointId) -> Option<&mut TrackedCheckpoint> {
-        self.recent.iter_mut().rev().find(|round| round.checkpoint == checkpoint)
+        self.recent.iter_mut().rev().find(|tracked| tracked.checkpoint == checkpoint)
     }
 
     fn advance(&mut self, checkpoint: CheckpointId, task: TaskId, to: SnapshotProgress) {
@@ -194,10 +188,10 @@ impl CheckpointTracker {
         tracked.progress[index] = to;
         tracked.tasks_at_step[from as usize] -= 1;
         tracked.tasks_at_step[to as usize] += 1;
-        if from < SnapshotProgress::Snapshotted && to >= SnapshotProgress::Snapshotted {
+        if from < Snapshotted && to >= Snapshotted {
             tracked.last_snapshotted = Some(task);
         }
-        if from < SnapshotProgress::Acknowledged && to >= SnapshotProgress::Acknowledged {
+        if from < Acknowledged && to >= Acknowledged {
             tracked.last_acknowledged = Some(task);
         }
     }
@@ -209,12 +203,12 @@ impl CheckpointTracker {
 
     /// Returns a checkpoint, unless it was aborted or is too old to be tracked.
     pub(crate) fn get(&self, checkpoint: CheckpointId) -> Option<&TrackedCheckpoint> {
-        self.recent.iter().rev().find(|round| round.checkpoint == checkpoint)
+        self.recent.iter().rev().find(|tracked| tracked.checkpoint == checkpoint)
     }
 
     /// Whether a task must take a snapshot in each checkpoint.
     pub(crate) fn participates(&self, task: TaskId) -> bool {
-        self.initial_progress[usize::from(task.0) - 1] == SnapshotProgress::NotStarted
+        self.initial_progress[usize::from(task.0) - 1] == NotStarted
     }
 
     /// Returns the phase of the newest checkpoint.
@@ -231,13 +225,12 @@ impl TrackedCheckpoint {
 
     /// Whether all participating tasks have acknowledged.
     fn is_acknowledged(&self) -> bool {
-        self.count_reached(SnapshotProgress::Acknowledged)
-            == self.count_reached(SnapshotProgress::NotStarted)
+        self.count_reached(Acknowledged) == self.count_reached(NotStarted)
     }
 
     pub(crate) fn phase(&self) -> Phase {
-        let total = self.count_reached(SnapshotProgress::NotStarted);
-        let acknowledged = self.count_reached(SnapshotProgress::Acknowledged);
+        let total = self.count_reached(NotStarted);
+        let acknowledged = self.count_reached(Acknowledged);
         if self.is_finished {
             Phase::BetweenCheckpoints
         } else if self.is_complete {
@@ -246,11 +239,11 @@ impl TrackedCheckpoint {
             Phase::AllAcknowledged
         } else if 2 * acknowledged >= total {
             Phase::HalfAcknowledged
-        } else if self.count_reached(SnapshotProgress::Snapshotted) == total {
+        } else if self.count_reached(Snapshotted) == total {
             Phase::Uploading
-        } else if self.tasks_at_step[SnapshotProgress::Aligning as usize] > 0 {
+        } else if self.tasks_at_step[Aligning as usize] > 0 {
             Phase::Aligning
-        } else if self.count_reached(SnapshotProgress::Snapshotted) > 0 {
+        } else if self.count_reached(Snapshotted) > 0 {
             Phase::BarriersTravelling
         } else {
             Phase::Triggered
@@ -259,15 +252,13 @@ impl TrackedCheckpoint {
 
     /// Returns a task that has not taken its snapshot, or else the task that took it last.
     pub(crate) fn last_barrier_holder(&self) -> Option<TaskId> {
-        self.tasks_before(SnapshotProgress::Snapshotted).next().or(self.last_snapshotted)
+        self.tasks_before(Snapshotted).next().or(self.last_snapshotted)
     }
 
     /// Returns a task that has not acknowledged, preferably one that has not even taken its
     /// snapshot.
     pub(crate) fn slowest(&self) -> Option<TaskId> {
-        self.tasks_before(SnapshotProgress::Snapshotted)
-            .next()
-            .or_else(|| self.tasks_before(SnapshotProgress::Acknowledged).next())
+        self.tasks_before(Snapshotted).next().or_else(|| self.tasks_before(Acknowledged).next())
     }
 
     pub(crate) fn last_acknowledged(&self) -> Option<TaskId> {
@@ -347,14 +338,10 @@ impl Recording {
     ) -> Option<&mut TaskCheckpointHistory> {
         let at = self.index_of(checkpoint)?;
         let parts = &mut self.checkpoints[at].parts;
-        let at = match parts.binary_search_by_key(&task, |part| part.task) {
-            Ok(at) => at,
-            Err(at) => {
-                parts
-                    .insert(at, TaskCheckpointHistory { task, ..TaskCheckpointHistory::default() });
-                at
-            }
-        };
+        let at = parts.binary_search_by_key(&task, |part| part.task).unwrap_or_else(|at| {
+            parts.insert(at, TaskCheckpointHistory { task, ..Default::default() });
+            at
+        });
         Some(&mut parts[at])
     }
 }

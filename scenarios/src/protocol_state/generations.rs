@@ -84,14 +84,10 @@ impl GenerationTracker {
                     .for_each(|task| self.restored[usize::from(task.0) - 1] = true);
                 self.last_restored = None;
                 self.silenced.clear();
-                let (granted, running, tasks) = (now, None, Vec::new());
-                self.history.push(GenerationHistory {
-                    generation,
-                    granted,
-                    running,
-                    restore,
-                    tasks,
-                });
+                let running = None;
+                let tasks = Vec::new();
+                let entry = GenerationHistory { generation, granted: now, running, restore, tasks };
+                self.history.push(entry);
             }
             Observation::Spared { .. } => self.spared.on_observation(observation),
             Observation::Assigned { generation, task, node } => {
@@ -149,11 +145,8 @@ impl GenerationTracker {
             } => (None, *machine, now + *duration),
             _ => return,
         };
-        let is_affected = |worker: &NodeId| match node {
-            None => worker.machine == machine,
-            Some(node) => *worker == node,
-        };
-        let worker = self.workers.iter().flatten().find(|worker| is_affected(worker));
+        let mut workers = self.workers.iter().flatten().filter(|worker| worker.machine == machine);
+        let worker = workers.find(|worker| node.is_none_or(|node| node == **worker));
         self.silenced.extend(worker.map(|worker| (*worker, until)));
     }
 

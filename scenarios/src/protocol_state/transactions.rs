@@ -5,10 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, Root, TaskId};
 use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Phase;
+use stormglass_reference::expected_outputs::TransactionKey;
 use stormglass_reference::spared::SparedHistory;
-
-/// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
-type TransactionKey = (TaskId, Generation, CheckpointId);
 
 /// Removes the outputs that a commit publishes from the staged ones of a transaction. A numbered
 /// commit has staged its `records` outputs last, and may have staged them earlier, too.

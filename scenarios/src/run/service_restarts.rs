@@ -104,21 +104,15 @@ impl ServiceRestarter {
         all: &[NodeId],
     ) -> Option<CrashLoop> {
         let keeps_exiting = |exits: &&ServiceExits| {
-            exits.count >= CRASH_LOOP_EXITS && exits.last >= faults.healed_at
+            all.contains(&exits.node)
+                && exits.count >= CRASH_LOOP_EXITS
+                && exits.last >= faults.healed_at
         };
-        let failing = self
-            .service_exits
-            .iter()
-            .filter(|exits| all.contains(&exits.node))
-            .filter(keeps_exiting);
-        let failing: Vec<&ServiceExits> = failing.collect();
+        let failing = Vec::from_iter(self.service_exits.iter().filter(keeps_exiting));
         let (processes, total) = (failing.len(), all.len());
-        let node = match failing[..] {
-            [only] => Some(only.node),
-            _ => None,
-        };
-        let times = failing.iter().map(|exits| exits.count).sum();
-        (2 * processes > total).then_some(CrashLoop { role, processes, total, node, exits: times })
+        let node = (processes == 1).then(|| failing[0].node);
+        let exits = failing.iter().map(|exits| exits.count).sum();
+        (2 * processes > total).then_some(CrashLoop { role, processes, total, node, exits })
     }
 }
 
@@ -127,7 +121,7 @@ fn count_exit(exits: &mut Vec<ServiceExits>, node: NodeId, now: Instant, healed:
     if now < healed {
         return;
     }
-    match exits.iter_mut().find(|endings| endings.node == node) {
+    match exits.iter_mut().find(|exits| exits.node == node) {
         // A fault was active since the last exit, so the count starts again.
         Some(exits) if exits.last < healed => (exits.count, exits.last) = (1, now),
         Some(exits) => (exits.count, exits.last) = (exits.count + 1, now),

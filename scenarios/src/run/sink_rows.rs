@@ -148,15 +148,9 @@ pub(super) fn compare_with_topic(
     let records = contents.uncompacted.as_ref().unwrap_or(&contents.records).iter().flatten();
     records.for_each(|record| *surplus.entry(record.text.to_string()).or_default() += 1);
     // Timers can publish after the seal.
-    let may_lack = topic.limit.is_some()
-        || topic.is_endless
-        || cluster
-            .world
-            .watcher()
-            .checkers
-            .dataflow
-            .upstream(sink)
-            .any(|component| component.timing.has_processing_timers);
+    let dataflow = &cluster.world.watcher().checkers.dataflow;
+    let has_timers = dataflow.upstream(sink).any(|bolt| bolt.timing.has_processing_timers);
+    let may_lack = topic.limit.is_some() || topic.is_endless || has_timers;
     let is_wrong =
         |by: &&i64| if **by < 0 { !may_lack } else { topic.isolation == Isolation::ReadCommitted };
     let records = surplus.values().filter(is_wrong).map(|by| by.unsigned_abs()).sum();

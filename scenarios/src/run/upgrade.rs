@@ -69,21 +69,14 @@ pub(super) fn hand_over(
         restarts: outcome.restarts.len() as u64,
         states: state_match::compare(&upgrade.from, &setup.topology, ignores_unclaimed),
     };
-    let refused = facts
-        .states
-        .iter()
-        .filter(|state| state.effect.is_refusal())
-        .min_by_key(|state| state.effect);
+    let refusals = facts.states.iter().filter(|state| state.effect.is_refusal());
+    let refused = refusals.min_by_key(|state| state.effect);
     outcome.verdict = match (outcome.verdict, savepoint, refused) {
         (Verdict::Broken { violations }, ..) => {
             let name = Name("before the upgrade".to_string());
             let owner = FindingTopology { name, places, topology: Arc::clone(&upgrade.from) };
-            Verdict::Broken {
-                violations: violations
-                    .into_iter()
-                    .map(|violation| owner.attach(violation))
-                    .collect(),
-            }
+            let violations = violations.into_iter().map(|violation| owner.attach(violation));
+            Verdict::Broken { violations: violations.collect() }
         }
         (Verdict::CouldNotJudge(unjudged), ..) => {
             let why = Why::OldJobUnjudged { verdict: Name(facts.verdict.clone()) };
@@ -91,14 +84,12 @@ pub(super) fn hand_over(
         }
         (Verdict::Holds, None, _) => Verdict::CouldNotJudge(Unjudged::undecided(Why::NoSavepoint)),
         (Verdict::Holds, _, Some(state)) => {
-            let [effect, component, reason] =
-                [state.effect.name(), &state.component, &state.reason]
-                    .map(|text| Name(text.to_string()));
-            Verdict::CouldNotJudge(Unjudged::job_failed(Why::UpgradeRefused {
-                effect,
-                component,
-                reason,
-            }))
+            let why = Why::UpgradeRefused {
+                effect: Name(state.effect.name().to_string()),
+                component: Name(state.component.clone()),
+                reason: Name(state.reason.clone()),
+            };
+            Verdict::CouldNotJudge(Unjudged::job_failed(why))
         }
         (Verdict::Holds, Some(mut savepoint), None) => {
             Arc::make_mut(&mut savepoint).is_for_changed_job = is_changed;
@@ -160,11 +151,8 @@ pub(super) fn report_damage(scenario: &Scenario, outcome: &mut RunOutcome) {
     let Some(facts) = &outcome.upgrade else { return };
     let is_allowed =
         scenario.allow_hazards.iter().any(|hazard| hazard == Operation::UPGRADE_HAZARD);
-    for state in facts
-        .states
-        .iter()
-        .filter(|state| matches!(state.effect, Lost | Replayed | CountedTwice | Mixed))
-    {
+    let is_damage = |effect| matches!(effect, Lost | Replayed | CountedTwice | Mixed);
+    for state in facts.states.iter().filter(|state| is_damage(state.effect)) {
         let [effect, component, state] = [state.effect.name(), &state.component, &state.state]
             .map(|text| Name(text.to_string()));
         if is_allowed || outcome.verdict != Verdict::Holds {

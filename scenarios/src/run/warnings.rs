@@ -12,7 +12,6 @@ use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
-use stormglass_engine::node::Node;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{InputSource, Role, Scenario};
 use stormglass_inputs::rows::NO_ROWS;
@@ -43,15 +42,7 @@ pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &Simulate
     if !dataflow.has_timers() {
         return;
     }
-    let workers =
-        cluster.layout.iter_nodes(Role::Worker).filter_map(|node| match world.process(node)? {
-            Node::Worker(worker) => Some(worker),
-            _ => None,
-        });
-    let newest = observer.protocols.generations.generation;
-    let tasks = workers
-        .filter(|worker| worker.generation() == newest)
-        .flat_map(|worker| worker.source_times());
+    let tasks = cluster.current_workers().flat_map(|(_, worker)| worker.source_times());
     event_times.sample(world.now(), dataflow, tasks);
 }
 
@@ -66,9 +57,9 @@ pub(super) fn of_run(
         warnings.extend(silent_sinks(cluster, outcome));
         warnings.extend(stalled_watermarks(cluster, event_times));
     }
-    warnings.extend(futile_lookups(&cluster.setup.topology));
-    warnings.extend(unused_settings(&cluster.setup.scenario, &cluster.setup.topology));
     let setup = &cluster.setup;
+    warnings.extend(futile_lookups(&setup.topology));
+    warnings.extend(unused_settings(&setup.scenario, &setup.topology));
     warnings.extend(unused_kafka_settings(&setup.topology));
     warnings.extend(setup.upstream_notes.warnings.iter().cloned());
     warnings.extend(miscased_columns(&setup.scenario, &setup.topology, &setup.log));
@@ -253,17 +244,12 @@ fn silent_sinks(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Vec<Warning
         let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
         [LATE, TIMED_OUT].contains(&stream.name.as_str())
     };
-    let silent = topology.components().iter().filter(|component| {
-        matches!(component.kind, ComponentKind::Sink(_))
-            && outcome.published.get(component.name.as_str()) == Some(&0)
-            && component.name != DEAD_LETTERS
-            && cluster
-                .setup
-                .scenario
-                .expected_rows
-                .get(component.name.as_str())
-                .is_none_or(|rows| rows != NO_ROWS)
-            && !component.inputs.iter().all(is_reject_stream)
+    let expected = &cluster.setup.scenario.expected_rows;
+    let silent = topology.sinks().filter(|sink| {
+        outcome.published.get(sink.name.as_str()) == Some(&0)
+            && sink.name != DEAD_LETTERS
+            && expected.get(sink.name.as_str()).is_none_or(|rows| rows != NO_ROWS)
+            && !sink.inputs.iter().all(is_reject_stream)
     });
     silent.map(|sink| Warning::NothingPublished { sink: component_name(sink), records }).collect()
 }

@@ -112,17 +112,9 @@ trait TopologyFactory {
 
 impl TopologyFactory for fn() -> TopologyBuilder {
     fn make(&self, settings: &TreeNode) -> Result<TopologyBuilder, SettingsError> {
-        match settings.entries().first() {
-            None => Ok(self()),
-            Some(entry) => {
-                let message = "this topology has no settings";
-                Err(SettingsError::new(
-                    entry.key_span.clone(),
-                    message,
-                    "remove `topology.settings`",
-                ))
-            }
-        }
+        let Some(entry) = settings.entries().first() else { return Ok(self()) };
+        let help = "remove `topology.settings`";
+        Err(SettingsError::new(entry.key_span.clone(), "this topology has no settings", help))
     }
     fn schema(&self, _: &mut SchemaGenerator) -> Option<Schema> {
         None

@@ -290,11 +290,10 @@ impl TreeForm for InputSettings {
         let (DeclaredKeys(input), found) = read_beside(&from, InputSource::NAMES)?;
         let source = match found.as_slice() {
             [entry] => InputSource::read_variant(entry)?,
-            [] if let Some(lasting) = input.lasting => InputSource::words(
-                libm::ceil(input.rate.as_per_second() * lasting.as_secs_f64()).max(1.0) as u64,
-                1,
-                0.0,
-            ),
+            [] if let Some(lasting) = input.lasting => {
+                let count = libm::ceil(input.rate.as_per_second() * lasting.as_secs_f64());
+                InputSource::words(count.max(1.0) as u64, 1, 0.0)
+            }
             [] => {
                 let help = "add `csv`, `jsonl`, `words`, `generator` or `topic`, such as \
                     `words = { count = 1000 }`";
@@ -303,11 +302,8 @@ impl TreeForm for InputSettings {
             [first, second, ..] => {
                 let message =
                     format!("the input has two sources: `{}` and `{}`", first.key, second.key);
-                return Err(SettingsError::new(
-                    second.key_span.clone(),
-                    message,
-                    "remove one of them",
-                ));
+                let help = "remove one of them";
+                return Err(SettingsError::new(second.key_span.clone(), message, help));
             }
         };
         Ok(InputSettings { source, ..input })

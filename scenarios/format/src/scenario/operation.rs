@@ -160,8 +160,7 @@ impl Operation {
     }
 
     pub fn describe(&self) -> String {
-        let list =
-            |numbers: &[u16]| numbers.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
+        let list = |numbers: &[u16]| Vec::from_iter(numbers.iter().map(u16::to_string)).join(", ");
         match self {
             Operation::Rebalance { workers, executors } => {
                 let workers = workers.iter().map(|n| format!("{n} workers"));

@@ -38,9 +38,8 @@ impl TreeForm for ServiceSpec {
         Ok(ServiceSpec { kind, nodes, settings })
     }
     fn write_tree(&self) -> TreeNode {
-        Written { kind: self.kind.clone(), nodes: self.nodes }
-            .write()
-            .concat(self.settings.0.clone())
+        let own = Written { kind: self.kind.clone(), nodes: self.nodes };
+        own.write().concat(self.settings.0.clone())
     }
 }
 serde_as_tree!(ServiceSpec, schema = Written::json_schema);

@@ -16,14 +16,6 @@ pub(crate) struct RecordFields<'a> {
 }
 
 impl<'a> RecordFields<'a> {
-    pub(crate) fn new(
-        key: Option<&'a str>,
-        timestamp: Option<&'a str>,
-        headers: &'a [String],
-    ) -> RecordFields<'a> {
-        RecordFields { key, timestamp, headers }
-    }
-
     /// Returns each name, after the setting that has it.
     pub(crate) fn names(self) -> Vec<(&'static str, &'a str)> {
         let key = self.key.map(|name| ("key", name));

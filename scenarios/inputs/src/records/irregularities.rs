@@ -106,22 +106,19 @@ pub(super) struct Arrivals {
 
 impl Arrivals {
     pub(super) fn new(rate: Rate, burst: Option<Burst>, seed: u64) -> Self {
-        let (gap, next_change) = ((0, 0), u64::MAX);
+        let first = |burst: Burst| sample(burst.every, seed, "input.burst.every", 0).as_nanos();
         let mut arrivals = Arrivals {
             rate,
             burst,
             seed,
             factor: 1,
-            gap,
+            gap: (0, 0),
             nanos: 0,
             remainder: 0,
-            next_change,
+            next_change: burst.map_or(u64::MAX, first),
             changes: 0,
         };
         arrivals.set_gap();
-        if let Some(burst) = burst {
-            arrivals.next_change = sample(burst.every, seed, "input.burst.every", 0).as_nanos();
-        }
         arrivals
     }
 
@@ -211,11 +208,9 @@ struct RecordSampler {
 
 impl RecordSampler {
     fn new(share: Between<Share>, seed: u64, purpose: &str) -> Self {
-        let Share(share) = sample(share, seed, purpose, 0);
-        RecordSampler {
-            ppm: share,
-            rng: RandomStream::new(seed, &[fingerprint(purpose.as_bytes()), 1, 1]),
-        }
+        let Share(ppm) = sample(share, seed, purpose, 0);
+        let rng = RandomStream::new(seed, &[fingerprint(purpose.as_bytes()), 1, 1]);
+        RecordSampler { ppm, rng }
     }
     fn next(&mut self) -> bool {
         self.rng.below(1_000_000) < u64::from(self.ppm)

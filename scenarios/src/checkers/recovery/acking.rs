@@ -305,7 +305,8 @@ impl AckingChecker {
     }
 
     fn shares_queue(&self, task: TaskId) -> bool {
-        self.dataflow.topology.component_of(task).source.kind == SourceKind::SharedQueue
+        self.dataflow.topology.component(ComponentId(self.component_of(task))).source.kind
+            == SourceKind::SharedQueue
     }
 
     fn on_queue_event(&mut self, queueing: QueueBrokerEvent) {
@@ -356,7 +357,10 @@ impl AckingChecker {
     }
 
     fn is_sink(&self, task: TaskId) -> bool {
-        matches!(self.dataflow.topology.component_of(task).kind, ComponentKind::Sink(_))
+        matches!(
+            self.dataflow.topology.component(ComponentId(self.component_of(task))).kind,
+            ComponentKind::Sink(_)
+        )
     }
 
     /// Decrements the pending count of a source task. Saturates, because the record may be from an
@@ -368,7 +372,7 @@ impl AckingChecker {
 
     /// Whether a task belongs to a spout with per-partition state.
     fn is_stateful_spout(&self, task: TaskId) -> bool {
-        self.dataflow.topology.component_of(task).has_partition_state
+        self.dataflow.topology.component(ComponentId(self.component_of(task))).has_partition_state
     }
 
     fn offset_of(&self, spout: ComponentId, partition: Partition) -> u64 {
@@ -413,7 +417,7 @@ impl AckingChecker {
         if !self.commits_state && !updates.keeps_state && self.replay.is_none() {
             self.effects[component].lost += std::mem::take(&mut updates.in_memory);
         }
-        let component = self.dataflow.topology.component_of(task);
+        let component = self.dataflow.topology.component(ComponentId(self.component_of(task)));
         if component.is_external && !updates.keeps_state && !self.at_most_once {
             // The spout starts over.
             let index = Some(task.0 - component.first_task.0);
@@ -433,7 +437,7 @@ impl AckingChecker {
     /// Exempts a record from the components that are reachable only over the task's `unused`
     /// streams.
     fn exempt_filtered(&mut self, task: TaskId, root: Root, unused: u16) {
-        let component = self.dataflow.topology.component_of(task);
+        let component = self.dataflow.topology.component(ComponentId(self.component_of(task)));
         for at in self.dataflow.reachable_only_over(component, unused) {
             self.effects[at].exempt.insert(root);
         }

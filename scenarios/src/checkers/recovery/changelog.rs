@@ -243,30 +243,24 @@ impl ChangelogChecker {
     /// Exempts a record from the components that are reachable only over the task's `unused`
     /// streams.
     fn exempt_filtered(&mut self, task: TaskId, root: Root, unused: u16) {
-        let dataflow = Arc::clone(&self.dataflow);
-        let component = &dataflow.topology.components()[self.component_of(task)];
-        for at in dataflow.reachable_only_over(component, unused) {
+        let component = &self.dataflow.topology.components()[self.component_of(task)];
+        for at in self.dataflow.reachable_only_over(component, unused) {
             self.effects[at].exempt.insert(root);
         }
     }
 
     /// Returns the first partition that sources have not committed to its end.
     fn uncommitted_input(&self) -> Option<Pending> {
-        let components = self.dataflow.topology.components().iter();
-        let spouts = components.filter(|c| matches!(c.kind, ComponentKind::Spout(_)));
-        let all = spouts.flat_map(|spout| {
-            let partitions = (0..).zip(self.log.partitions.iter());
-            let read = partitions.filter(|(partition, _)| spout.partitions.contains(partition));
-            read.map(move |(partition, log)| (spout.id, Partition(partition), log.len()))
-        });
-        let mut all = all.map(|(spout, partition, records)| {
-            let committed = self.committed_offsets.get(&(spout, partition)).copied().unwrap_or(0);
-            Pending::Committed { partition, committed, records }
-        });
-        all.find(|pending| match pending {
-            Pending::Committed { committed, records, .. } => committed < records,
-            _ => false,
-        })
+        for spout in self.dataflow.topology.spouts() {
+            let logs = (0..).map(Partition).zip(self.log.partitions.iter());
+            for (partition, log) in logs.filter(|(at, _)| spout.partitions.contains(&at.0)) {
+                let committed = *self.committed_offsets.get(&(spout.id, partition)).unwrap_or(&0);
+                if committed < log.len() {
+                    return Some(Pending::Committed { partition, committed, records: log.len() });
+                }
+            }
+        }
+        None
     }
 
     /// Reports records that never reached a component.
@@ -310,11 +304,8 @@ impl RecoveryChecker for ChangelogChecker {
                 && from != task
             {
                 let from = self.component_of(from) as u16;
-                let consumed = ConsumedTuple {
-                    tuple: TupleId { root, child },
-                    from,
-                    is_keyed: group.is_some(),
-                };
+                let tuple = TupleId { root, child };
+                let consumed = ConsumedTuple { tuple, from, is_keyed: group.is_some() };
                 self.on_consumed(task, node, consumed, findings);
             }
         }
@@ -364,18 +355,14 @@ impl RecoveryChecker for ChangelogChecker {
         findings.record_check(CheckKind::NoLoss, finished.then_some(()).ok_or(Skipped::Unfinished));
         findings.record_check(CheckKind::NoDuplicate, Ok(()));
         findings.record_check(CheckKind::State, Err(Skipped::StateNotObserved));
-        findings.record_check(
-            CheckKind::Outputs,
-            (!self.oracle.is_disabled).then_some(()).ok_or(Skipped::NotRepeated),
-        );
+        let outputs = if self.oracle.is_disabled { Err(Skipped::NotRepeated) } else { Ok(()) };
+        findings.record_check(CheckKind::Outputs, outputs);
         findings.record_order_check(&self.dataflow.topology, Err(Skipped::NeedsCheckpoints));
     }
 
     fn pending(&self) -> Option<Pending> {
-        let waiting = || {
-            (self.waiting_batches > 0).then_some(Pending::Waiting { batches: self.waiting_batches })
-        };
-        self.uncommitted_input().or_else(waiting)
+        let batches = self.waiting_batches;
+        self.uncommitted_input().or((batches > 0).then_some(Pending::Waiting { batches }))
     }
 
     fn in_flight(&self) -> u64 {

@@ -92,10 +92,8 @@ impl OffsetSet {
                 false
             }
             OffsetSet::Sparse(few) if few.len() < MAX_INLINE.max(offset as usize / 64) => {
-                few.insert(
-                    few.iter().rposition(|other| *other < offset).map_or(0, |at| at + 1),
-                    offset,
-                );
+                let at = few.iter().rposition(|other| *other < offset).map_or(0, |at| at + 1);
+                few.insert(at, offset);
                 true
             }
             OffsetSet::Sparse(few) => {

@@ -290,7 +290,7 @@ pub(crate) fn load_scenario(
     };
     let loaded = match from.ends_with(".toml") {
         true => {
-            let mut text = read(loader, from)?.to_string();
+            let mut text = read(loader, from)?;
             let source = &folder_of(scenario.origin.source()).join(from).display().to_string();
             let settings = &Vec::from_iter(settings.iter().map(Into::into));
             if let Ok(Some(file)) = SourceText::missing_script(&text, source, settings) {

@@ -6,8 +6,7 @@
 
 use std::fmt;
 
-use serde::Serialize;
-use serde::ser::{SerializeMap, Serializer};
+use serde::{Serialize, Serializer};
 use stormglass_sim::units::Names;
 
 /// A protocol that runs concurrently with the others.
@@ -136,11 +135,7 @@ impl fmt::Display for ProtocolPhases {
 
 impl Serialize for ProtocolPhases {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let mut map = to.serialize_map(Some(self.0.len()))?;
-        for phase in self.0 {
-            map.serialize_entry(phase.protocol().name(), phase.name())?;
-        }
-        map.end()
+        to.collect_map(self.0.map(|phase| (phase.protocol().name(), phase.name())))
     }
 }
 

@@ -224,12 +224,6 @@ impl Text for Target {
         };
         let has_number = name.len() < text.len();
         let role = Role::ALL.iter().copied().find(|role| role.name() == name);
-        let bad_number = || {
-            UnitError::new(
-                format!("`{text}` does not exist: numbering starts at 1"),
-                format!("write `{name}-1`"),
-            )
-        };
         match (role, number) {
             (Some(role), None) if !has_number && role.is_single() => Ok(Target::Member(role, 1)),
             (Some(role), None) if !has_number => Ok(Target::Any(role)),
@@ -248,7 +242,10 @@ impl Text for Target {
             (None, None | Some(1..)) if number.is_some() == has_number => {
                 Ok(Target::Service(name.to_string(), number))
             }
-            _ => Err(bad_number()),
+            _ => {
+                let message = format!("`{text}` does not exist: numbering starts at 1");
+                Err(UnitError::new(message, format!("write `{name}-1`")))
+            }
         }
     }
     fn print(&self) -> String {

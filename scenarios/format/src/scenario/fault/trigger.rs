@@ -78,19 +78,17 @@ pub enum TaskThreshold {
 
 impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
     pub fn new(event: TriggerEvent, nth: F::Of<u32>) -> Self {
-        let (tasks, checkpoint, generation, component, by) = (None, None, None, None, None);
-        let (during, since, after) = (Vec::new(), None, None);
         EventTrigger {
             event,
             nth,
-            tasks,
-            checkpoint,
-            generation,
-            component,
-            reporter: by,
-            during,
-            since,
-            after,
+            tasks: None,
+            checkpoint: None,
+            generation: None,
+            component: None,
+            reporter: None,
+            during: Vec::new(),
+            since: None,
+            after: None,
         }
     }
 
@@ -288,21 +286,18 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
             (Some(share), None) => Some(TaskThreshold::Share(share)),
             (None, left) => left.map(TaskThreshold::AllBut),
         };
-        let Written { checkpoint, generation, component, reporter, since, after, .. } = keys;
         let has_nth = keys.nth.is_some();
-        let nth = keys.nth.or(Text::from_number(1)).expect("numbers can be bare");
-        let during = keys.during.map_or(Vec::new(), |phases| phases.0);
         let trigger = EventTrigger {
             event,
-            nth,
+            nth: keys.nth.or(Text::from_number(1)).expect("numbers can be bare"),
             tasks,
-            checkpoint,
-            generation,
-            component,
-            reporter,
-            during,
-            since,
-            after,
+            checkpoint: keys.checkpoint,
+            generation: keys.generation,
+            component: keys.component,
+            reporter: keys.reporter,
+            during: keys.during.map_or(Vec::new(), |phases| phases.0),
+            since: keys.since,
+            after: keys.after,
         };
         if let Some(kind) = trigger.unconditional_event().filter(|_| !has_nth) {
             let message = format!("the trigger does not say which `{kind}`");
@@ -331,31 +326,20 @@ where
             Some(TaskThreshold::AllBut(left)) => (None, Some(left)),
             None => (None, None),
         };
-        let EventTrigger {
-            nth,
-            checkpoint,
-            generation,
-            component,
-            reporter,
-            during,
-            since,
-            after,
-            ..
-        } = self.clone();
-        let (nth, during) = (Some(nth), (!during.is_empty()).then_some(PhaseList(during)));
+        let trigger = self.clone();
         Written {
             event,
             phase,
-            nth,
+            nth: Some(trigger.nth),
             share,
             left,
-            checkpoint,
-            generation,
-            component,
-            reporter,
-            during,
-            since,
-            after,
+            checkpoint: trigger.checkpoint,
+            generation: trigger.generation,
+            component: trigger.component,
+            reporter: trigger.reporter,
+            during: (!self.during.is_empty()).then_some(PhaseList(trigger.during)),
+            since: trigger.since,
+            after: trigger.after,
         }
         .write()
     }

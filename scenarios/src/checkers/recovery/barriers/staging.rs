@@ -77,17 +77,15 @@ impl Staging {
             };
         }
         if self.visible.contains(&(key, commit)) {
-            self.uncommitted.retain(|(other, _)| *other != key);
+            self.abort(key);
             return PublishResult::AlreadyVisible;
         }
-        let at = self.uncommitted.iter().position(|(other, _)| *other == key);
-        let staged = at.map_or(0, |at| self.uncommitted[at].1.len());
+        let staged = self.uncommitted.iter().find(|(other, _)| *other == key);
+        let staged = staged.map_or(0, |(_, outputs)| outputs.len());
         if staged != records as usize {
             return PublishResult::CountMismatch(staged);
         }
         self.visible.insert((key, commit));
-        PublishResult::Committed(
-            at.map(|at| self.uncommitted.swap_remove(at).1).unwrap_or_default(),
-        )
+        PublishResult::Committed(self.take(key))
     }
 }
