@@ -118,8 +118,8 @@ macro_rules! checkers {
             fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
                 $(self.$name.on_observation(event);)+
             }
-            fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-                $(self.$name.on_cluster_snapshot(snapshot, findings);)+
+            fn on_cluster_snapshot(&mut self, view: &ClusterSnapshot<'_>, findings: &mut Findings) {
+                $(self.$name.on_cluster_snapshot(view, findings);)+
             }
             fn on_detail(&mut self, node: NodeId, detail: &Detail) {
                 $(self.$name.on_detail(node, detail);)+

@@ -35,6 +35,7 @@ use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Delivery, Topology};
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
+use stormglass_format::plan::PlannedAction;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::fault::DamageKind;
@@ -43,7 +44,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Rate;
 use stormglass_verdict::finding::{Invariant, Violation};
 
-use super::checker::{FaultEffects, RunDescription};
+use super::checker::RunDescription;
 use super::{Checkers, Common, Recovery};
 
 impl Checkers {

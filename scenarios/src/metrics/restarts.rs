@@ -150,7 +150,8 @@ impl RestartTracker {
             max_detection_time: silence + scenario.cluster.monitor_interval,
             balances_load: scenario.cluster.scheduler == Scheduler::Load,
             is_active_replication: scenario.recovery == RecoveryMechanism::ActiveReplication,
-        }..Default::default()
+            ..Default::default()
+        }
     }
 
     /// Records a fault that took effect.

@@ -82,8 +82,11 @@ impl CheckpointTracker {
         };
         let initial_progress = (1..=topology.tasks()).map(|task| initial(TaskId(task))).collect();
         let sink_tasks = topology.sinks().map(|sink| sink.tasks().count() as u16).sum();
-        CheckpointTracker { initial_progress, tasks_to_notify: (!acking).then_some(sink_tasks) }
+        CheckpointTracker {
+            initial_progress,
+            tasks_to_notify: (!acking).then_some(sink_tasks),
             ..Default::default()
+        }
     }
 
     pub(crate) fn start_recording(&mut self) {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_api::ids::{CheckpointId, CommitNumber, Generation, Root, TaskId};
+use stormglass_api::ids::{CheckpointId, CommitNumber, Root, TaskId};
 use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Phase;
 use stormglass_reference::expected_outputs::TransactionKey;

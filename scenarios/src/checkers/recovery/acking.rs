@@ -417,7 +417,7 @@ impl AckingChecker {
         if !self.commits_state && !updates.keeps_state && self.replay.is_none() {
             self.effects[component].lost += std::mem::take(&mut updates.in_memory);
         }
-        let component = self.dataflow.topology.component(ComponentId(self.component_of(task)));
+        let component = self.dataflow.topology.component(ComponentId(component as u16));
         if component.is_external && !updates.keeps_state && !self.at_most_once {
             // The spout starts over.
             let index = Some(task.0 - component.first_task.0);

@@ -18,7 +18,7 @@ impl Measured {
         if let O::Granted { generation, .. } = *observation {
             self.newest = generation;
         }
-        let mut generations = GenerationTracker::new(self.useful.topology());
+        let mut generations = GenerationTracker::new(&self.useful.topology);
         generations.generation = self.newest;
         self.useful.on_observation(observation, &generations);
     }
