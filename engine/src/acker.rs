@@ -85,7 +85,6 @@ struct AckerEntry {
     failed: bool,
 }
 
-/// Outcome of a tuple tree.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TreeVerdict {
     /// All tuples were acked.
@@ -183,7 +182,6 @@ impl AckBuffer {
     pub(crate) fn is_empty(&self) -> bool {
         self.acks.is_empty()
     }
-    /// Removes and returns all acks.
     pub(crate) fn take(&mut self) -> SortedMap<TaskId, Vec<Ack>> {
         core::mem::take(&mut self.acks)
     }

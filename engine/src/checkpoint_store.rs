@@ -57,7 +57,6 @@ pub(crate) const MAIN: Lane = Lane(0);
 /// Directory of incomplete files.
 const PARTIAL_DIR: &str = "writing/";
 
-/// The store process.
 #[derive(Clone, Debug)]
 pub struct Store {
     cluster: Arc<Cluster>,
@@ -73,11 +72,9 @@ pub struct Store {
     listing: SortedMap<DiskTicket, ListPurpose>,
     /// Pending removals of freed blocks, each with its requester.
     freeing: SortedMap<DiskTicket, (NodeId, FileId)>,
-    /// Object store state, if this is one.
     pub(crate) objects: Option<ObjectStore>,
 }
 
-/// Purpose of a file read.
 #[derive(Clone, Debug)]
 enum ReadPurpose {
     /// A worker's download.
@@ -89,7 +86,6 @@ enum ReadPurpose {
 }
 
 impl ReadPurpose {
-    /// Returns the file's id and expected checksum.
     fn file(&self) -> (FileId, u64) {
         match self {
             ReadPurpose::Get(_, get) => (get.id, get.checksum),
@@ -99,7 +95,6 @@ impl ReadPurpose {
     }
 }
 
-/// Purpose of a directory listing.
 #[derive(Clone, Debug)]
 enum ListPurpose {
     /// Removal of the partial files of an earlier incarnation.
@@ -141,7 +136,6 @@ impl Store {
         self.objects.as_ref().map_or(0, |objects| objects.admitted)
     }
 
-    /// Handles one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {
@@ -260,7 +254,6 @@ impl Store {
         *self.peers.entry(index).or_insert_with(|| cx.connect(node))
     }
 
-    /// Returns this store's index in the cluster.
     pub(crate) fn own_index(&self, cx: &Cx) -> u16 {
         self.cluster.store_index(cx.me()).expect("a store is one of the stores")
     }

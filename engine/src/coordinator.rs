@@ -57,7 +57,6 @@ mod survivors;
 mod watermark_alignment;
 mod worker_pool;
 
-/// The coordinator process.
 #[derive(Clone, Debug)]
 pub struct Coordinator {
     log: MetadataLog,
@@ -115,7 +114,6 @@ impl Coordinator {
         self.drive_replica(cx);
     }
 
-    /// Passes an event to the leader state, if this coordinator leads.
     fn on_leader_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         let Some((job, leader)) = self.leading.as_deref_mut() else {
             // Close the connection, so that the peer looks for the leader.
@@ -269,7 +267,6 @@ impl Coordinator {
         }
     }
 
-    /// Emits the observations for an applied command.
     fn observe_applied(&self, applied: &ApplyResult, cx: &mut Cx) {
         match applied {
             ApplyResult::Granted(assignment) => {

@@ -23,9 +23,7 @@ pub enum Node {
     Coordinator(Box<Coordinator>),
     /// Keeps workers alive.
     Supervisor(Supervisor),
-    /// Runs tasks.
     Worker(Box<Worker>),
-    /// Holds checkpoints.
     Store(Box<Store>),
     /// Sends requests to the coordinators.
     Client(Client),
@@ -36,7 +34,6 @@ pub enum Node {
 }
 
 impl Node {
-    /// Returns the process of a service if it has the type `P`.
     pub fn service<P: ServiceProcess>(&self) -> Option<&P> {
         let Node::Service(process) = self else { return None };
         let process = &**process as &dyn Any;

@@ -52,7 +52,6 @@ pub(crate) fn coordinator_recovery(
     }
 }
 
-/// Creates the task half of the cluster's recovery mechanism.
 pub(crate) fn task_recovery(cluster: &Cluster, runtime: &TaskRuntime) -> Box<dyn TaskRecovery> {
     match cluster.recovery {
         Recovery::Checkpoints | Recovery::MicroBatches(_) => {

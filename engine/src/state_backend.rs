@@ -23,14 +23,12 @@ pub const MAX_MEMORY_STATE_BYTES: u64 = 5 * 1024 * 1024;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Encode, Decode)]
 pub struct CheckpointMarker {
     pub checkpoint: CheckpointId,
-    /// Generation that took the snapshot.
     pub generation: Generation,
     /// Execution attempt that took the snapshot.
     pub attempt: Attempt,
 }
 
 impl CheckpointMarker {
-    /// Returns the marker of a completed checkpoint.
     pub fn of(completed: &CompletedCheckpoint) -> Self {
         let CompletedCheckpoint { checkpoint, generation, attempt, .. } = *completed;
         CheckpointMarker { checkpoint, generation, attempt }

@@ -26,7 +26,6 @@ const HEARTBEAT_RATIO: u64 = 5;
 /// Number of ports above its own at which the planted bug `OTHER_WORKERS_KILLED` kills processes.
 const BUG_PORT_RANGE: u16 = 64;
 
-/// Time between two heartbeats of a supervisor.
 pub(crate) fn heartbeat_interval(cluster: &Cluster) -> Span {
     cluster.control.heartbeat_interval * HEARTBEAT_RATIO
 }

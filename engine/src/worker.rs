@@ -48,10 +48,8 @@ use frames::InboundConnection;
 use task_driver::Task;
 
 const MAIN: Lane = Lane(0);
-/// Delay before reconnecting.
 const RECONNECT_DELAY: Span = Span::millis(200);
 
-/// The worker process.
 #[derive(Clone, Debug)]
 pub struct Worker {
     cluster: Arc<Cluster>,
@@ -61,9 +59,7 @@ pub struct Worker {
     term: Term,
     /// Newest generation in which the coordinator has reported that this worker has no tasks.
     unassigned_in: Generation,
-    /// Whether the timer for finding the leader is set.
     is_finding_leader: bool,
-    /// Whether the topology's code has been loaded.
     is_code_loaded: bool,
     /// Number of frames sent by this incarnation.
     frames_sent: u64,
@@ -239,7 +235,6 @@ impl Worker {
         })
     }
 
-    /// Returns the partitions that are subject to watermark alignment.
     pub fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
         let tasks = self.regions.iter().flat_map(|region| &region.tasks);
         let sources = tasks.filter_map(|task| match &task.runtime.role {
@@ -327,7 +322,6 @@ impl Worker {
         self.control.as_ref().is_some_and(|control| control.conn == Some(conn))
     }
 
-    /// Returns the index of the region that owns a connection.
     fn region_of(&mut self, conn: ConnId) -> Option<usize> {
         self.regions.iter_mut().position(|region| region.links.find(conn).is_some())
     }

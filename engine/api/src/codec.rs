@@ -34,7 +34,6 @@ pub trait Sink {
     fn number(&mut self, n: u64, bytes: usize);
     /// Hints at the number of bytes that will follow.
     fn size_hint(&mut self, _: usize) {}
-    /// Writes a byte string.
     fn bytes(&mut self, data: &[u8]);
     /// Writes a large value. A digest calls only `fingerprint`, and a byte buffer only `write`.
     fn bulk(&mut self, fingerprint: impl FnOnce() -> u64, write: impl FnOnce(&mut Vec<u8>));
@@ -62,7 +61,6 @@ pub trait Decode: Encode + Sized {
     /// Reads a value from the front of `reader`; `None` if the bytes are malformed.
     fn take(reader: &mut Reader<'_>) -> Option<Self>;
 
-    /// Serializes the value.
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(INITIAL_CAPACITY);
         self.put(&mut out);
@@ -139,7 +137,6 @@ impl Sink for DigestSink<'_> {
 pub struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
-    /// Reads `len` bytes.
     #[inline]
     pub fn take(&mut self, len: usize) -> Option<&'a [u8]> {
         let (head, rest) = self.0.split_at_checked(len)?;

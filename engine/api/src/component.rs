@@ -61,7 +61,6 @@ pub type Outcome = Result<(), ComponentError>;
 pub trait Collector {
     /// Emits a tuple on the default stream: one value per declared field.
     fn emit(&mut self, values: &[Value]);
-    /// Emits a tuple on a named stream.
     fn emit_to(&mut self, stream: &str, values: &[Value]);
     /// Emits a tuple on a direct stream to one task. Ignored if that task does not subscribe.
     fn emit_direct(&mut self, task: TaskId, stream: &str, values: &[Value]);
@@ -268,7 +267,6 @@ pub trait TaskHost: BoltContext {
 /// Fields are scratch space that is lost at a restore. Data that must survive belongs in the
 /// partition's state, see [`SpoutContext::state`].
 pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
-    /// Declares the output streams.
     fn declare(&self, declarer: &mut Declarer);
     /// Emits the tuples of one record.
     ///
@@ -462,7 +460,6 @@ pub struct GroupingContext<'a> {
     pub task: TaskId,
     /// The subscribing component.
     pub target: &'a str,
-    /// The fields of the stream.
     pub fields: &'a Fields,
     /// Target tasks in the same worker as the emitting task, ascending.
     pub local_targets: &'a [TaskId],
@@ -487,7 +484,6 @@ pub trait CustomStreamGrouping: CustomStreamGroupingClone + fmt::Debug + Send + 
 
 /// Cloning behind the trait object; implemented for every `Clone` grouping.
 pub trait CustomStreamGroupingClone {
-    /// A boxed copy.
     fn clone_box(&self) -> Box<dyn CustomStreamGrouping>;
 }
 impl<T: CustomStreamGrouping + Clone + 'static> CustomStreamGroupingClone for T {
@@ -503,7 +499,6 @@ impl Clone for Box<dyn CustomStreamGrouping> {
 
 /// Cloning behind the trait object; implemented for every `Clone` spout.
 pub trait SpoutClone {
-    /// A boxed copy.
     fn clone_box(&self) -> Box<dyn Spout>;
 }
 impl<T: Spout + Clone + 'static> SpoutClone for T {
@@ -519,7 +514,6 @@ impl Clone for Box<dyn Spout> {
 
 /// Cloning behind the trait object; implemented for every `Clone` bolt.
 pub trait BoltClone {
-    /// A boxed copy.
     fn clone_box(&self) -> Box<dyn Bolt>;
 }
 impl<T: Bolt + Clone + 'static> BoltClone for T {

@@ -38,7 +38,6 @@ pub enum Locality {
     Host,
     /// In the same rack: every machine, as with Storm's default network topography.
     Rack,
-    /// Anywhere.
     Everything,
 }
 
@@ -58,7 +57,6 @@ pub struct RouterContext<'a> {
 /// The routing state of one subscription, as one emitting task keeps it for one attempt.
 #[derive(Clone, Debug)]
 pub struct Router {
-    /// The subscribed stream.
     pub stream: StreamId,
     first_task: u16,
     tasks: u16,
@@ -79,7 +77,6 @@ pub enum Route {
     /// To this task, with its index among the targets, chosen at random or by load. The choice must
     /// be reported as an observation, because checkers cannot derive it.
     Random(TaskId, u16),
-    /// To each of these tasks.
     Several(Vec<TaskId>),
 }
 
@@ -98,7 +95,6 @@ enum Rule {
     All,
     Global,
     Direct,
-    /// Picks a target at random.
     Random(java::Random),
     LoadAware(Box<Ring>),
     PartialKey(Box<PartialKey>),
@@ -225,7 +221,6 @@ impl Router {
         })
     }
 
-    /// Returns the task with this index among those of the subscriber.
     #[inline]
     pub fn target(&self, index: u16) -> TaskId {
         TaskId(self.first_task + index)
@@ -266,7 +261,6 @@ fn hash_of_several(fields: &[u16], values: &[Value]) -> i32 {
     java::deep_hash_code(fields.iter().map(|at| &values[usize::from(*at)]))
 }
 
-/// Creates a random generator for one router.
 fn new_rng(context: &mut RouterContext<'_>) -> java::Random {
     java::Random::new((context.rng)() as i64)
 }

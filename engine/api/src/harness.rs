@@ -80,7 +80,6 @@ mod topology;
 
 pub use topology::{TopologyHarness, TopologySnapshot};
 
-/// A tuple that the bolt emitted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Emitted {
     pub stream: String,
@@ -193,7 +192,6 @@ impl BoltHarness {
         BoltHarness::for_component(topology, id)
     }
 
-    /// Creates a task of the bolt `id` in `topology`.
     fn for_component(topology: Topology, id: ComponentId) -> Self {
         let component = topology.component(id);
         let bolt = instantiate_bolt(component);

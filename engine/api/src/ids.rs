@@ -98,7 +98,6 @@ impl Tree {
     pub const fn new(source: TaskId, number: u16) -> Tree {
         Tree((source.0 as u32) << 16 | number as u32)
     }
-    /// The source task.
     pub const fn source(self) -> TaskId {
         TaskId((self.0 >> 16) as u16)
     }
@@ -162,7 +161,6 @@ pub enum ControlSender {
 }
 
 impl Child {
-    /// The record itself.
     pub const ROOT: Child = Child(0);
 
     /// Id of a source task's `number`-th tick: an execution without a record, which reports event

@@ -187,7 +187,6 @@ impl PartitionLog {
     pub fn arrival(&self, offset: u64) -> Option<Instant> {
         self.locate(offset).map(|(segment, at)| segment.arrivals[at])
     }
-    /// Returns the arrival times of all records.
     pub fn arrivals(&self) -> impl DoubleEndedIterator<Item = Instant> {
         self.segments.iter().flat_map(|segment| &segment.arrivals).copied()
     }
@@ -220,7 +219,6 @@ impl PartitionLog {
     pub fn origin(&self) -> &PartitionLog {
         self.origin.as_deref().unwrap_or(self)
     }
-    /// Returns a copy of each record.
     pub fn records(&self) -> impl Iterator<Item = Record> {
         let ranges = self.read(self.first..self.first + self.len);
         ranges.flat_map(|range| (0..range.len()).map(move |at| range[at].clone()))

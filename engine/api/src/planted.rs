@@ -33,7 +33,6 @@ macro_rules! planted_bugs {
                     description: $description,
                 });
         )+
-        /// The planted bugs of this module.
         pub const ALL: &[$crate::planted::PlantedBug] = &[$($bug),+];
     };
 }
@@ -46,7 +45,6 @@ pub struct PlantedBug {
     pub declaration: &'static BugDeclaration,
 }
 
-/// The texts of a planted bug.
 #[derive(PartialEq, Eq, Debug)]
 pub struct BugDeclaration {
     /// Name, as accepted by `--bug` and stored in cases.
@@ -141,7 +139,6 @@ pub struct BugSwitches {
 }
 
 impl BugSwitches {
-    /// No planted bug.
     pub const NONE: BugSwitches = BugSwitches { enabled: Vec::new(), reports_all: false };
 
     pub fn new(enabled: impl IntoIterator<Item = PlantedBug>) -> Self {
@@ -152,17 +149,14 @@ impl BugSwitches {
     pub fn with_reports_all(self, reports_all: bool) -> Self {
         BugSwitches { reports_all, ..self }
     }
-    /// Whether a planted bug is on.
     #[must_use]
     pub fn has(&self, bug: PlantedBug) -> bool {
         self.enabled.contains(&bug)
     }
-    /// Whether reaching the site of this planted bug is reported.
     #[must_use]
     pub fn reports(&self, bug: PlantedBug) -> bool {
         self.reports_all || self.has(bug)
     }
-    /// Whether any planted bug is on.
     #[must_use]
     pub fn any(&self) -> bool {
         !self.enabled.is_empty()

@@ -48,7 +48,6 @@ use timers::Timers;
 /// A key: the values of the grouping fields.
 pub type Key = Vec<Value>;
 
-/// Cached snapshot encoding of a key group.
 #[derive(Clone, Debug, Default)]
 struct GroupCache {
     /// Last encoding of the group's rows; `None` if there is none.
@@ -74,7 +73,6 @@ pub struct KeyedState {
     /// The current key, with its hash in `hash`. Valid only if the key has no row.
     key: Key,
     hash: i32,
-    /// Rule for the simulated size of rows in snapshots.
     sizes: RowSizes,
     /// Keys whose rows changed since the last `take_changes`; `None` unless changes are tracked.
     changes: Option<Keys>,
@@ -84,12 +82,10 @@ pub struct KeyedState {
     timers: Option<Timers>,
 }
 
-/// Snapshot of one key group.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[hot]
 pub struct GroupSnapshot {
     pub group: KeyGroup,
-    /// Number of keys in the group.
     pub keys: u32,
     /// Canonical encoding of the group.
     pub data: Payload,
@@ -102,7 +98,6 @@ pub fn insert_group(groups: &mut Vec<GroupSnapshot>, new: GroupSnapshot) {
 }
 
 impl KeyedState {
-    /// Creates empty state for `range` of `key_groups`, with rows of `cells` cells.
     pub fn new(range: Range<u16>, key_groups: KeyGroups, cells: u16) -> Self {
         let (first_group, rows) = (range.start, Table::new(range.len(), cells));
         let groups = range.map(|_| GroupCache::default()).collect();
@@ -137,7 +132,6 @@ impl KeyedState {
         self
     }
 
-    /// Starts tracking which rows change.
     pub fn track_changes(&mut self) {
         self.changes = Some(Keys::new());
         self.is_change_noted = false;
@@ -411,7 +405,6 @@ enum RowSizes {
 }
 
 impl RowSizes {
-    /// Returns the simulated size of a row, or `None` if it is the size of the encoding.
     fn row_size(&self, row: &[Value]) -> Option<u64> {
         match self {
             RowSizes::Encoded => None,

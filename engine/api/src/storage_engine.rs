@@ -27,7 +27,6 @@ pub struct EntryChange {
 /// A range of keys, in the order of their bytes.
 pub type KeyRange = Range<Vec<u8>>;
 
-/// Failure of an operation on a store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StorageError {
     /// The file does not exist.

@@ -109,7 +109,6 @@ pub struct Timer<'a> {
     pub domain: TimeDomain,
     /// Time for which the timer was set, in milliseconds since 1970.
     pub at: i64,
-    /// Key for which the timer was set.
     pub key: &'a [Value],
 }
 
@@ -164,13 +163,11 @@ impl LateKind {
 /// A tuple that reached a bolt behind its watermark.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LateTuple {
-    /// Name of the bolt.
     pub bolt: smol_str::SmolStr,
     pub kind: LateKind,
     /// Event time of the tuple, or the last millisecond of its window.
     pub time: i64,
     /// Watermark of the bolt when it reported the tuple.
     pub watermark: i64,
-    /// The values that the bolt has reported.
     pub values: alloc::vec::Vec<Value>,
 }

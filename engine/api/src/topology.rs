@@ -126,7 +126,6 @@ pub enum Grouping {
 pub struct Input {
     /// The emitting component.
     pub from: ComponentId,
-    /// Stream of that component.
     pub stream: StreamId,
     /// Distribution over the tasks of the subscriber.
     pub grouping: Grouping,
@@ -136,11 +135,8 @@ pub struct Input {
 
 #[derive(Clone, Debug)]
 pub enum ComponentKind {
-    /// Reads the input.
     Spout(Box<dyn Spout>),
-    /// Executes tuples.
     Bolt(Box<dyn Bolt>),
-    /// Publishes tuples.
     Sink(Delivery),
 }
 
@@ -198,11 +194,9 @@ pub struct Component {
     /// Whether the component was declared as an idempotent sink, even if a scenario has changed its
     /// delivery since.
     pub declared_idempotent: bool,
-    /// Number of tasks.
     pub parallelism: u16,
     /// First task; the others follow in order.
     pub first_task: TaskId,
-    /// Declared output streams.
     pub streams: Vec<Stream>,
     /// Stream that is declared without a name, if there is one.
     pub default_stream: Option<StreamId>,
@@ -222,7 +216,6 @@ pub struct Component {
     /// Input partitions that a spout reads; the range may extend past the end of the input. The
     /// `p`-th partition of the range belongs to task `p % parallelism`.
     pub partitions: Range<u16>,
-    /// Whether a spout keeps a state per partition.
     pub has_partition_state: bool,
     /// Whether a bolt acks its tuples itself.
     pub manual_ack: bool,
@@ -230,7 +223,6 @@ pub struct Component {
     pub tick: Option<Span>,
     /// Whether its code runs outside of the simulation.
     pub is_external: bool,
-    /// Access of a bolt to tables.
     pub table: TableAccess,
     /// Maximum number of unanswered look-ups of a task.
     pub lookup_capacity: u32,
@@ -277,7 +269,6 @@ pub struct ServiceBinding {
     pub kind: &'static str,
     /// Number of processes.
     pub nodes: u16,
-    /// Whether the coordinator fences the service.
     pub is_fenced: bool,
     /// The connector. Its type is hidden here, because connectors depend on topologies.
     pub connector: Arc<dyn Any + Send + Sync>,
@@ -290,7 +281,6 @@ impl Component {
         let first = self.first_task.0;
         (first..first + self.parallelism).map(TaskId)
     }
-    /// Panics unless the component has declared its look-ups.
     pub fn assert_looks_up(&self) {
         assert!(
             self.table != TableAccess::None,
@@ -298,7 +288,6 @@ impl Component {
             self.name
         );
     }
-    /// Whether the component has keyed state.
     #[inline]
     pub fn is_keyed(&self) -> bool {
         !self.cells.is_empty()
@@ -336,7 +325,6 @@ impl Component {
             "the record has no event time: `{field}` is {found}; give it a time, or leave it out"
         ))
     }
-    /// Stream with this name.
     pub fn stream_id(&self, name: &str) -> Option<StreamId> {
         self.streams.iter().position(|s| s.name == name).map(|at| StreamId(at as u16))
     }
@@ -399,11 +387,9 @@ impl Topology {
     pub fn service(&self, id: ServiceId) -> &ServiceBinding {
         &self.services[id.index()]
     }
-    /// Service with this name.
     pub fn find_service(&self, name: &str) -> Option<ServiceId> {
         self.services.iter().position(|service| service.name == name).map(|at| ServiceId(at as u16))
     }
-    /// Returns the topology to which a task belongs.
     pub fn of_host(host: &dyn TaskHost) -> &Topology {
         host.any_topology().downcast_ref().expect("only tasks are hosts")
     }
@@ -425,7 +411,6 @@ impl Topology {
             }
         })
     }
-    /// Sets the reader of a spout.
     pub fn bind_source(&mut self, spout: ComponentId, source: SourceBinding) {
         self.components[usize::from(spout.0)].source = source;
     }
@@ -449,7 +434,6 @@ impl Topology {
         }
         Ok(())
     }
-    /// Component with this name.
     pub fn find(&self, name: &str) -> Option<&Component> {
         self.components.iter().find(|c| c.name == name)
     }
@@ -463,7 +447,6 @@ impl Topology {
             |c: &&Component| c.first_task <= task && task.0 < c.first_task.0 + c.parallelism;
         self.components.iter().find(has_task).expect("a task of this topology")
     }
-    /// Whether `input` is a subscription to a watermark stream.
     pub fn is_watermark_input(&self, input: &Input) -> bool {
         self.component(input.from).timing.stream == Some(input.stream)
     }
@@ -507,7 +490,6 @@ impl Topology {
     pub fn bytes_per_key(&self) -> Option<Size> {
         self.bytes_per_key
     }
-    /// Mapping of keys to key groups.
     pub fn groups(&self) -> KeyGroups {
         self.groups
     }
@@ -547,7 +529,6 @@ impl Topology {
             sinks.min_by_key(|sink| (sink.name != "publish", !sink.inputs.iter().any(is_default)));
         first.is_some_and(|first| first.id == sink.id)
     }
-    /// Key groups that task `index` of `parallelism` tasks owns.
     pub fn key_groups(&self, index: u16, parallelism: u16) -> Range<u16> {
         let bound = |task: u32| {
             (task * u32::from(self.groups.count)).div_ceil(u32::from(parallelism)) as u16

@@ -18,7 +18,6 @@ pub struct Head {
     pub child: Child,
     /// Hash of the grouping fields (0 unless fields-grouped), which determines task and key group.
     pub hash: i32,
-    /// Stream on which the tuple was emitted.
     pub stream: StreamId,
     /// Number of values.
     pub arity: u16,
@@ -43,12 +42,10 @@ impl MessageId {
     }
 }
 
-/// A tuple as a bolt sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct Tuple<'a> {
     /// The values, in the order of the declared fields.
     pub values: &'a [Value],
-    /// The declared fields.
     pub fields: &'a Fields,
     /// Component that emitted the tuple.
     pub source: ComponentId,
@@ -64,7 +61,6 @@ pub struct Tuple<'a> {
 }
 
 impl<'a> Tuple<'a> {
-    /// The value of a declared field.
     #[inline]
     pub fn get(&self, field: &str) -> Option<&'a Value> {
         self.fields.index_of(field).map(|at| &self.values[at])
@@ -148,7 +144,6 @@ impl Decode for Batch {
 pub const HEAD_SIZE: u64 = 24;
 
 impl OpenBatch {
-    /// Creates a batch with capacity for `tuples` tuples of `arity` values.
     pub fn with_capacity(tuples: usize, arity: usize) -> Self {
         OpenBatch {
             heads: Vec::with_capacity(tuples),
@@ -185,7 +180,6 @@ impl OpenBatch {
         self.heads.push((Head { arity, ..head }, 0));
         Some(())
     }
-    /// Number of tuples.
     #[inline]
     pub fn len(&self) -> usize {
         self.heads.len()
@@ -219,7 +213,6 @@ impl OpenBatch {
 }
 
 impl Batch {
-    /// Splits the batch into batches of at most `max_len` tuples.
     pub fn split(&self, max_len: usize) -> Vec<Batch> {
         let (mut tuples, mut batches) = (self.iter().peekable(), Vec::new());
         while let Some((_, first)) = tuples.peek() {
@@ -248,7 +241,6 @@ impl Batch {
     pub fn size(&self) -> u64 {
         self.size
     }
-    /// Size of the values alone.
     #[inline]
     pub fn values_size(&self) -> u64 {
         self.size - HEAD_SIZE * self.len() as u64
@@ -264,7 +256,6 @@ impl Batch {
     pub fn heads(&self) -> core::slice::Iter<'_, (Head, u64)> {
         self.tuples.heads.iter()
     }
-    /// The tuples in order.
     #[inline]
     pub fn iter(&self) -> impl Iterator<Item = (&Head, &[Value])> {
         let mut rest = self.tuples.values.as_slice();

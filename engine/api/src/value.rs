@@ -18,15 +18,11 @@ pub enum Value {
     // Declared first: it shares a byte with the tag, and is recognized faster in this position.
     /// A string; up to 23 bytes are stored inline.
     Str(SmolStr),
-    /// No value.
     Null,
-    /// A boolean.
     Bool(bool),
     /// A 64-bit integer (Java's `long`).
     Int(i64),
-    /// A double.
     Float(f64),
-    /// A byte string.
     Bytes(Arc<[u8]>),
     /// A list of values. The sole owner may change it in place (`Arc::make_mut`).
     List(Arc<Vec<Value>>),
@@ -95,7 +91,6 @@ impl Value {
         *self = value;
     }
 
-    /// The integer, if it is one.
     #[inline]
     pub fn as_int(&self) -> Option<i64> {
         match self {
@@ -103,7 +98,6 @@ impl Value {
             _ => None,
         }
     }
-    /// The double, if it is one.
     #[inline]
     pub fn as_float(&self) -> Option<f64> {
         match self {
@@ -111,7 +105,6 @@ impl Value {
             _ => None,
         }
     }
-    /// The string, if it is one.
     #[inline]
     pub fn as_str(&self) -> Option<&str> {
         match self {

@@ -37,7 +37,6 @@ pub mod wire;
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub topology: Arc<Topology>,
-    /// Number of partitions of the input log.
     pub partitions: u16,
     /// All input records of the run.
     pub input: InputLog,
@@ -51,7 +50,6 @@ pub struct Cluster {
     pub stores: Vec<NodeId>,
     /// Age at which Kafka deletes records of the input; `None` keeps them.
     pub retention: Option<Span>,
-    /// Settings of the services to which sinks publish.
     pub sink: ReceiverSettings,
     /// Zone (data centre) of each machine; empty if there is only one.
     pub zones: SortedMap<MachineId, u16>,
@@ -80,7 +78,6 @@ pub struct Cluster {
     pub wire: WireSettings,
     /// Encryption key for messages between workers; a secret that all workers share.
     pub wire_key: [u8; 32],
-    /// Recovery mechanism.
     pub recovery: Recovery,
     /// Restart strategy. With `None` the job always restarts immediately.
     pub restart: Option<RestartStrategy>,
@@ -211,7 +208,6 @@ impl Recovery {
         matches!(self, Recovery::ActiveReplication(_))
     }
 
-    /// The settings of micro-batches, if they are used.
     pub const fn micro_batches(&self) -> Option<&MicroBatchSettings> {
         match self {
             Recovery::MicroBatches(settings) => Some(settings),
@@ -224,7 +220,6 @@ impl Recovery {
         self.micro_batches().is_some_and(|batches| batches.spout == SpoutKind::Transactional)
     }
 
-    /// The settings of acking, if it is used.
     pub const fn acking(&self) -> Option<&AckingSettings> {
         match self {
             Recovery::Checkpoints
@@ -268,7 +263,6 @@ impl Recovery {
         matches!(self, Recovery::AtMostOnce(_))
     }
 
-    /// Whether sources track the tuple trees of their records.
     pub const fn tracks_tuples(&self) -> bool {
         matches!(self, Recovery::StatefulBolts(_) | Recovery::Acking(_) | Recovery::Replay(..))
     }
@@ -279,7 +273,6 @@ impl Recovery {
 pub struct ControlSettings {
     /// Interval between the heartbeats of workers and supervisors.
     pub heartbeat_interval: Span,
-    /// Failure detector for workers.
     pub detector: Detector,
     /// Interval at which the coordinator checks for failures.
     pub monitor_interval: Span,
@@ -318,7 +311,6 @@ pub struct ReplacementSettings {
     pub tasks_stay: bool,
 }
 
-/// Settings of load-based rebalancing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LoadSettings {
     /// Period over which load is measured.
@@ -508,7 +500,6 @@ impl Cluster {
         of_sinks.or_else(|| self.topology.find_service("receiver"))
     }
 
-    /// Returns the processes of each service that the coordinator fences.
     pub fn fenced_services(&self) -> impl Iterator<Item = &[NodeId]> {
         let all = self.topology.services().iter().zip(&self.services);
         all.filter(|(service, _)| service.is_fenced).map(|(_, nodes)| &nodes[..])
@@ -519,7 +510,6 @@ impl Cluster {
         self.zones.get(&node.machine).copied().unwrap_or(0)
     }
 
-    /// Returns the index of `node` among the stores.
     pub fn store_index(&self, node: NodeId) -> Option<u16> {
         self.stores.iter().position(|store| *store == node).map(|at| at as u16)
     }

@@ -36,7 +36,6 @@ macro_rules! cloneable {
     ($object:ident: $clone:ident) => {
         /// Cloning behind the trait object; implemented for every `Clone` type.
         pub trait $clone {
-            /// Returns a boxed copy.
             fn clone_box(&self) -> alloc::boxed::Box<dyn $object>;
         }
         impl<T: $object + Clone + 'static> $clone for T {
@@ -214,14 +213,11 @@ cloneable!(ServiceChecker: ServiceCheckerClone);
 #[derive(Clone, Copy, Debug)]
 pub struct ConnectorKind {
     pub name: &'static str,
-    /// Reads the settings of a service.
     pub read: fn(&TreeNode) -> Result<Arc<dyn Connector>, SettingsError>,
-    /// Describes the settings.
     pub schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
 impl ConnectorKind {
-    /// Creates a kind whose settings have the type `C`.
     pub const fn new<C: Connector + SettingsValue + JsonSchema>(name: &'static str) -> Self {
         ConnectorKind {
             name,
@@ -233,17 +229,14 @@ impl ConnectorKind {
 
 /// The connector in a [`ServiceBinding`], whose type the API for jobs does not know.
 pub trait BoundConnector {
-    /// Creates a service of `nodes` processes.
     fn new(name: &str, kind: &'static str, nodes: u16, connector: Arc<dyn Connector>) -> Self;
 
     fn connector(&self) -> &dyn Connector;
 
-    /// Returns the settings if they have the type `C`.
     fn settings<C: Connector>(&self) -> Option<&C> {
         (self.connector() as &dyn Any).downcast_ref()
     }
 
-    /// Whether the connector has the type `C`.
     fn is<C: Connector>(&self) -> bool {
         self.settings::<C>().is_some()
     }

@@ -131,7 +131,6 @@ pub enum Message {
     QueryReply {
         /// Number of the query at its sender.
         number: u32,
-        /// Generation of the replying worker.
         generation: Generation,
         /// Row of the key, empty if it has no state; `None` if the worker does not own the key in
         /// the requested generation.
@@ -160,12 +159,7 @@ pub enum Message {
     },
     /// Coordinator to workers with sources, and within a worker to a source: start a checkpoint.
     #[to(worker, participation, barriers_task)]
-    Trigger {
-        barrier: Barrier,
-        /// Generation that takes the checkpoint.
-        generation: Generation,
-        to: Addressee,
-    },
+    Trigger { barrier: Barrier, generation: Generation, to: Addressee },
     /// Worker to coordinator: a task's snapshot for a checkpoint is durable.
     #[to(coordinator, coordination, barriers_coordinator, bolts_coordinator)]
     Acknowledge {
@@ -190,7 +184,6 @@ pub enum Message {
         checkpoint: CheckpointId,
         /// Latest completed checkpoint.
         latest: Option<CheckpointId>,
-        /// Generation that triggered the checkpoint.
         generation: Generation,
         to: Addressee,
     },
@@ -208,7 +201,6 @@ pub enum Message {
         /// The savepoint.
         checkpoint: CheckpointId,
         generation: Generation,
-        /// The sink task.
         task: TaskId,
     },
     /// Coordinator to a service: refuse all generations before this one, except the spared tasks.
@@ -248,7 +240,6 @@ pub enum Message {
     #[to(store, worker, worker_files, file_writer)]
     PutAck {
         id: FileId,
-        /// Number of the write pipeline.
         pipeline: u32,
         /// Number of packets that have reached the end of the pipeline.
         packets: u32,
@@ -257,7 +248,6 @@ pub enum Message {
     #[to(store, worker, worker_files, file_writer)]
     PutDone {
         id: FileId,
-        /// Number of the write pipeline.
         pipeline: u32,
         /// Whether the file is durable in the whole pipeline. False means that the outcome is
         /// unknown, so nothing may be deleted because of it.
@@ -273,11 +263,7 @@ pub enum Message {
     GetDone(Arc<GetDone>),
     /// Worker to coordinator: a store's replica of a file is missing or corrupt.
     #[to(coordinator, files)]
-    ReplicaDamaged {
-        id: FileId,
-        /// Index of the store.
-        store: u16,
-    },
+    ReplicaDamaged { id: FileId, store: u16 },
     /// Worker to coordinator: no store has an intact copy of a file that a restore needs.
     #[to(coordinator, files)]
     Unreadable {
@@ -318,7 +304,6 @@ pub enum Message {
     /// answers a prepare step with `Acknowledge` instead.
     #[to(coordinator, coordination, bolts_coordinator)]
     StepDone {
-        /// Emission of the checkpoint tuple.
         emission: Emission,
         generation: Generation,
         task: TaskId,
@@ -352,7 +337,6 @@ pub enum Message {
         id: FileId,
         /// Number of the upload.
         pipeline: u32,
-        /// Generation that writes the file.
         generation: Generation,
     },
     /// Object store to task: too many requests, so retry the enclosed one later.
@@ -360,11 +344,7 @@ pub enum Message {
     SlowDown(Arc<Message>),
     /// Writer to name node.
     #[to(broker)]
-    File {
-        /// Index of the writer.
-        writer: u16,
-        request: Arc<FileRequest>,
-    },
+    File { writer: u16, request: Arc<FileRequest> },
     /// Name node to writer.
     #[to(file_writer)]
     FileDone(FileAnswer),
@@ -397,11 +377,7 @@ pub enum Message {
     DeleteBlock { id: FileId },
     /// Store to name node, as a datagram: the block was deleted.
     #[to(names_socket)]
-    BlockDeleted {
-        id: FileId,
-        /// Index of the store.
-        store: u16,
-    },
+    BlockDeleted { id: FileId, store: u16 },
 }
 
 impl Message {
@@ -457,11 +433,8 @@ pub struct Deployment {
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 #[hot]
 pub struct Data {
-    /// The generation of the channel.
     pub generation: Generation,
-    /// The emitting task.
     pub from: TaskId,
-    /// The receiving task.
     pub to: TaskId,
     pub batch: Batch,
     /// The barrier that follows the tuples.
@@ -477,7 +450,6 @@ pub struct Data {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 #[hot]
 pub struct Credit {
-    /// The generation of the channel.
     pub generation: Generation,
     /// The task that may emit.
     pub from: TaskId,

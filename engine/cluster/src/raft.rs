@@ -308,7 +308,6 @@ impl Raft {
         out.push(RaftOutput::Send(to, RaftMessage { term: self.term, kind }));
     }
 
-    /// See [`bug`].
     fn bug(&self, planted_bug: PlantedBug, differs: bool, out: &mut Vec<RaftOutput>) -> bool {
         bug(&self.switches, planted_bug, differs, out)
     }
@@ -366,7 +365,6 @@ impl Raft {
     pub fn term(&self) -> Term {
         self.term
     }
-    /// Returns the current leader, if known.
     #[must_use]
     pub fn leader(&self) -> Option<ReplicaId> {
         self.leader
@@ -381,7 +379,6 @@ impl Raft {
     pub fn applied(&self) -> Index {
         self.applied
     }
-    /// Returns the index of the last log entry.
     #[must_use]
     pub fn last_index(&self) -> Index {
         self.log.last()

@@ -57,7 +57,6 @@ impl Stores {
         Stores { links, settings: cluster.store, retries, uploads, throttled, backoff_rounds: 0 }
     }
 
-    /// Returns the index of the store at the other end of a connection.
     pub fn index_of(&self, conn: ConnId) -> Option<u16> {
         self.links.iter().position(|link| link.conn == Some(conn)).map(|at| at as u16)
     }
@@ -214,17 +213,14 @@ impl Stores {
         self.start_waiting(cx);
     }
 
-    /// Abandons the uploads of the selected files.
     pub fn abort_uploads(&mut self, is_aborted: impl Fn(FileId) -> bool) {
         self.uploads.retain(|upload| !is_aborted(upload.file().id));
     }
 
-    /// Requests a file from a store.
     pub fn get(&mut self, store: u16, get: Get, cx: &mut Cx) {
         self.links[usize::from(store)].send(Message::Get(get.into()), cx);
     }
 
-    /// Requests a row from a store.
     pub fn look_up(&mut self, store: u16, lookup: Lookup, cx: &mut Cx) {
         self.links[usize::from(store)].send(Message::Lookup(lookup.into()), cx);
     }

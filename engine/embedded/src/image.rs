@@ -25,7 +25,6 @@ struct File {
     is_detached: bool,
 }
 
-/// Recorded file operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum FileOp {
     Write { offset: u64, data: Vec<u8> },
@@ -34,7 +33,6 @@ pub(crate) enum FileOp {
 }
 
 impl Image {
-    /// Reads a whole file from disk.
     pub(crate) fn load(disk: &mut dyn BlockingDisk, file: &str) -> Result<Self, DiskError> {
         let len = disk.len(file)?;
         let mut bytes = vec![0; usize::try_from(len).map_err(|_| DiskError::Io)?];

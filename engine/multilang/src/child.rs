@@ -17,7 +17,6 @@ pub enum Programs {
     /// No program may start.
     #[default]
     Refused,
-    /// Programs are started.
     Allowed,
     /// The answers of an earlier run, by a fingerprint of all requests up to theirs.
     Recorded(Arc<BTreeMap<String, String>>),

@@ -14,7 +14,6 @@ use crate::function::PythonFile;
 use crate::protocol::{Answer, ERROR_PREFIX, Emit, Request, last_lines};
 use crate::values::list_to_json;
 
-/// Number of turns of a [`SecondRun::Brief`].
 const BRIEF_TURNS: usize = 2_000;
 /// Number of turns up to the first tuple.
 const FIRST_TURNS: usize = 3;

@@ -96,7 +96,6 @@ pub(crate) fn last_lines(text: &str) -> String {
     lines.join("\n")
 }
 
-/// The state of the protocol with one process.
 #[derive(Debug)]
 pub(crate) struct Connection {
     process: ChildProcess,

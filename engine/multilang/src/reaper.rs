@@ -62,7 +62,6 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, PathBuf)> {
     Ok((child, reaper.pid_dir.clone()))
 }
 
-/// Forgets a child that has been killed.
 pub(crate) fn forget(child: &Child) {
     if let Some(reaper) = &mut *REAPER.lock().unwrap_or_else(PoisonError::into_inner) {
         reaper.groups.remove(&child.id());

@@ -29,7 +29,6 @@ const LOOK_AHEAD: usize = 5_000;
 #[derive(Clone, Debug)]
 pub struct ShellSpec {
     pub program: Arc<ChildProgram>,
-    /// The fields of each stream.
     pub streams: BTreeMap<String, Vec<String>>,
     pub direct_streams: Vec<String>,
     /// Settings that override those of the job.

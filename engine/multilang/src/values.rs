@@ -19,7 +19,6 @@ const MAX_DEPTH: usize = 50;
 /// Length of the longest number that Storm reads as a `Double`.
 const MAX_DOUBLE_CHARS: usize = 18;
 
-/// Returns a text as a JSON string.
 pub fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }

@@ -18,7 +18,6 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 const MAIN: Lane = Lane(0);
-/// CPU time to serve a lookup.
 const LOOKUP_CPU: Span = Span::micros(5);
 
 /// Cache of the files whose rows are looked up.

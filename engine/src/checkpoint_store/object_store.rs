@@ -44,7 +44,6 @@ pub(crate) struct ObjectStore {
     /// Start of the current rate-limit window.
     window_start: Instant,
     admitted_in_window: u64,
-    /// Total number of admitted requests.
     pub(crate) admitted: u64,
     uploads: SortedMap<WriteId, ObjectUpload>,
     tickets: SortedMap<DiskTicket, (WriteId, UploadStep)>,
@@ -58,13 +57,11 @@ struct ObjectUpload {
     /// Connection of the last request for this upload.
     from: ConnId,
     parts: u32,
-    /// Parts that arrived out of order.
     out_of_order: SortedMap<u32, Payload>,
     /// Index of the next part to append.
     next: u32,
     /// Number of parts that the disk has written.
     written: u32,
-    /// Time of the last request for this upload.
     last_request: Instant,
     /// Whether the writer has requested completion.
     is_completing: bool,

@@ -46,7 +46,6 @@ struct PipelineWrite {
     downstream_acked: u32,
     /// Number of packets acknowledged upstream.
     acked: u32,
-    /// Whether the file is durable in this store.
     durable: bool,
     /// Downstream stores that have the file, once all of them have confirmed it.
     downstream_replicas: Option<Replicas>,
@@ -88,7 +87,6 @@ impl PipelineWrites {
     }
 }
 
-/// Returns the path of an incomplete file.
 pub(crate) fn partial_path((id, pipeline): WriteId) -> FileName {
     file_name(PARTIAL_DIR, id, &[("~", pipeline)])
 }

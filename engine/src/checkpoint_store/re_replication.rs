@@ -11,7 +11,6 @@ use stormglass_cluster::store_client::pipeline::{Upload, WriteId};
 use stormglass_sim::node::ConnId;
 use stormglass_sim::sorted::SortedMap;
 
-/// Copies in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Copies(SortedMap<WriteId, OutgoingCopy>);
 

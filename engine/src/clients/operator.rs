@@ -12,7 +12,6 @@ use stormglass_cluster::services::pending_request::{PendingRequest, TimerOutcome
 use stormglass_sim::node::Event;
 use stormglass_sim::time::{Instant, Span};
 
-/// Operations that a client performs.
 #[derive(Clone, Debug)]
 pub enum Workload {
     /// Reads and changes random registers until `until`.
@@ -30,7 +29,6 @@ pub enum Workload {
     Script(Arc<[ClientStep]>),
 }
 
-/// A step of a script.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClientStep {
     /// Earliest time at which the step starts.
@@ -41,7 +39,6 @@ pub struct ClientStep {
     pub timeout: Option<Span>,
 }
 
-/// The client process.
 #[derive(Clone, Debug)]
 pub struct Client {
     workload: Workload,
@@ -75,7 +72,6 @@ impl Client {
         }
     }
 
-    /// Sets the timer for the next operation, if there is one.
     fn schedule_next(&mut self, cx: &mut Cx) {
         // The retry timer of the previous operation must not start another one.
         self.pending.cancel_timer(cx);

@@ -37,7 +37,6 @@ const RETRY_BACKOFF: Span = Span::millis(50);
 /// Time after which a query is reported as refused.
 const QUERY_TIMEOUT: Span = Span::secs(10);
 
-/// Workload of a query client.
 #[derive(Clone, Debug)]
 pub struct QueryWorkload {
     /// Component whose state is read.
@@ -50,7 +49,6 @@ pub struct QueryWorkload {
     pub until: Instant,
 }
 
-/// The query client process.
 #[derive(Clone, Debug)]
 pub struct QueryClient {
     cluster: Arc<Cluster>,
@@ -317,7 +315,6 @@ impl QueryClient {
     }
 }
 
-/// Returns the task that owns a key of a component.
 pub(crate) fn owner_of(topology: &Topology, component: ComponentId, key: &[Value]) -> TaskId {
     let (component, groups) = (topology.component(component), topology.groups());
     let group = groups.group_of(java::deep_hash_code(key.iter()));

@@ -143,7 +143,6 @@ fn store_conn(store: u16, env: &Env) -> Option<ConnId> {
     env.job.resources.iter().find(|r| r.node == node && r.open)?.conn
 }
 
-/// All files of retained checkpoints and savepoints.
 fn retained_files(metadata: &Metadata) -> impl Iterator<Item = &FileRef> {
     files_of(metadata.retained()).chain(files_of(metadata.savepoints()))
 }

@@ -23,7 +23,6 @@ pub enum Stage {
     Fencing,
     /// Workers restore their tasks.
     Deploying,
-    /// All tasks are running.
     Running,
     /// The generation has failed; the job may restart from this instant on.
     Failed(Instant),
@@ -35,22 +34,14 @@ pub enum Stage {
 /// for the required workers, then for a checkpoint, so that little work is repeated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rebalance {
-    AwaitingWorkers {
-        /// Start of the wait.
-        since: Instant,
-    },
-    AwaitingCheckpoint {
-        /// Start of the wait.
-        since: Instant,
-    },
-    /// The checkpoint is complete.
+    AwaitingWorkers { since: Instant },
+    AwaitingCheckpoint { since: Instant },
     Checkpointed,
 }
 
 /// The coordinator's view of one worker slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SlotFacts {
-    /// Address of the slot.
     pub node: NodeId,
     /// Whether a new generation may use the slot.
     pub usable: bool,
@@ -68,7 +59,6 @@ pub struct SlotFacts {
     pub supervised: bool,
 }
 
-/// Inputs of [`decide`].
 #[derive(Clone, Debug)]
 pub struct JobFacts<'a> {
     pub now: Instant,
@@ -80,7 +70,6 @@ pub struct JobFacts<'a> {
     pub rebalancing: Option<Rebalance>,
     /// Whether the running generation must be replaced because too many checkpoints failed.
     pub checkpoints_failed: bool,
-    /// Whether a restart strategy is configured, which counts failures.
     pub has_restart_strategy: bool,
 }
 

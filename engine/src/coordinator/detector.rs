@@ -116,12 +116,10 @@ impl Heartbeats {
         self.has_heartbeat
     }
 
-    /// Number of intervals in the history.
     pub fn interval_count(&self) -> usize {
         self.intervals.len()
     }
 
-    /// Whether the process is suspected at `now`.
     pub fn is_suspect(&self, detector: &Detector, now: Instant) -> bool {
         match *detector {
             Detector::Fixed { timeout } => now.since(self.last_arrival) >= timeout,

@@ -31,11 +31,9 @@ const MAIN: Lane = Lane(0);
 pub(crate) enum TimerKind {
     /// Periodic failure detection.
     Monitor = 1,
-    /// The next checkpoint is due.
     CheckpointDue,
     /// A checkpoint has taken too long.
     CheckpointTimeout,
-    /// Tasks were not deployed in time.
     DeployTimeout,
     /// Reconnect to a service.
     Reconnect,
@@ -47,7 +45,6 @@ pub(crate) enum TimerKind {
     Restart,
     /// A rebalance can proceed, because no state needs to be saved first.
     Covered,
-    /// Timer of the Raft replica.
     Raft = 15,
 }
 
@@ -132,7 +129,6 @@ pub(crate) struct Job {
     pub(super) unreported_since: Instant,
 }
 
-/// The connection to a service.
 #[derive(Clone, Debug)]
 pub(super) struct ResourceLink {
     pub(super) node: NodeId,
@@ -246,7 +242,6 @@ impl Env<'_, '_> {
         }
     }
 
-    /// Replies to a client that its request is refused.
     pub(crate) fn refuse(&mut self, requester: ClientRequestId) {
         let number = requester.sequence as u32;
         self.cx.send(requester.client, Message::Answer { number, answer: None });

@@ -75,7 +75,6 @@ impl PendingCopy {
 /// Maintenance action for a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RepairAction {
-    /// Copy the file from one store to another.
     Copy {
         /// Index of the source store.
         from: u16,
@@ -131,7 +130,6 @@ impl ReplicationMonitor {
         ReplicationMonitor { stores: alloc::vec![facts; stores], ..ReplicationMonitor::default() }
     }
 
-    /// Marks a store as reachable.
     pub fn on_connected(&mut self, store: u16) {
         self.stores[usize::from(store)].down_since = None;
     }

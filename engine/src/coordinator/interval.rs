@@ -86,7 +86,6 @@ impl FailureHistory {
         self.detect_rate_change();
     }
 
-    /// Records the failure of a running generation.
     pub fn record_failure(&mut self) {
         self.short_window.record_failure(SHORT_WINDOW);
         self.long_window.record_failure(LONG_WINDOW);
@@ -119,23 +118,18 @@ impl FailureHistory {
     }
 }
 
-/// Inputs of [`decide`].
 #[derive(Clone, Copy, Debug)]
 pub struct IntervalFacts<'a> {
     pub settings: &'a Adaptive,
     /// The configured interval, which serves as the prior.
     pub initial: Span,
-    /// The current interval.
     pub interval: Span,
     pub history: &'a FailureHistory,
 }
 
-/// Outcome of [`decide`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum IntervalDecision {
-    /// Keep the current interval.
     Keep,
-    /// Switch to this interval.
     Change(Span),
 }
 

@@ -38,7 +38,6 @@ use crate::coordinator::watermark_alignment::WatermarkAlignment;
 use crate::recovery;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
-/// Delay before reconnecting to a resource.
 const RECONNECT_DELAY: Span = Span::millis(200);
 
 /// Timer tokens have a kind in the high bits and a number in the low 32. Kinds that are not listed
@@ -207,7 +206,6 @@ impl Leader {
         }
     }
 
-    /// Performs the action that the recovery mechanism requests.
     fn perform_action(&mut self, action: CoordinatorAction, env: &mut Env) {
         match action {
             CoordinatorAction::Nothing => return,

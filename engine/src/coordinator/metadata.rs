@@ -30,7 +30,6 @@ use stormglass_sim::time::Span;
 use super::interval::FailureHistory;
 use crate::coordinator::bugs;
 
-/// Result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApplyResult {
     /// The assignment's generation is now the current one.
@@ -45,9 +44,7 @@ pub enum ApplyResult {
     Stepped(TransactionProgress),
     /// A membership or rebalance command was applied. Holds the current version of the goal.
     GoalVersion(u32),
-    /// The new replica set of a file was recorded.
     ReplicasRecorded,
-    /// The checkpoint was marked unreadable.
     MarkedUnreadable(CheckpointId),
     /// Value of the register, or leadership of the partition, after the operation.
     Updated(u64),
@@ -56,7 +53,6 @@ pub enum ApplyResult {
     Failed(Option<Span>),
     /// The topology was activated (`true`) or deactivated (`false`).
     Activated(bool),
-    /// The topology was killed.
     Killed,
     /// The command is stale and changed nothing.
     Refused,
@@ -148,7 +144,6 @@ impl Decode for ClientValues {
 const _: () = assert!(STATUS_TAG > u16::MAX as u32, "no register has the tag of the status");
 
 impl Metadata {
-    /// Creates the metadata of a cluster that starts with these supervisors.
     pub fn new(supervisors: &[NodeId]) -> Self {
         let members = supervisors.iter().map(|supervisor| (*supervisor, true)).collect();
         Metadata { members, ..Metadata::default() }
@@ -203,7 +198,6 @@ impl Metadata {
     pub fn is_killed(&self) -> bool {
         self.values.status == Some(TopologyStatus::Killed)
     }
-    /// Returns the checkpoint id that was reserved last.
     pub fn last_reserved(&self) -> CheckpointId {
         CheckpointId(self.last_reserved)
     }
@@ -573,7 +567,6 @@ impl Metadata {
 }
 
 impl ApplyResult {
-    /// Returns the answer to send to the client.
     pub fn answer(&self) -> Answer {
         match self {
             ApplyResult::Granted(assignment) => Some(assignment.generation.0.into()),

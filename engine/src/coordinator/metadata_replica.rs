@@ -36,7 +36,6 @@ const MAIN: Lane = Lane(0);
 /// Minimum idle time after which the last frame of the log is sealed, at the next event. Longer
 /// than a Raft round trip, because writes have to wait for a seal.
 const SEAL_AFTER: Span = Span::millis(20);
-/// Token of the replica's timer.
 pub(super) const RAFT_TIMER: u64 = TimerKind::Raft.token();
 
 /// The local replica of the metadata log.
@@ -60,7 +59,6 @@ pub struct Replica {
     pending_sync: Option<(DiskTicket, PersistId)>,
     /// Time at which the last frame became durable; `None` once a seal follows it.
     unsealed_since: Option<Instant>,
-    /// Pending sync of a seal.
     pending_seal: Option<DiskTicket>,
     /// Pending replacement of the log file, and the last write that it makes durable.
     pending_rewrite: Option<(FileReplacement, PersistId)>,
@@ -138,7 +136,6 @@ impl Replica {
         self.outputs.is_empty() && self.raft.as_ref().is_some_and(Raft::is_ready_leader)
     }
 
-    /// Returns the leader, if this replica knows it.
     pub fn leader(&self) -> Option<NodeId> {
         let leader = self.raft.as_ref()?.leader()?;
         self.cluster.coordinators.get(usize::from(leader.0)).copied()
@@ -208,7 +205,6 @@ impl Replica {
         self.with_raft(change).unwrap_or(Err(RaftRefusal::NotLeader(None)))
     }
 
-    /// Handles a message from another replica.
     pub fn on_message(&mut self, from: NodeId, message: raft::RaftMessage, cx: &mut Cx) {
         let Some(index) = self.cluster.coordinators.iter().position(|node| *node == from) else {
             return;

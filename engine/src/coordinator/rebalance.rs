@@ -183,7 +183,6 @@ fn scaled_rate(count: u64, unit: u64, elapsed: Span) -> u64 {
     u64::try_from(rate).unwrap_or(u64::MAX)
 }
 
-/// Inputs of [`decide`].
 #[derive(Clone, Copy, Debug)]
 pub struct RebalanceFacts<'a> {
     pub now: Instant,
@@ -195,7 +194,6 @@ pub struct RebalanceFacts<'a> {
     pub settings: &'a RebalanceSettings,
 }
 
-/// Result of [`decide`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RebalanceDecision {
     /// No assignment is running, or some worker has not been measured yet.

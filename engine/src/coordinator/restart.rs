@@ -12,7 +12,6 @@ use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::model::command::JobFailures;
 use stormglass_sim::time::{Instant, Span};
 
-/// Inputs of [`decide`].
 #[derive(Clone, Copy, Debug)]
 pub struct FailureFacts<'a> {
     pub strategy: &'a RestartStrategy,

@@ -18,7 +18,6 @@ pub(crate) struct Survivors {
     placement: Option<Arc<Assignment>>,
     /// Tasks of the regions that have not failed since.
     pub(crate) healthy: SparedTasks,
-    /// Tasks that the current generation has spared.
     pub(crate) spared: SparedTasks,
 }
 

@@ -30,7 +30,6 @@ pub(super) struct WorkerPool {
     pub(super) meter: LoadMeter,
     /// Progress of replacing the running generation by one that follows the goal.
     pub(super) rebalancing: Option<Rebalance>,
-    /// Whether uneven load caused the pending rebalance.
     is_load_rebalance: bool,
     /// Whether workers without tasks caused the pending rebalance.
     is_scale_out: bool,

@@ -32,9 +32,7 @@ pub mod bugs;
 pub(crate) struct AckingTask {
     /// `None` for a source.
     steps: Option<StepExecutor>,
-    /// Checkpoint that the generation restores.
     restored_checkpoint: Option<CheckpointId>,
-    /// Whether the mechanism commits bolt state.
     commits_state: bool,
     /// Fetched records that a source may emit once the offsets after them are committed.
     held_records: Option<Arc<Records>>,
@@ -342,7 +340,6 @@ fn schedule_tick(runtime: &TaskRuntime, after: Span, env: &mut Env) {
     env.cx.set_timer(env.lane(runtime.id), after, token);
 }
 
-/// Requests a source's start offsets from its service.
 fn request_start_offsets(source: &mut Source, env: &mut Env) {
     let window = env.cluster.recovery.replay_window();
     let request = match window.is_zero() || env.cx.bug(bugs::WINDOW_NOT_REPLAYED) {

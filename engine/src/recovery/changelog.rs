@@ -47,7 +47,6 @@ const SUBSCRIBE_DELAY: Span = Span::millis(50);
 /// Task half of changelog-based recovery, for one generation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChangelogTask {
-    /// Whether the commit timer is set.
     is_timer_set: bool,
     /// Whether another worker runs the task and this replica only follows its changelog.
     is_standby: bool,

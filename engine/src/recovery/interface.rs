@@ -34,10 +34,8 @@ pub(crate) enum CoordinatorAction {
     FailOver,
 }
 
-/// Coordinator half of a recovery mechanism.
 pub(crate) trait CoordinatorRecovery: fmt::Debug + Send + Sync {
     fn clone_box(&self) -> Box<dyn CoordinatorRecovery>;
-    /// Called when a new generation replaces the current one.
     fn on_generation_replaced(&mut self, _assignment: &Assignment, _env: &mut CoordinatorEnv) {}
     /// Called when all tasks of a generation are running.
     fn on_generation_started(&mut self, env: &mut CoordinatorEnv);
@@ -45,7 +43,6 @@ pub(crate) trait CoordinatorRecovery: fmt::Debug + Send + Sync {
     fn request_checkpoint(&mut self, env: &mut CoordinatorEnv);
     /// Continues after the coordinator has executed a [`CoordinatorAction`].
     fn resume(&mut self, action: CoordinatorAction, env: &mut CoordinatorEnv);
-    /// Called at every monitor interval.
     fn on_monitor_tick(&mut self, _env: &mut CoordinatorEnv) {}
     /// Handles a message from a worker.
     fn on_message(&mut self, message: Message, env: &mut CoordinatorEnv) -> CoordinatorAction;
@@ -72,7 +69,6 @@ pub(crate) trait CoordinatorRecovery: fmt::Debug + Send + Sync {
         let checkpoints = metadata.retained().iter().chain(metadata.savepoints());
         checkpoints.flat_map(|completed| completed.files()).collect()
     }
-    /// Called when the coordinator loses leadership.
     fn on_leadership_lost(&mut self, _env: &mut CoordinatorEnv) {}
 }
 
@@ -104,7 +100,6 @@ pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
     fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken;
     /// Whether a message that the coordinator broadcasts to all tasks concerns this one.
     fn handles(&self, message: &Message, runtime: &TaskRuntime) -> bool;
-    /// Handles a message of the mechanism.
     fn on_message(
         &mut self,
         message: Message,
@@ -126,7 +121,6 @@ pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
     fn on_changelog_lost(&mut self, _: TaskId, _env: &mut Env) {}
     /// Called when a sink has completed a step.
     fn on_sink_progress(&mut self, _: SinkProgress, _body: &mut TaskRuntime, _env: &mut Env) {}
-    /// Whether inputs may be executed.
     fn may_execute(&self) -> bool {
         true
     }
@@ -160,7 +154,6 @@ pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
     }
     /// Called when batches or credit have arrived.
     fn on_channel_progress(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
-    /// Aborts a checkpoint at this task.
     fn abort(&mut self, _checkpoint: CheckpointId, _body: &mut TaskRuntime, _env: &mut Env) {}
     /// Called when the service of a source may be reachable again, to resend unanswered requests.
     fn on_source_retry(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}

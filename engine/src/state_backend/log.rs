@@ -72,7 +72,6 @@ impl Log {
         self.frames.offset
     }
 
-    /// Returns the frame to append for a checkpoint marker.
     pub fn marker_frame(&mut self, marker: MarkerRecord) -> Payload {
         self.frame(&FrameBody::Mark(marker), 0)
     }
@@ -91,7 +90,6 @@ impl Log {
     }
 }
 
-/// Point up to which a log is replayed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplayTarget {
     At(CheckpointMarker),

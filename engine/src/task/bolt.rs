@@ -27,7 +27,6 @@ use crate::task::states::States;
 use crate::task::states::foreign::ForeignReads;
 use crate::task::{bugs, timer_tokens};
 
-/// Runtime state of a bolt task.
 #[derive(Clone, Debug)]
 pub(crate) struct BoltTask {
     pub(crate) bolt: Box<dyn Bolt>,
@@ -129,7 +128,6 @@ impl BoltTask {
         Ok(())
     }
 
-    /// Executes the tuples of a batch.
     #[inline(never)]
     pub(crate) fn execute(
         &mut self,
@@ -308,7 +306,6 @@ fn select_key(
     state.select(hash, key)
 }
 
-/// Assembles a key of several fields in a buffer.
 #[inline(never)]
 fn assemble_key<'a>(fields: &[u16], values: &[Value], key: &'a mut Key) -> &'a [Value] {
     key.clear();

@@ -43,7 +43,6 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     keyed: Option<&'a mut KeyedState>,
     operator: Option<&'a mut OperatorState>,
     input: Execution,
-    /// The task's watermark.
     watermark: i64,
     /// For a source that generates watermarks: the stream and the field that hold the event time.
     time_field: Option<(StreamId, u16)>,
@@ -53,7 +52,6 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     pub(crate) missing_time_error: Option<ComponentError>,
     /// Input for which a late tuple was last reported, and the number of earlier reports for it.
     last_late_report: Option<(Root, Child, u32)>,
-    /// Whether acking tracks tuple trees.
     tracks_trees: bool,
     /// Declared streams, one bit each; streams from 15 on share a bit.
     declared_streams: u16,
@@ -395,7 +393,6 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
     }
 
-    /// Returns and resets the highest event time emitted.
     pub(crate) fn take_max_time(&mut self) -> Option<i64> {
         self.max_time.take()
     }

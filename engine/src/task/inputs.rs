@@ -39,7 +39,6 @@ pub(crate) struct Inputs {
     channel_from: Vec<u16>,
     /// Batches not yet executed, in order of arrival, each with its sequence number.
     queue: VecDeque<(u64, Arc<Data>)>,
-    /// Sequence number of the next batch to be queued.
     next_sequence: u64,
     queued_bytes: u64,
     /// Memory reserved for batches that are queued during alignment.
@@ -200,7 +199,6 @@ impl Inputs {
         None
     }
 
-    /// Releases the memory reserved for alignment.
     fn release_memory(&mut self, env: &mut Env) {
         if core::mem::take(&mut self.reserved_bytes) > 0 {
             env.reserve(Site::InputBuffers, self.task, 0);

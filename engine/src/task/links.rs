@@ -32,7 +32,6 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// Returns the link that owns a connection.
     pub(crate) fn find(&mut self, conn: ConnId) -> Option<&mut Link> {
         let stores = &mut self.stores.links;
         let clients = self.clients.open.iter_mut().map(|(_, link)| link);
@@ -40,7 +39,6 @@ impl Links {
         all.find(|link| link.conn == Some(conn))
     }
 
-    /// Returns the index in `clients` of a connection.
     pub(crate) fn client_index(&self, conn: ConnId) -> Option<usize> {
         self.clients.open.iter().position(|(_, link)| link.conn == Some(conn))
     }
@@ -54,7 +52,6 @@ impl Links {
         self.clients.failed.is_empty() && self.peers.iter().all(|link| link.conn.is_some())
     }
 
-    /// Closes all connections.
     pub(crate) fn close(&mut self, cx: &mut Cx) {
         // In the order in which they were opened.
         let clients = self.clients.open.iter_mut().map(|(_, link)| link);
@@ -131,7 +128,6 @@ impl Env<'_, '_> {
         self.observations.extend(core::iter::once(observation));
     }
 
-    /// Reports the buffered observations.
     #[inline]
     pub(crate) fn flush_observations(&mut self) {
         if !self.observations.is_empty() {
@@ -139,7 +135,6 @@ impl Env<'_, '_> {
         }
     }
 
-    /// Reports observations of one kind as a batch.
     pub(crate) fn observe_batch(&mut self, observations: impl Iterator<Item = Observation>) {
         self.flush_observations();
         self.observations.extend(observations);
@@ -217,7 +212,6 @@ impl Env<'_, '_> {
 }
 
 impl Env<'_, '_> {
-    /// Charges a task the CPU time for `tuples` tuples.
     pub(crate) fn spend_cpu(&mut self, task: TaskId, cpu_each: Span, tuples: u64) {
         let cpu = cpu_each * tuples;
         let lane = self.lane(task);

@@ -76,13 +76,11 @@ pub(crate) struct Outbox {
     pub(crate) meter: Meter,
 }
 
-/// A channel to one task.
 #[derive(Clone, Debug)]
 struct Channel {
     to: TaskId,
     to_bolt: bool,
     open: OpenBatch,
-    /// Number of tuples in a full batch.
     batch_size: usize,
     /// Whether the target is slow enough that oversized batches are split, so that it can be
     /// cancelled between them.
@@ -353,7 +351,6 @@ impl Outbox {
         self.edges ^= edge_id(root, self.tree, child, self.task, to);
     }
 
-    /// Routes one direct emission.
     pub(crate) fn emit_direct(
         &mut self,
         to: TaskId,
@@ -407,7 +404,6 @@ impl Outbox {
         }
     }
 
-    /// The tasks that this one sends to.
     pub(crate) fn targets(&self) -> impl Iterator<Item = TaskId> {
         self.channels.iter().map(|channel| channel.to)
     }

@@ -30,7 +30,6 @@ pub(crate) struct FileDownload {
     files: Vec<File>,
 }
 
-/// Download state of one file.
 #[derive(Clone, Debug)]
 struct File {
     file: FileRef,
@@ -55,7 +54,6 @@ pub(crate) enum DownloadStatus {
 }
 
 impl FileDownload {
-    /// Starts downloading `files` for `task`.
     pub(crate) fn begin(task: TaskId, files: &[FileRef], env: &mut Env) -> Self {
         let file = |file: &FileRef| File {
             file: *file,
@@ -171,7 +169,6 @@ impl FileDownload {
         DownloadStatus::InProgress
     }
 
-    /// Whether a request for an incomplete file is in flight.
     pub(crate) fn has_request_in_flight(&self) -> bool {
         self.files.iter().any(|file| file.contents.is_none() && file.requested_from.is_some())
     }

@@ -58,7 +58,6 @@ pub(crate) enum RestoreStage {
     Reading(FileDownload),
     /// Waiting for a service to supply recovery information.
     Recovering,
-    /// State is restored.
     Ready,
 }
 
@@ -176,7 +175,6 @@ impl TaskRuntime {
         }
     }
 
-    /// Returns the download in progress, if any.
     fn download(&mut self) -> Option<&mut FileDownload> {
         match (&mut self.stage, &mut self.role) {
             (RestoreStage::Reading(reading), _) => Some(reading),
@@ -280,7 +278,6 @@ impl TaskRuntime {
         matches!(&self.stage, RestoreStage::Reading(reading) if reading.has_request_in_flight())
     }
 
-    /// Whether the state to restore is known to be lost.
     pub(crate) fn is_state_lost(&self) -> bool {
         match (&self.stage, &self.role) {
             (RestoreStage::Reading(reading), _) => reading.is_lost(),

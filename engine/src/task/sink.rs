@@ -94,7 +94,6 @@ impl Sink {
         self.connector().into_iter().for_each(|sink| sink.restore(snapshot, env));
     }
 
-    /// Writes a batch.
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) {
         let (task, from, generation) = (self.task, data.from.into(), env.generation);
         env.cx.show(&Message::Data(Arc::clone(data)));

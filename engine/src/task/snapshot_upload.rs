@@ -226,7 +226,6 @@ impl SnapshotUploads {
         newest.map(|snapshot| &snapshot.handle.files[..])
     }
 
-    /// Drops the upload of an aborted checkpoint.
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let is_own = |id: FileId| id.writer().is_some_and(|(task, _)| task == self.task);
         env.links.stores.abort_uploads(|id| is_own(id) && id.checkpoint() == Some(checkpoint));

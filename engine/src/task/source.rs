@@ -163,7 +163,6 @@ impl Source {
         self.tracker.as_ref().is_some_and(|tracker| tracker.pending.in_flight_count() > 0)
     }
 
-    /// Returns the offset of the next record to read in each partition.
     pub(crate) fn next_offsets(&self) -> Vec<(Partition, u64)> {
         self.positions.iter().map(|next| (next.partition(), next.offset())).collect()
     }
@@ -327,7 +326,6 @@ impl Source {
         }
     }
 
-    /// The partitions with aligned watermarks.
     pub(crate) fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
         self.positions.iter().filter_map(|next| self.time.as_ref()?.aligned_partition(*next))
     }

@@ -49,7 +49,6 @@ pub(crate) struct States {
 }
 
 impl States {
-    /// Creates the empty state of a task.
     pub(crate) fn new(cluster: &Cluster, component: &Component, task: TaskId) -> Self {
         let topology = &cluster.topology;
         let keyed = empty_keyed_state(topology, component, task).map(Arc::new);
@@ -344,7 +343,6 @@ impl States {
         Some((self.backing.remote.as_deref_mut()?, self.keyed.as_mut()?))
     }
 
-    /// Returns the remote backend, if used.
     pub(crate) fn remote_ref(&self) -> Option<&RemoteState> {
         self.backing.remote.as_deref()
     }

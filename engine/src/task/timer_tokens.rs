@@ -11,9 +11,7 @@ pub(crate) enum Token {
     Flush(TaskId, Generation),
     /// Fetch records from the broker, or retry row lookups at the stores.
     Poll(TaskId, Generation),
-    /// Check for an alignment timeout.
     Alignment(TaskId, Generation),
-    /// Send a heartbeat.
     Heartbeat,
     /// Search again for the leading coordinator.
     FindLeader,
@@ -23,11 +21,8 @@ pub(crate) enum Token {
     Tick(TaskId, Generation),
     /// Commit a source's offsets, or the task's transaction.
     Commit(TaskId, Generation),
-    /// Give a bolt its tick.
     BoltTick(TaskId, Generation),
-    /// Reconnect to a service.
     Reconnect(u16, Generation),
-    /// Fire a bolt's processing-time timers.
     ProcessingTime(TaskId, Generation),
     /// Resend requests that an object store throttled.
     Resend(Generation),

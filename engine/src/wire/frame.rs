@@ -38,7 +38,6 @@ const MIN_COMPRESSED_BYTES: usize = 100;
 /// Identifier of a frame, unique across all incarnations of a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct FrameId {
-    /// Incarnation of the sending process.
     pub incarnation: u32,
     /// Number of frames that this incarnation has sent, including this one.
     pub count: u64,

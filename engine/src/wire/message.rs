@@ -49,7 +49,6 @@ use crate::wire::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol, skip
 /// Maximum nesting depth of lists of values.
 const MAX_DEPTH: u32 = 64;
 
-/// Estimates the encoded size of a message in bytes.
 pub(super) fn size_hint(message: &Message) -> usize {
     match message {
         Message::Data(data) => 64 + data.batch.size() as usize,

@@ -132,7 +132,6 @@ pub trait ThriftProtocol {
     fn read_bytes<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]>;
 }
 
-/// Returns the integer type with a width of `bytes`.
 const fn integer_type(bytes: usize) -> ThriftType {
     match bytes {
         1 => I8,
@@ -151,7 +150,6 @@ pub fn write_stop(to: &mut Vec<u8>) {
 /// Maximum nesting depth of structs and containers.
 const MAX_DEPTH: u32 = 64;
 
-/// Skips the value of a field.
 pub fn skip<P: ThriftProtocol>(field: &ThriftField, from: &mut &[u8]) -> Option<()> {
     if field.bool_value.is_some() {
         Some(())
@@ -202,7 +200,6 @@ fn take<'a>(from: &mut &'a [u8], len: usize) -> Option<&'a [u8]> {
     Some(head)
 }
 
-/// Consumes the next `N` bytes as an array.
 #[inline]
 fn take_array<const N: usize>(from: &mut &[u8]) -> Option<[u8; N]> {
     let (head, rest) = from.split_first_chunk()?;

@@ -40,7 +40,6 @@ impl InboundConnection {
 }
 
 impl Env<'_, '_> {
-    /// Sends a task's message to another worker.
     #[inline]
     pub(crate) fn send(&mut self, peer: u16, task: TaskId, message: Message) {
         let message = match self.cluster.wire.thrift {

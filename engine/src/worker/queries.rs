@@ -19,11 +19,9 @@ use stormglass_sim::time::Span;
 
 use super::{MAIN, Worker};
 
-/// CPU time per query.
 const QUERY_CPU: Span = Span::micros(5);
 
 impl Worker {
-    /// Answers a client's query for a key.
     pub(crate) fn on_query(&mut self, client: NodeId, query: &Query, cx: &mut Cx) {
         cx.spend(MAIN, QUERY_CPU);
         let generation = self.generation();

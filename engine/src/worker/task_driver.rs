@@ -37,7 +37,6 @@ use crate::worker::bugs;
 pub(crate) struct Task {
     pub(crate) runtime: TaskRuntime,
     recovery: Box<dyn TaskRecovery>,
-    /// Whether a `Wake` message is pending.
     is_wake_pending: bool,
 }
 
@@ -161,7 +160,6 @@ impl Task {
         Ok(())
     }
 
-    /// Passes an event to the task's client of a service.
     pub(crate) fn on_client_event(
         &mut self,
         event: ClientEvent<'_>,
@@ -186,7 +184,6 @@ impl Task {
         Ok(())
     }
 
-    /// Handles an event of the task's client of its changelog.
     pub(crate) fn on_changelog_event(
         &mut self,
         event: ClientEvent<'_>,
@@ -234,7 +231,6 @@ impl Task {
         Ok(())
     }
 
-    /// Activates or deactivates a source.
     pub(crate) fn activate(&mut self, active: bool, env: &mut Env) {
         if let Role::Source(source) = &mut self.runtime.role {
             source.activate(active);
@@ -350,7 +346,6 @@ impl Task {
         has_input && is_ready && self.recovery.may_execute() && !self.runtime.outbox.is_stalled()
     }
 
-    /// Whether an input may be executed now.
     fn may_execute(&self, env: &mut Env) -> bool {
         // Restored tuples in flight wait for the start, when every task has restored its own.
         let has_started = env.is_running && self.runtime.is_ready();
@@ -410,7 +405,6 @@ impl Task {
         Ok(())
     }
 
-    /// Executes a batch.
     fn execute(&mut self, data: &Arc<Data>, env: &mut Env) -> Result<(), Failed> {
         let TaskRuntime { id, role, outbox, .. } = &mut self.runtime;
         if !data.batch.is_empty() {

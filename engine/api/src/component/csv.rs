@@ -34,7 +34,6 @@ pub struct CsvFields<'a> {
 }
 
 impl<'a> CsvFields<'a> {
-    /// Splits the text of a record.
     pub fn new(record: &'a str) -> CsvFields<'a> {
         CsvFields::with_delimiter(record, b',')
     }

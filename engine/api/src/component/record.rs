@@ -58,7 +58,6 @@ impl Record {
         change(Arc::make_mut(self.extras.get_or_insert_default()));
         self
     }
-    /// Returns the same record with another arrival time.
     #[must_use]
     pub fn arriving_at(&self, arrival: Instant) -> Record {
         Record { arrival, ..self.clone() }

@@ -8,7 +8,6 @@
 
 use crate::value::Value;
 
-/// `hashCode` of one value; 0 for null.
 #[inline(always)]
 pub fn hash_code(value: &Value) -> i32 {
     match value {

@@ -28,9 +28,7 @@ const LOWER_BOUND: u32 = FULL_LOAD / 5;
 #[derive(Clone, Debug)]
 pub(super) struct Ring {
     random: Random,
-    /// Locality of each target.
     localities: Vec<Locality>,
-    /// Weight of each target.
     weights: Vec<u32>,
     scope: Locality,
     /// Target of each slot. Clones share the slots, which change only on a refresh.
@@ -91,7 +89,6 @@ impl Ring {
         }
     }
 
-    /// Returns the scope to use for these loads.
     fn next_scope(&self, load: &impl Fn(u16) -> u32) -> Locality {
         let (narrow, wide) = (narrower(self.scope), wider(self.scope));
         let sum_and_count = |scope: Locality| {

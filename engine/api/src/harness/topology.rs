@@ -77,7 +77,6 @@ struct SpoutState {
     max_event_time: Option<i64>,
 }
 
-/// Snapshot of all components of a [`TopologyHarness`].
 #[derive(Clone, Debug)]
 pub struct TopologySnapshot {
     bolts: Vec<Option<HarnessSnapshot>>,
@@ -372,7 +371,6 @@ impl TopologyHarness {
     }
 }
 
-/// Collects the tuples that a spout emits for one record.
 struct SpoutCollector<'a> {
     task: TaskId,
     emitted: Vec<Emitted>,

@@ -11,7 +11,6 @@ use stormglass_sim::time::Instant;
 use super::PartitionLog;
 use crate::component::record::Record;
 
-/// Number of records in a full segment.
 pub const SEGMENT_RECORDS: usize = 256;
 
 /// Holds the records of a large input. It is no part of the simulation: no run can observe it.

@@ -80,7 +80,6 @@ impl EventSourced {
         let (keys, field) = (owned_names(keys), field.into());
         EventSourced { keys, field, decide, apply, snapshot_every: 100 }
     }
-    /// Sets the number of events after which a snapshot is taken.
     #[must_use]
     pub fn snapshot_every(self, events: u32) -> EventSourced {
         EventSourced { snapshot_every: events as usize, ..self }

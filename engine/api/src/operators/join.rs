@@ -93,7 +93,6 @@ impl JoinKind {
     }
 }
 
-/// A join of two inputs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Join {
     inputs: [JoinInput; 2],
@@ -110,7 +109,6 @@ impl Join {
     pub fn with_itself(input: JoinInput) -> Join {
         Join { is_self_join: true, ..Join::new(input.clone(), input) }
     }
-    /// Sets the join type.
     #[must_use]
     pub fn kind(self, kind: JoinKind) -> Join {
         Join { kind, ..self }
@@ -149,7 +147,6 @@ impl Join {
         VersionJoin::new(self)
     }
 
-    /// Declares the inputs, with their keys and fields.
     fn declare_inputs(&self, declarer: &mut Declarer) {
         declarer.input_count = Some(match self.is_self_join {
             true => (1, 1, "1, which it joins with itself"),
@@ -204,7 +201,6 @@ impl Join {
 struct JoinTuple {
     key: Vec<Value>,
     time: i64,
-    /// A [`Value::List`] of the fields.
     fields: Value,
 }
 
@@ -235,7 +231,6 @@ impl InputReader {
         Ok(JoinTuple { key: values(key), time, fields: Value::List(Arc::new(values(&rest[1..]))) })
     }
 
-    /// Declares the output stream, the `late` stream and the inputs.
     fn declare(&self, declarer: &mut Declarer) {
         let names = self.join.output_fields(&["time"]);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();

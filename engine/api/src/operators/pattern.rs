@@ -87,7 +87,6 @@ pub enum Skip {
     ToLast(SmolStr),
 }
 
-/// A condition on an event.
 #[derive(Clone)]
 struct Condition(Arc<dyn Fn(&Candidate<'_>) -> bool + Send + Sync>);
 
@@ -141,7 +140,6 @@ impl Candidate<'_> {
         let read = |value: &Value| value.as_float().or(value.as_int().map(|number| number as f64));
         self.number(field, "a condition of the pattern reads it with `float`", read)
     }
-    /// The event's time.
     pub fn time(&self) -> i64 {
         self.time
     }

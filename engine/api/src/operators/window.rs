@@ -55,7 +55,6 @@ mod tests;
 
 pub use aggregates::{AVERAGE, COLLECT, COUNT, DISTINCT, SUM};
 
-/// Name of the stream of late tuples.
 pub const LATE: &str = "late";
 
 /// Window definition: assigns tuples to windows, and determines when they fire. Times are in
@@ -84,7 +83,6 @@ enum Assigner {
 /// Time for which a session stays open after each of its tuples.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SessionGap {
-    /// The gap is constant.
     Fixed(Span),
     /// The gap is this span multiplied by the integer in the named field of the tuple.
     Field(SmolStr, Span),
@@ -329,7 +327,6 @@ impl WindowOperator {
     fn stride(&self) -> usize {
         2 + usize::from(self.is_session()) + usize::from(self.has_trigger_state())
     }
-    /// Start and end of a window.
     #[inline]
     fn bounds(&self, window: &[Value]) -> (i64, i64) {
         let start = window[0].as_int().unwrap_or(BEGINNING);
@@ -527,7 +524,6 @@ impl WindowOperator {
         (start, end)
     }
 
-    /// Declares the state and the timers.
     pub(crate) fn declare(&self, declarer: &mut Declarer) {
         declarer.cell(OPEN_WINDOWS);
         if !matches!(self.window.assigner, Assigner::Global) {

@@ -88,9 +88,7 @@ impl Ttl {
 /// element of a list, or to the value of each entry of a map.
 #[derive(Clone, Copy, Debug)]
 pub struct Migration {
-    /// Version to convert from.
     pub from: u16,
-    /// Converts one value.
     pub change: Change,
 }
 

@@ -113,7 +113,6 @@ macro_rules! map {
 map!(MapState, CellKind::Map);
 map!(BroadcastState, CellKind::Broadcast);
 
-/// Returns the stored list of a cell; empty if there is none.
 fn stored_items<'a>(cell: &Cell, cx: &'a dyn BoltContext) -> &'a [Value] {
     match cx.cell(cell) {
         Some(Value::List(items)) => items,

@@ -70,7 +70,6 @@ pub(super) fn renews_on_read(cell: &Cell) -> bool {
     cell.ttl.is_some_and(|ttl| ttl.since == UpdateType::OnReadAndWrite)
 }
 
-/// Decodes a write timestamp.
 pub(super) fn write_time(stamp: &Value) -> i64 {
     stamp.as_int().unwrap_or(i64::MIN)
 }

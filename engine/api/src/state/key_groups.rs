@@ -2,7 +2,6 @@
 
 use crate::grouping::java;
 
-/// Mapping of keys to key groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeyGroups {
     pub count: u16,

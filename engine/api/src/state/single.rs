@@ -34,13 +34,10 @@ descriptor! {
 
 /// Computes an aggregate (Flink's `AggregateFunction`).
 pub trait Aggregate: fmt::Debug + Sync {
-    /// Creates an empty accumulator.
     fn create(&self) -> Value;
-    /// Adds a value to an accumulator.
     fn add(&self, accumulator: &mut Value, item: &Value);
     /// Adds another accumulator. Must be associative; merging an empty accumulator changes nothing.
     fn merge(&self, accumulator: &mut Value, other: &Value);
-    /// Computes the result.
     fn result(&self, accumulator: &Value) -> Value;
     /// Whether the aggregate reads the values. If not, as with a count, tuples need not have its
     /// field.
@@ -61,13 +58,11 @@ pub trait Aggregate: fmt::Debug + Sync {
 /// The state is stored as a [`Value`]. Equal contents should give equal values: checkers compare
 /// the values in checkpoints with those of the oracle.
 pub trait StateFactory: fmt::Debug + Sync {
-    /// Creates an empty state.
     fn create(&self) -> Value;
     /// Returns the value stored under the lookup key `about`.
     fn get(&self, state: &Value, about: &Value) -> Option<Value>;
     /// Stores a value under the lookup key `about`.
     fn put(&self, state: &mut Value, about: &Value, value: Value);
-    /// Adds a value.
     fn add(&self, state: &mut Value, item: &Value);
     /// Adds the contents of another state.
     fn merge(&self, state: &mut Value, other: &Value);
@@ -76,7 +71,6 @@ pub trait StateFactory: fmt::Debug + Sync {
 }
 
 impl ValueState {
-    /// Describes the state `name` at `slot`.
     pub const fn new(slot: u16, name: &'static str) -> Self {
         ValueState { cell: Cell::new(slot, name, CellKind::Value) }
     }
@@ -89,7 +83,6 @@ impl ValueState {
         let mut value = Some(value);
         update_value(self, cx, &mut |old| *old = value.take().unwrap_or(Value::Null));
     }
-    /// Deletes the value.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
         clear(self, cx);
     }
@@ -104,7 +97,6 @@ impl ReducingState {
     pub fn get<'a>(&self, cx: &'a mut dyn BoltContext) -> Option<&'a Value> {
         read_value(self, cx)
     }
-    /// Adds a value.
     pub fn add(&self, cx: &mut dyn BoltContext, item: Value) {
         let mut item = Some(item);
         update_value(self, cx, &mut |old| {
@@ -115,14 +107,12 @@ impl ReducingState {
             };
         });
     }
-    /// Deletes the contents.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
         clear(self, cx);
     }
 }
 
 impl AggregatingState {
-    /// Describes the state `name` at `slot`.
     pub const fn new(slot: u16, name: &'static str, aggregate: &'static dyn Aggregate) -> Self {
         AggregatingState { cell: Cell::new(slot, name, CellKind::Aggregating), aggregate }
     }
@@ -130,7 +120,6 @@ impl AggregatingState {
     pub fn get(&self, cx: &mut dyn BoltContext) -> Option<Value> {
         read_value(self, cx).map(|accumulator| self.aggregate.result(accumulator))
     }
-    /// Adds a value.
     pub fn add(&self, cx: &mut dyn BoltContext, item: &Value) {
         self.update(cx, |accumulator| self.aggregate.add(accumulator, item));
     }
@@ -138,7 +127,6 @@ impl AggregatingState {
     pub fn merge(&self, cx: &mut dyn BoltContext, other: &Value) {
         self.update(cx, |accumulator| self.aggregate.merge(accumulator, other));
     }
-    /// Deletes the contents.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
         clear(self, cx);
     }
@@ -154,7 +142,6 @@ impl AggregatingState {
 }
 
 impl UserState {
-    /// Describes the state `name` at `slot`.
     pub const fn new(slot: u16, name: &'static str, factory: &'static dyn StateFactory) -> Self {
         UserState { cell: Cell::new(slot, name, CellKind::User), factory }
     }
@@ -171,15 +158,12 @@ impl UserState {
             }
         });
     }
-    /// Adds a value.
     pub fn add(&self, cx: &mut dyn BoltContext, item: &Value) {
         self.update(cx, &mut |state| self.factory.add(state, item));
     }
-    /// Adds the contents of another state.
     pub fn merge(&self, cx: &mut dyn BoltContext, other: &Value) {
         self.update(cx, &mut |state| self.factory.merge(state, other));
     }
-    /// Deletes the contents.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
         self.update(cx, &mut |state| self.factory.clear(state));
     }

@@ -110,7 +110,6 @@ pub fn for_each_row(data: &Payload, mut visit: impl FnMut(Key, Option<&[u8]>)) -
     bytes.is_empty().then_some(())
 }
 
-/// Returns the range of entry keys that belong to a key group.
 pub fn range_of(group: KeyGroup) -> KeyRange {
     let end = u32::from(group.0) + 1;
     // The last group ends at three bytes of `0xff`, which sort after every key.

@@ -31,11 +31,9 @@ pub(super) struct Table {
     /// Buckets: [`EMPTY`], or an entry's position plus one in the low `log2(index.len())` bits. The
     /// high bits are those of its [`spread`] hash, so that a lookup rarely reads another entry.
     index: Vec<u32>,
-    /// Number of cells in a row.
     cells: usize,
     groups: Vec<GroupEntries>,
     listed: usize,
-    /// Whether any group is stale.
     has_stale_group: bool,
 }
 
@@ -55,7 +53,6 @@ struct Entry {
     hash: i32,
     /// Key group, relative to the task's first group.
     group: u16,
-    /// Number of values in the key.
     key_len: u16,
     /// Offset of the entry in the last encoding of its group.
     encoded_offset: u32,
@@ -171,23 +168,19 @@ impl Table {
         bytes.is_empty().then_some(())
     }
 
-    /// Number of keys.
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Number of keys in a group.
     pub(super) fn key_count(&self, group: u16) -> u32 {
         self.groups[usize::from(group)].keys
     }
 
-    /// The group of the entry at a position.
     #[inline(always)]
     pub(super) fn group(&self, position: usize) -> u16 {
         self.entries[position].group
     }
 
-    /// The hash of the key at a position.
     pub(super) fn hash(&self, position: usize) -> i32 {
         self.entries[position].hash
     }
@@ -262,7 +255,6 @@ impl Table {
         (link as usize & (self.index.len() - 1)) - 1
     }
 
-    /// The positions of all keys with this hash.
     pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = usize> {
         let mask = self.index.len().wrapping_sub(1);
         let buckets =
@@ -272,25 +264,21 @@ impl Table {
         positions.filter(move |position| self.entries[*position].hash == hash)
     }
 
-    /// The key at a position.
     #[inline(always)]
     pub(super) fn key(&self, position: usize) -> &[Value] {
         &self.values[position * self.width..][..usize::from(self.entries[position].key_len)]
     }
 
-    /// Returns the index in `values` at which the row at a position begins.
     #[inline(always)]
     fn row_start(&self, position: usize) -> usize {
         position * self.width + usize::from(self.entries[position].key_len)
     }
 
-    /// The row at a position.
     #[inline(always)]
     pub(super) fn row(&self, position: usize) -> &[Value] {
         &self.values[self.row_start(position)..][..self.cells]
     }
 
-    /// A cell of the row at a position.
     #[inline(always)]
     pub(super) fn cell(&self, position: usize, slot: u16) -> &Value {
         &self.values[self.row_start(position) + usize::from(slot)]
@@ -417,7 +405,6 @@ impl Table {
         (hash, key)
     }
 
-    /// Returns the bucket that refers to an entry.
     fn bucket_of(&self, position: usize) -> usize {
         let mask = self.index.len() - 1;
         let mut at = spread(self.entries[position].hash) & mask;

@@ -17,7 +17,6 @@ use crate::value::Value;
 #[cfg(test)]
 mod tests;
 
-/// The operator and broadcast state of one task.
 #[derive(Clone, Debug)]
 pub struct OperatorState {
     cells: Arc<[Cell]>,
@@ -27,7 +26,6 @@ pub struct OperatorState {
 }
 
 impl OperatorState {
-    /// Creates empty state with these cells.
     pub fn new(cells: &[Cell]) -> Self {
         let row = vec![Value::Null; cells.len()];
         OperatorState { cells: cells.into(), row, encoded: None }
@@ -39,7 +37,6 @@ impl OperatorState {
         self.row.get(usize::from(slot)).filter(|value| !matches!(value, Value::Null))
     }
 
-    /// The contents of all cells.
     pub fn values(&self) -> &[Value] {
         &self.row
     }

@@ -8,7 +8,6 @@ use crate::ids::KeyGroup;
 use crate::state_table::values::decode_values;
 use crate::value::Value;
 
-/// A key and its group.
 pub type GroupedKey = (KeyGroup, Key);
 
 /// Decodes a row. Returns `None` if it is malformed.
@@ -39,12 +38,10 @@ impl KeyedState {
         true
     }
 
-    /// Returns the key group of a key hash.
     pub fn group_of(&self, hash: i32) -> KeyGroup {
         KeyGroup(self.key_groups.group_of(hash))
     }
 
-    /// Returns all keys that have a row.
     pub fn grouped_keys(&self) -> impl Iterator<Item = GroupedKey> {
         self.all_rows().map(|(group, key, _)| (group, key.to_vec()))
     }

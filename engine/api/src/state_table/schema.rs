@@ -32,21 +32,19 @@ pub struct StateSchema {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RestoreError {
     /// The checkpoint holds a state that the bolt does not declare.
-    Undeclared { name: SmolStr, version: u16 },
+    Undeclared {
+        name: SmolStr,
+        version: u16,
+    },
     /// The versions differ, and the bolt registers no migration from the stored one.
     Version {
         name: SmolStr,
-        /// The version in the checkpoint.
         stored: u16,
-        /// The version that the bolt declares.
         declared: u16,
     },
-    /// The kinds differ.
     Kind {
         name: SmolStr,
-        /// The kind in the checkpoint.
         stored: CellKind,
-        /// The kind that the bolt declares.
         declared: CellKind,
     },
     /// Only one of the stored and the declared state has a time-to-live.
@@ -90,7 +88,6 @@ impl fmt::Display for RestoreError {
 }
 
 impl StateSchema {
-    /// Returns the schema of a declared cell.
     pub fn of(cell: &Cell) -> Self {
         let (name, has_ttl) = (SmolStr::new_static(cell.name), cell.ttl.is_some());
         StateSchema { name, kind: cell.kind, version: cell.version, has_ttl }
@@ -142,7 +139,6 @@ impl Mapping {
         self.stored_cells == self.sources.len() && self.sources.iter().enumerate().all(same)
     }
 
-    /// Returns the number of cells in a stored row.
     pub fn stored_cells(&self) -> usize {
         self.stored_cells
     }

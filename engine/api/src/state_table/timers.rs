@@ -15,7 +15,6 @@ use super::{Key, KeyedState};
 use crate::time::TimeDomain;
 use crate::value::Value;
 
-/// The timers of a task.
 #[derive(Clone, Debug)]
 pub(super) struct Timers {
     slot: u16,
@@ -47,7 +46,6 @@ fn decode_time(value: &Value) -> Option<(TimeDomain, i64)> {
     }
 }
 
-/// The times in a cell.
 fn times(cell: &Value) -> &[Value] {
     match cell {
         Value::List(times) => times,
@@ -96,7 +94,6 @@ impl KeyedState {
         self
     }
 
-    /// The cell that holds the timers of a key.
     pub(super) fn timers_cell(&self) -> Option<u16> {
         self.timers.as_ref().map(|timers| timers.slot)
     }
@@ -156,7 +153,6 @@ impl KeyedState {
         true
     }
 
-    /// Returns the time of the earliest timer in a time domain.
     #[inline]
     pub fn first_timer(&mut self, domain: TimeDomain) -> Option<i64> {
         self.due_timer(domain, i64::MAX).map(|(at, _)| at)

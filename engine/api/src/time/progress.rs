@@ -28,9 +28,7 @@ pub struct SourceProgress {
     pub partitions: Vec<PartitionTime>,
     /// Last watermark that was sent; `None` at first and after a start from a savepoint.
     pub last_watermark: Option<i64>,
-    /// Whether the task has reported that it is idle.
     pub is_idle: bool,
-    /// Number of ticks so far.
     pub ticks: u32,
 }
 

@@ -29,7 +29,6 @@ mod foreign;
 mod requirements;
 mod timing;
 
-/// Validation error of a topology.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopologyError {
     /// Component at fault; `None` if the error concerns the whole topology.
@@ -114,7 +113,6 @@ enum GroupingSpec {
 }
 
 impl TopologyBuilder {
-    /// Creates an empty topology.
     pub fn new(name: &str) -> Self {
         TopologyBuilder {
             name: SmolStr::new(name),
@@ -260,7 +258,6 @@ impl TopologyBuilder {
             (&*input.stream, matches!(input.grouping, GroupingSpec::Other(Grouping::Direct)))
         })
     }
-    /// Returns the streams that a component declares.
     pub fn streams_of(&self, component: &str) -> Vec<Stream> {
         self.components
             .iter()

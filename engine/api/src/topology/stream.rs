@@ -10,13 +10,11 @@ use stormglass_sim::time::Span;
 
 use crate::state::cell::{Cell, Descriptor};
 
-/// Name of the first field of a retract stream.
 pub(crate) const CHANGE_FIELD: &str = "change";
 
 /// Name prefix of the streams that carry writes to another component's state.
 pub(crate) const WRITE_STREAM_PREFIX: &str = "writes-to-";
 
-/// Returns the name of the stream that carries writes to the state of `component`.
 pub fn write_stream_name(component: &str) -> SmolStr {
     format_smolstr!("{WRITE_STREAM_PREFIX}{component}")
 }
@@ -29,7 +27,6 @@ pub const DEFAULT_STREAM: &str = "default";
 pub struct Fields(pub Vec<SmolStr>);
 
 impl Fields {
-    /// Position of a field.
     pub fn index_of(&self, field: &str) -> Option<usize> {
         self.0.iter().position(|name| name == field)
     }
@@ -40,12 +37,10 @@ impl Fields {
     }
 }
 
-/// A declared output stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stream {
     /// Name, unique within the component.
     pub name: SmolStr,
-    /// Fields of its tuples.
     pub fields: Fields,
     /// Whether the emitter chooses the task that receives a tuple.
     pub direct: bool,
@@ -64,7 +59,6 @@ pub(crate) struct Requirement {
 /// Access of a bolt to the tables of its service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableAccess {
-    /// No access.
     #[default]
     None,
     /// Reads rows: see [`Bolt::request`](crate::component::Bolt::request).
@@ -104,7 +98,6 @@ impl Declarer {
     pub fn stream(&mut self, fields: &[&str]) -> &mut Self {
         self.named_stream(DEFAULT_STREAM, fields)
     }
-    /// Declares an additional, named stream.
     pub fn named_stream(&mut self, name: &str, fields: &[&str]) -> &mut Self {
         self.push_stream(name, fields, false)
     }

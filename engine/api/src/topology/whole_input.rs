@@ -123,10 +123,8 @@ pub struct WholeRun<'a> {
     pub late: &'a [&'a LateTuple],
 }
 
-/// A record as a spout has read it.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRecord<'a> {
-    /// Name of the spout.
     pub spout: &'a str,
     pub partition: Partition,
     /// See [`SpoutContext::position`](crate::component::SpoutContext::position).

@@ -13,7 +13,6 @@ use stormglass_sim::units::Names;
 use crate::message::Data;
 use crate::model::sink_output::TextRecord;
 
-/// The topics that join a job to others.
 #[derive(Clone, Debug, Default)]
 pub struct TopicJoins {
     pub published: Option<PublishedTopic>,

@@ -15,14 +15,16 @@ use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
 use crate::services::link::Link;
 
-/// An input to a client.
 #[derive(Clone, Copy, Debug)]
 pub enum ClientEvent<'a> {
-    /// A message from a process of the service.
-    Reply { from: NodeId, message: &'a Envelope },
+    Reply {
+        from: NodeId,
+        message: &'a Envelope,
+    },
     /// A connection was lost or refused. Its unanswered requests may or may not have arrived.
-    Disconnected { from: NodeId },
-    /// A timer with this token has fired.
+    Disconnected {
+        from: NodeId,
+    },
     Timer(u8),
 }
 
@@ -60,7 +62,6 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
         self.id
     }
 
-    /// Addresses of the processes of the service.
     pub fn nodes(&self) -> &'a [NodeId] {
         self.nodes
     }

@@ -17,9 +17,7 @@ use crate::observation::Observation;
 /// Identity of a record that a sink writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct OutputId {
-    /// The sink task.
     pub task: TaskId,
-    /// Generation of the sink task.
     pub generation: Generation,
     /// First checkpoint that can cover the record.
     pub checkpoint: CheckpointId,
@@ -43,7 +41,6 @@ impl OutputId {
     }
 }
 
-/// A record that a sink writes.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct SinkRecord {
     pub id: OutputId,

@@ -32,7 +32,6 @@ use crate::message::service::MessageBody;
 use crate::message::{Data, Message};
 use crate::model::checkpoint::Barrier;
 
-/// The sink that a writer is created for.
 #[derive(Clone, Copy, Debug)]
 pub struct SinkSetup<'a> {
     pub topology: &'a Topology,
@@ -195,7 +194,6 @@ impl MessageBody for SinkBatch {
 }
 
 impl SinkBatch {
-    /// Number of records.
     pub fn len(&self) -> usize {
         self.data.batch.len()
     }
@@ -230,7 +228,6 @@ impl SinkBatch {
         self.has_changes && kind().is_some_and(|kind| !kind.adds())
     }
 
-    /// Copies the records.
     pub fn records(&self) -> impl Iterator<Item = SinkRecord> {
         let tuples = self.ids().zip(self.data.batch.iter());
         tuples.map(|(id, (_, values))| SinkRecord { id, values: values.to_vec() })

@@ -25,7 +25,6 @@ pub struct Emission {
 /// A tuple of the checkpoint spout, which drives the commit protocol of stateful bolts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct CheckpointTuple {
-    /// The generation of the tasks.
     pub generation: Generation,
     pub from: ControlSender,
     /// The checkpoint spout addresses all tasks; those that read from spouts handle its tuples.
@@ -53,7 +52,6 @@ pub struct Ack {
 /// Acks from the tasks of one worker to one acker.
 #[derive(Debug, Encode, Decode)]
 pub struct Acks {
-    /// The generation of the tasks.
     pub generation: Generation,
     /// Source task that hosts the acker.
     pub to: TaskId,
@@ -66,9 +64,7 @@ pub struct Acks {
 /// A source task's request to the broker that stores its offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
 pub enum OffsetsRequest {
-    /// Reads the committed offsets.
     Committed,
-    /// Commits the given offsets.
     Commit,
     /// Reads the offsets of the records that arrived this long before the last committed ones
     /// (Kafka's `offsetsForTimes`).
@@ -78,7 +74,6 @@ pub enum OffsetsRequest {
 /// A request or reply with the offsets of a source task.
 #[derive(Clone, Debug, Encode)]
 pub struct Offsets {
-    /// The source task.
     pub task: TaskId,
     pub generation: Generation,
     /// Reading component. Offsets are stored by component and partition.

@@ -15,7 +15,6 @@ pub const FETCH_WAIT: Span = Span::secs(2);
 /// A source's request for records.
 #[derive(Clone, Debug, Encode)]
 pub struct Fetch {
-    /// The source task.
     pub task: TaskId,
     pub generation: Generation,
     /// Start offset for each partition; empty for a shared queue.
@@ -29,10 +28,8 @@ pub struct Fetch {
 /// The broker's reply to a [`Fetch`]: ranges of the log.
 #[derive(Clone, Debug)]
 pub struct Records {
-    /// The source task.
     pub task: TaskId,
     pub generation: Generation,
-    /// Log that the ranges refer to.
     pub log: InputLog,
     /// Partition, start offset and exclusive end offset of each range.
     pub ranges: Vec<(Partition, u64, u64)>,
@@ -43,7 +40,6 @@ pub struct Records {
 }
 
 impl Records {
-    /// Creates the reply to a fetch.
     pub fn reply(fetch: &Fetch, log: &InputLog, ranges: Vec<(Partition, u64, u64)>) -> Self {
         let Fetch { task, generation, lane, .. } = *fetch;
         Records { task, generation, log: log.clone(), ranges, trimmed: Vec::new(), lane }

@@ -17,7 +17,6 @@ pub enum FileRequest {
     /// Appends a block that is already written to the stores.
     Append {
         folder: Partition,
-        /// The lease of the file.
         lease: u32,
         block: FileBlock,
         /// Whether this block fills the file.
@@ -26,17 +25,12 @@ pub enum FileRequest {
     /// Renews the writer's leases.
     Renew,
     /// Renames a temporary file to its final name.
-    Complete {
-        folder: Partition,
-        /// The lease of the file.
-        lease: u32,
-    },
+    Complete { folder: Partition, lease: u32 },
 }
 
 /// The name node's reply to a writer.
 #[derive(Clone, Copy, Debug, Encode)]
 pub enum FileAnswer {
-    /// The file is open.
     Opened {
         folder: Partition,
         lease: u32,

@@ -36,11 +36,9 @@ pub struct LookupResponse {
 pub enum LookupOutcome {
     /// The encoded row.
     Row(Payload),
-    /// The key was deleted.
     Deleted,
     /// None of the files contains the key.
     NotFound,
-    /// A file cannot be read.
     Unreadable(FileId, FileReadError),
 }
 

@@ -70,7 +70,6 @@ impl Envelope {
         Envelope { client, lane, body: Box::new(body) }
     }
 
-    /// Returns the body if it has the type `T`.
     pub fn body<T: MessageBody>(&self) -> Option<&T> {
         (&*self.body as &dyn Any).downcast_ref()
     }

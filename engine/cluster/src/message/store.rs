@@ -17,7 +17,6 @@ pub struct Get {
     pub generation: Generation,
 }
 
-/// A store's answer to a [`Get`].
 #[derive(Debug, Encode)]
 pub struct GetDone {
     pub task: TaskId,
@@ -42,7 +41,6 @@ pub struct PutPacket {
     pub downstream: Vec<u16>,
     /// Index of this packet, starting at 0.
     pub packet: u32,
-    /// Total number of packets in the file.
     pub packets: u32,
     /// Checksum of the whole file.
     pub checksum: u64,
@@ -61,11 +59,9 @@ pub struct CopyRequest {
     pub pipeline: u32,
 }
 
-/// Position of a packet in its file.
 #[derive(Clone, Copy, Debug, Encode)]
 pub struct PacketNumber {
     /// From 0.
     pub index: u32,
-    /// Number of packets of the file.
     pub count: u32,
 }

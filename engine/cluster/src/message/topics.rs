@@ -19,7 +19,6 @@ pub struct TaskTransaction {
     pub component: ComponentId,
     /// Number of earlier transactions of the task, over all incarnations.
     pub number: u64,
-    /// Incarnation of the task that made the transaction.
     pub incarnation: TaskIncarnation,
     /// Input consumed so far.
     pub inbox_offset: InboxOffset,

@@ -16,7 +16,6 @@ pub struct BatchEnds {
     fetched: Vec<Root>,
     /// End of the next batch, as stored in the last snapshot taken or restored.
     next_end: Vec<Root>,
-    /// Checkpoint of the last snapshot taken.
     last_checkpoint: Option<CheckpointId>,
 }
 

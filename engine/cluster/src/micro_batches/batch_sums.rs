@@ -23,7 +23,6 @@ pub struct OpenSums {
 }
 
 impl OpenSums {
-    /// Adds one record.
     pub fn add(&mut self, key: u64, value: i64) {
         add(&mut self.unwritten, key, Sum { value, records: 1 });
     }

@@ -25,7 +25,6 @@ pub enum TableKind {
     Plain,
 }
 
-/// A row of a [`BatchTable`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BatchRow<V> {
     /// Batch that last wrote the row.
@@ -66,7 +65,6 @@ pub struct BatchTable<K, V> {
 }
 
 impl<K: Ord, V: Clone> BatchTable<K, V> {
-    /// Creates an empty table.
     pub const fn new(kind: TableKind) -> Self {
         BatchTable { kind, rows: BTreeMap::new(), batch: Txid(0), attempt: 0 }
     }

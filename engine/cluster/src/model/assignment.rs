@@ -27,7 +27,6 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// Returns the thread that runs a task.
     pub fn lane_of(&self, task: TaskId) -> Lane {
         Lane(self.executors[usize::from(task.0) - 1].0)
     }
@@ -66,7 +65,6 @@ impl Assignment {
 pub struct SparedTasks(Option<Arc<SortedMap<TaskId, Generation>>>);
 
 impl SparedTasks {
-    /// Returns the generation of a task, if it is spared.
     pub fn get(&self, task: TaskId) -> Option<Generation> {
         self.0.as_ref()?.get(&task).copied()
     }
@@ -110,6 +108,5 @@ pub struct TaskLoad {
     pub task: TaskId,
     /// Number of tuples executed; for a source, number of records read.
     pub executed: u64,
-    /// CPU time used.
     pub cpu: Span,
 }

@@ -29,7 +29,6 @@ impl Default for Changelog {
 }
 
 impl Changelog {
-    /// Creates a changelog with `state` as its base.
     pub fn new(state: Snapshot, key_weight: Option<u64>) -> Self {
         let base_bytes = encoded_size(&state);
         Changelog { snapshots: alloc::vec![state], base_bytes, increment_bytes: 0, key_weight }

@@ -13,7 +13,6 @@ use stormglass_sim::units::Names;
 
 use crate::model::files::{FileId, SnapshotHandle};
 
-/// Purpose of a checkpoint.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Encode, Decode, Names, IsFact,
 )]
@@ -38,7 +37,6 @@ impl CheckpointKind {
     pub const fn is_savepoint(self) -> bool {
         !matches!(self, CheckpointKind::Checkpoint)
     }
-    /// Whether the job stops after this checkpoint.
     #[must_use]
     pub const fn stops_job(self) -> bool {
         matches!(self, CheckpointKind::StopWithSavepoint)
@@ -131,14 +129,11 @@ impl BarrierMode {
     }
 }
 
-/// Metadata of a completed checkpoint or savepoint.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CompletedCheckpoint {
     pub checkpoint: CheckpointId,
     pub kind: CheckpointKind,
-    /// Generation that took the checkpoint.
     pub generation: Generation,
-    /// Execution attempt that took the checkpoint.
     pub attempt: Attempt,
     /// Snapshot of each task, starting at task 1.
     pub parts: Vec<Arc<SnapshotHandle>>,

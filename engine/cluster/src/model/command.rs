@@ -30,7 +30,6 @@ pub struct PlacementGoal {
 pub enum Command {
     /// Starts a generation. Refused unless it directly follows the current one.
     Grant {
-        /// The new generation.
         generation: Generation,
         /// Version of the goal that the assignment was made for.
         goal_version: u32,
@@ -59,7 +58,6 @@ pub enum Command {
     Step {
         /// The generation whose tasks did the step.
         generation: Generation,
-        /// New state of the checkpoint spout.
         to: TxState,
         /// Snapshots of all tasks, if they have just prepared their state.
         parts: Vec<Arc<SnapshotHandle>>,
@@ -176,7 +174,6 @@ impl Default for TransactionProgress {
 /// was refused.
 pub type Answer = Option<u64>;
 
-/// Identifies one request of one client.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ClientRequestId {
     pub client: NodeId,

@@ -25,13 +25,9 @@ pub enum FileId {
     },
     /// Part of a task's snapshot.
     Snapshot {
-        /// Checkpoint that the file was written for.
         checkpoint: CheckpointId,
-        /// Generation that wrote the file.
         generation: Generation,
-        /// Execution attempt that wrote the file.
         attempt: Attempt,
-        /// Task that wrote the file.
         task: TaskId,
         /// Index among the files that the task wrote for the checkpoint, from 0.
         number: u32,
@@ -44,7 +40,6 @@ pub struct FileRef {
     pub id: FileId,
     /// Logical size in bytes.
     pub bytes: u64,
-    /// The [`checksum`] of the contents.
     pub checksum: u64,
     /// Stores that hold the file.
     pub replicas: Replicas,
@@ -178,11 +173,9 @@ impl fmt::Display for FileId {
 }
 
 impl Replicas {
-    /// Returns a set with one store.
     pub const fn one(store: u16) -> Self {
         Replicas(1 << store)
     }
-    /// Returns the set with `store` added.
     #[must_use]
     pub const fn with(self, store: u16) -> Self {
         Replicas(self.0 | 1 << store)
@@ -191,7 +184,6 @@ impl Replicas {
     pub const fn union(self, others: Replicas) -> Self {
         Replicas(self.0 | others.0)
     }
-    /// Returns the set with `store` removed.
     #[must_use]
     pub const fn without(self, store: u16) -> Self {
         Replicas(self.0 & !(1 << store))

@@ -18,11 +18,9 @@ impl CommitPermit {
     pub const fn mint(checkpoint: CheckpointId, generation: Generation, attempt: Attempt) -> Self {
         CommitPermit { checkpoint, generation, attempt }
     }
-    /// The completed checkpoint.
     pub const fn checkpoint(self) -> CheckpointId {
         self.checkpoint
     }
-    /// The generation that took the checkpoint.
     pub const fn generation(self) -> Generation {
         self.generation
     }

@@ -19,7 +19,6 @@ pub struct SinkOutput {
 }
 
 impl SinkOutput {
-    /// Creates the output for a tuple from its head and the fingerprint of its values.
     pub fn new(&(head, fingerprint): &(Head, u64)) -> Self {
         SinkOutput { root: head.root, child: head.child, fingerprint }
     }

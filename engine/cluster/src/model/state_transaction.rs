@@ -38,7 +38,6 @@ pub struct TxState {
 pub enum CheckpointAction {
     /// Make the changes since the last transaction durable.
     Prepare,
-    /// Make the prepared state the committed one.
     Commit,
     /// Discard the prepared state and all later changes.
     Rollback,
@@ -47,7 +46,6 @@ pub enum CheckpointAction {
 }
 
 impl TxState {
-    /// State before the first transaction.
     pub const INITIAL: TxState = TxState { txid: Txid(0), phase: TransactionPhase::Committed };
 
     /// Returns the step to emit in this state. In the committed phase, only a recovery emits a

@@ -11,7 +11,6 @@ use crate::micro_batches::batch_table::TableKind;
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct Sum {
     pub value: i64,
-    /// Number of records that contributed to the value.
     pub records: u64,
 }
 

@@ -20,7 +20,6 @@ pub enum Detail {
     Panicked { task: TaskId },
     /// A bolt received a tuple that is behind its watermark.
     Late {
-        /// The task of the bolt.
         task: TaskId,
         /// The input that was executed, and the number of earlier reports about that input.
         execution: (Root, Child, u32),
@@ -31,13 +30,11 @@ pub enum Detail {
         /// The client, its request, and the number of earlier attempts. All three are unchanged in
         /// a duplicate made by the network.
         request: (ClientId, u32, u32),
-        /// Incarnation of the node.
         incarnation: u32,
         /// Sink that writes the counter.
         table: ComponentId,
         /// Fingerprint of the counter's key.
         key: u64,
-        /// Amount to add.
         number: i64,
     },
 }

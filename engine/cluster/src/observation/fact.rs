@@ -38,7 +38,6 @@ pub struct ObservationKind {
     ///
     /// An empty value also removes the space after it.
     pub text: &'static str,
-    /// Fields, in order.
     pub facts: &'static [FactKind],
 }
 
@@ -58,11 +57,9 @@ pub struct FactKind {
 pub trait IsFact {
     /// Name of the type in schemas, such as `task` or `duration`.
     const FORM: &'static str;
-    /// Whether a fact may be missing.
     const OPTIONAL: bool = false;
     /// All possible values if the type is an enum; otherwise empty.
     const WORDS: &'static [&'static str] = &[];
-    /// Converts the value to a [`Fact`].
     fn fact(&self) -> Fact;
 }
 
@@ -70,7 +67,6 @@ pub trait IsFact {
 #[derive(Clone, Copy, Debug)]
 pub struct Hex(pub u64);
 
-/// The value of a fact.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[allow(missing_docs, reason = "each is named after its type")]
 pub enum Fact {

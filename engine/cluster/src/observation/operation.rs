@@ -14,9 +14,7 @@ pub struct OperationId {
 /// An operation on one register of the metadata.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Encode, Decode)]
 pub enum RegisterOp {
-    /// Reads the value.
     Read,
-    /// Sets the value.
     Set(u64),
     /// Adds to the value, wrapping.
     Add(u64),

@@ -19,21 +19,32 @@ const MAX_SNAPSHOT_KEYS: usize = 64;
 /// A key, and a value for each keyed cell.
 pub type KeyAndState = (Vec<Value>, Vec<Value>);
 
-/// The occasion of a step.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum StepKind {
-    /// A spout reads a record.
     Read,
     /// A bolt or a sink executes a tuple.
-    Tuple { from: TaskId, stream: StreamId, values: Vec<Value> },
-    /// A timer fires.
-    Timer { domain: TimeDomain, at: i64 },
+    Tuple {
+        from: TaskId,
+        stream: StreamId,
+        values: Vec<Value>,
+    },
+    Timer {
+        domain: TimeDomain,
+        at: i64,
+    },
     /// The watermark of a bolt advances. `mark` is that of `from`, or whether it is active.
-    Advance { from: TaskId, mark: Value },
+    Advance {
+        from: TaskId,
+        mark: Value,
+    },
     /// A task sends its watermark downstream, or whether it is active.
     Mark(Value),
     /// A bolt saves or restores its state. `rows` are sorted, and `None` if they are many.
-    Snapshot { checkpoint: CheckpointId, scope: SnapshotScope, rows: Option<Vec<KeyAndState>> },
+    Snapshot {
+        checkpoint: CheckpointId,
+        scope: SnapshotScope,
+        rows: Option<Vec<KeyAndState>>,
+    },
 }
 
 /// The rows that the step of a snapshot lists.
@@ -54,12 +65,10 @@ pub struct TaskStep {
     /// Id of the tuple or watermark that the task executes; meaningless for a snapshot.
     pub input: (Root, Child),
     pub kind: StepKind,
-    /// The watermark of a bolt.
     pub watermark: i64,
     pub key: Option<Vec<Value>>,
     /// The state before the step, as [`copy_state`] returns it.
     pub before: Vec<Value>,
-    /// The state after the step.
     pub after: Vec<Value>,
     /// One bit per cell that the step has written; the last also stands for all further ones.
     pub written: u64,
@@ -70,7 +79,6 @@ pub struct TaskStep {
     pub late: Option<(LateKind, i64)>,
     /// The answer to a look-up: a list, or null if there is no row.
     pub looked_up: Option<Value>,
-    /// Whether the bolt has failed the tuple.
     pub is_failed: bool,
     /// Whether the bolt keeps the tuple, to ack it later.
     pub is_held: bool,

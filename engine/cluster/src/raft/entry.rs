@@ -9,7 +9,6 @@ use stormglass_sim::hash::Mixer;
 use crate::raft::membership::Membership;
 use crate::raft::types::{Index, ReplicaId, Term};
 
-/// An entry of the log.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct Entry {
     pub index: Index,
@@ -18,12 +17,10 @@ pub struct Entry {
     pub body: EntryBody,
 }
 
-/// Payload of a log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum EntryBody {
     /// No-op. A new leader's first entry, which lets it commit in its own term (3.6.2, 6.4).
     Blank,
-    /// A command for the state machine.
     Command(Arc<[u8]>),
     /// A membership, which takes effect as soon as it is appended to the log (4.3).
     Membership(Arc<Membership>),
@@ -56,7 +53,6 @@ impl Entry {
     }
 }
 
-/// Returns the fingerprint of an entry's body.
 #[must_use]
 pub fn fingerprint(body: &EntryBody) -> u64 {
     let mut mixer = Mixer::new();

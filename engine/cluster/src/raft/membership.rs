@@ -53,7 +53,6 @@ impl Membership {
     pub fn is_voter(&self, id: ReplicaId) -> bool {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
-    /// Whether a replica is a voter or a learner.
     #[must_use]
     pub fn contains(&self, id: ReplicaId) -> bool {
         self.is_voter(id) || self.learners.contains(&id)

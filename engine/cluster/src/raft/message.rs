@@ -31,7 +31,6 @@ pub enum MessageKind {
         /// Term of the sender's last entry.
         last_term: Term,
     },
-    /// Reply to [`MessageKind::PreVote`].
     PreVoteReply {
         /// Term from the request.
         next_term: Term,
@@ -48,8 +47,9 @@ pub enum MessageKind {
         /// still in contact with that leader.
         transfer: bool,
     },
-    /// Reply to [`MessageKind::Vote`].
-    VoteReply { granted: bool },
+    VoteReply {
+        granted: bool,
+    },
     /// Entries to append after `prev` (AppendEntries, 3.5). Without entries, only checks that the
     /// logs match at `prev`.
     Append {
@@ -62,7 +62,9 @@ pub enum MessageKind {
         commit: Index,
     },
     /// Confirms that the sender's log is durable and matches the leader's up to `matched`.
-    AppendReply { matched: Index },
+    AppendReply {
+        matched: Index,
+    },
     /// Reports that the sender's log does not match the leader's at `prev`.
     AppendReject {
         /// Value of `prev` in the rejected append.
@@ -78,8 +80,9 @@ pub enum MessageKind {
         /// Index that the receiver may commit; at most its matched index.
         commit: Index,
     },
-    /// Reply to [`MessageKind::Heartbeat`].
-    HeartbeatReply { round: u64 },
+    HeartbeatReply {
+        round: u64,
+    },
     /// A chunk of a snapshot (InstallSnapshot).
     Chunk {
         /// The last index that the snapshot covers.

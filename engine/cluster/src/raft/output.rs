@@ -19,8 +19,10 @@ pub struct PersistId(pub u64);
 /// ones.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum RaftWrite {
-    /// Term and vote.
-    HardState { term: Term, vote: Option<ReplicaId> },
+    HardState {
+        term: Term,
+        vote: Option<ReplicaId>,
+    },
     /// Entries that replace the log from the first entry's index on.
     Entries(Vec<Entry>),
     /// Snapshot that replaces a prefix of the log. Later entries stay if the log matches the

@@ -44,10 +44,11 @@ pub(super) struct Progress {
 #[derive(Clone, Debug)]
 pub(super) enum ProgressState {
     /// One message at a time; `waiting` is set while a reply is outstanding.
-    Probe { waiting: bool },
+    Probe {
+        waiting: bool,
+    },
     /// Messages are pipelined.
     Replicate,
-    /// A snapshot is being sent.
     Snapshot(OutgoingSnapshot),
 }
 

@@ -26,7 +26,6 @@ pub struct Raft {
     pub(super) settings: ReplicaSettings,
     pub(super) switches: BugSwitches,
     pub(super) timeout_seed: u64,
-    /// Number of election timeouts drawn so far.
     pub(super) timeout_draws: u64,
 
     pub(super) term: Term,
@@ -131,7 +130,6 @@ pub(super) struct PendingRead {
     pub(super) round: u64,
 }
 
-/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transfer {
     pub(super) to: ReplicaId,
@@ -139,7 +137,6 @@ pub(super) struct Transfer {
     pub(super) deadline: Instant,
 }
 
-/// Payload of an append message.
 #[derive(Clone, Debug)]
 pub(super) struct AppendRequest {
     pub(super) prev: Index,

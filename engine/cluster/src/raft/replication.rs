@@ -132,7 +132,6 @@ impl Raft {
         }
     }
 
-    /// Accepts or rejects an append.
     fn process_append(
         &mut self,
         from: ReplicaId,

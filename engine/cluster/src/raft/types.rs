@@ -29,7 +29,6 @@ impl Index {
     }
 }
 
-/// Tuning parameters of a replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplicaSettings {
     /// Inclusive range from which each election timeout is drawn (3.4).
@@ -59,7 +58,6 @@ pub struct ClockBound {
 pub enum RaftRefusal {
     /// This replica is not the leader. Holds the leader, if known.
     NotLeader(Option<ReplicaId>),
-    /// A leadership transfer is in progress.
     Transferring,
     /// A membership change is pending, or nothing is committed in this term yet (4.1).
     ChangePending,
@@ -67,14 +65,11 @@ pub enum RaftRefusal {
     BadMembership,
 }
 
-/// Role of a replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RaftRole {
-    /// Follows a leader or waits for one.
     Follower,
     /// Asks whether it would win an election, without starting a new term (9.6).
     PreCandidate,
-    /// Requests votes.
     Candidate,
     Leader,
 }

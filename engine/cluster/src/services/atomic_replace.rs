@@ -25,7 +25,6 @@ pub struct FileReplacement {
 /// Check that a new file must pass before it is renamed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplacementCheck {
-    /// The sync succeeded.
     Synced,
     /// The contents can also be read back. This guards against a silently lost write when the old
     /// file is the only copy.
@@ -51,7 +50,6 @@ enum NextStep {
     Compare(u64),
     /// Rename the new file and sync the directory.
     Rename,
-    /// Report success.
     Done,
 }
 

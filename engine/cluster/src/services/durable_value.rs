@@ -15,7 +15,6 @@ const MAIN: Lane = Lane(0);
 #[derive(Clone, Debug)]
 pub struct DurableValue<T> {
     file: FileName,
-    /// Name of the temporary file during a write.
     temp_file: FileName,
     value: T,
     /// Pending read of the file at startup.

@@ -34,7 +34,6 @@ impl Link {
         self.conn = Some(cx.connect(self.node));
     }
 
-    /// Closes the connection.
     pub fn close(&mut self, cx: &mut Cx) {
         self.is_open = false;
         if let Some(conn) = self.conn.take() {

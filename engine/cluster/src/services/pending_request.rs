@@ -25,21 +25,16 @@ pub struct PendingRequest {
     /// Number of requests of this incarnation so far.
     pub request_count: u32,
     request: Option<Arc<ClientRequest>>,
-    /// Index of the coordinator to contact, modulo their number.
     coordinator_index: usize,
     /// Number of consecutive redirects without a reply.
     redirects: usize,
-    /// Time at which the request is abandoned.
     deadline: Instant,
     timer: Option<TimerId>,
 }
 
-/// Result of handling a timer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TimerOutcome {
-    /// The timer does not belong to this request.
     Unrelated,
-    /// The request was sent again.
     Retried,
     /// The deadline has passed, and the request was abandoned.
     TimedOut,
@@ -85,7 +80,6 @@ impl PendingRequest {
         cx.incarnation() << 24 | self.request_count
     }
 
-    /// Sends a request, and retries it until `deadline`.
     pub fn start(&mut self, request: ClientRequest, deadline: Instant, cx: &mut Cx) {
         self.deadline = deadline;
         self.request = Some(Arc::new(request));

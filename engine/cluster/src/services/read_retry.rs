@@ -40,7 +40,6 @@ impl SuspectRead {
         RereadResult::Confirmed
     }
 
-    /// Whether `data` equals the suspect data.
     pub fn matches(&self, data: &Payload) -> bool {
         self.data == *data
     }

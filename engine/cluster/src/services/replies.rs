@@ -12,7 +12,6 @@ use crate::host::Cx;
 use crate::message::Message;
 use crate::services::bugs;
 
-/// Queued messages, by connection.
 #[derive(Clone, Debug, Default)]
 pub struct Replies(SortedMap<ConnId, VecDeque<Message>>);
 

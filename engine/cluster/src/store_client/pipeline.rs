@@ -73,7 +73,6 @@ impl Upload {
     pub fn file(&self) -> FileRef {
         self.file
     }
-    /// Returns the number of the current pipeline.
     pub fn pipeline(&self) -> u32 {
         self.pipeline
     }
@@ -81,7 +80,6 @@ impl Upload {
     pub fn head(&self) -> Option<u16> {
         self.route.first().copied()
     }
-    /// Returns the stores that have failed during this upload.
     pub fn failed(&self) -> Replicas {
         self.failed
     }
@@ -107,7 +105,6 @@ impl Upload {
         self.failed_rounds
     }
 
-    /// Allows a failed store to be tried again.
     pub fn allow_retry(&mut self, store: u16) {
         self.failed = self.failed.without(store);
     }

@@ -18,7 +18,6 @@ pub(super) struct TableRequestId {
     pub(super) number: u32,
 }
 
-/// A request to a table node.
 #[derive(Clone, Debug, Encode)]
 pub(super) struct TableCall {
     /// Id of the request. A retry keeps its id.
@@ -26,7 +25,6 @@ pub(super) struct TableCall {
     pub(super) operation: TableRequest,
 }
 
-/// An operation on a table node.
 #[derive(Clone, Debug, Encode)]
 pub(super) enum TableRequest {
     /// From a task: write rows.
@@ -50,7 +48,6 @@ pub(super) enum TableRequest {
         row: RowKey,
         /// Expected value; `None` if the row must not exist.
         from: Option<Arc<[u8]>>,
-        /// The new value.
         to: Arc<[u8]>,
     },
     /// From another node (Paxos prepare): promise to ignore older ballots for a row, and return the
@@ -63,7 +60,6 @@ pub(super) enum TableRequest {
 /// A table node's reply. Without a reply, the outcome of the request is unknown.
 #[derive(Debug, Encode)]
 pub(super) struct TableReply {
-    /// Id of the request.
     pub(super) request: TableRequestId,
     /// Requested rows, if they exist.
     pub(super) rows: LatestRows,

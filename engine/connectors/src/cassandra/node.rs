@@ -45,7 +45,6 @@ use pending::ReplicaRequest;
 use updates::{ConditionalWrite, SeenIncrements};
 
 const MAIN: Lane = Lane(0);
-/// CPU time to handle a message.
 const MESSAGE_CPU: Span = Span::micros(5);
 /// Interval at which a node checks for timed-out requests.
 const TICK: Span = Span::millis(100);
@@ -60,7 +59,6 @@ type ReplyTo = ((NodeId, ClientId), TableRequestId);
 /// A requester that waits for a durable write, and the row whose ballots its reply must include.
 type WriteWaiter = (ReplyTo, Option<RowKey>);
 
-/// The process of a table node.
 #[derive(Clone, Debug)]
 pub struct TableNode {
     table: Arc<TableCluster>,
@@ -226,7 +224,6 @@ impl TableNode {
         }
     }
 
-    /// Sends a request to its replicas.
     fn send_to_replicas(&mut self, mut pending: ReplicaRequest, table: &TableCluster, cx: &mut Cx) {
         pending.deadline = cx.now() + table.settings.timeout;
         if pending.targets == Replicas::default() {
@@ -258,7 +255,6 @@ impl TableNode {
         self.requests.insert(self.last_request, pending);
     }
 
-    /// Handles a replica's reply.
     fn on_reply(&mut self, from: NodeId, reply: &TableReply, table: &TableCluster, cx: &mut Cx) {
         let TableRequestId { epoch, number } = reply.request;
         let mut nodes = (0..).zip(&table.nodes);

@@ -19,7 +19,6 @@ use super::model::cell::{StoredCell, WriteTime};
 use super::model::rows::{LatestRows, RowKey};
 use super::model::settings::{TableSettings, TimestampSource};
 
-/// Interval at which the sink checks for writes that have timed out.
 const TIMEOUT_CHECK_INTERVAL: Span = Span::millis(100);
 
 /// The writes of one sink task in one generation.

@@ -47,7 +47,6 @@ pub mod namespace;
 
 use namespace::Namespace;
 
-/// CPU time to serve a request.
 const REQUEST_CPU: Span = Span::micros(5);
 /// Minimum delay before the blocks of a deleted file are freed. The maximum is twice this time.
 const FREE_AFTER: Span = Span::secs(5);
@@ -96,7 +95,6 @@ enum DurableReply {
     Reader(ClientId, Offsets),
 }
 
-/// The name node process.
 #[derive(Clone, Debug)]
 struct NameNode {
     cluster: Arc<Cluster>,
@@ -121,13 +119,11 @@ struct NameNode {
     freeing: Option<Vec<FileId>>,
 }
 
-/// Returns the path of a partition's folder.
 fn folder_path(folder: Partition) -> String {
     format!("input/{:05}", folder.0)
 }
 
 impl NameNode {
-    /// Creates a name node for files with the records of this log.
     fn new(cluster: Arc<Cluster>, log: InputLog, settings: GrowingFileSettings) -> Self {
         NameNode {
             cluster,
@@ -201,7 +197,6 @@ impl NameNode {
         }
     }
 
-    /// Handles a writer's request.
     fn on_file_request(&mut self, conn: ConnId, writer: u16, request: FileRequest, cx: &mut Cx) {
         let answer = match request {
             FileRequest::Renew => return,

@@ -38,7 +38,6 @@ const FLUSH_TIMER: u64 = 0;
 /// Timer token: reconnect to the name node. The following tokens reconnect to the stores.
 const NAME_NODE_TIMER: u64 = 1;
 
-/// The file writer process.
 #[derive(Clone, Debug)]
 pub struct FileWriter {
     cluster: Arc<Cluster>,
@@ -46,7 +45,6 @@ pub struct FileWriter {
     /// Partitions of the log that lie in growing files.
     partitions: Vec<Partition>,
     settings: GrowingFileSettings,
-    /// Index of this writer, and the number of writers.
     index_and_count: (u16, u16),
     /// Connections to the name node and the stores; `None` before the start.
     links: Option<(Link, Stores)>,
@@ -61,7 +59,6 @@ struct Folder {
     lease: Option<u32>,
     /// Whether a request for the lease or for the file's final name awaits its reply.
     request_pending: bool,
-    /// Whether the file has records.
     has_records: bool,
     next_offset: u64,
     blocks_written: u32,

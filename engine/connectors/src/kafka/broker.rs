@@ -47,7 +47,6 @@ use requests::RequestLog;
 /// Minimum time after which a waiting fetch checks again for committed records.
 const COMMIT_WAIT: Span = Span::millis(30);
 
-/// CPU time to serve a fetch.
 const FETCH_CPU: Span = Span::micros(5);
 
 /// The broker process. A record is readable on arrival or, with several brokers, once it is
@@ -239,7 +238,6 @@ impl ServiceProcess for Broker {
 }
 
 impl Broker {
-    /// Whether this broker leads the request log.
     fn leads_requests(&self) -> bool {
         let leads =
             |log: &RequestLog| self.replicas.as_ref().is_none_or(|all| all.is_leader(log.log));

@@ -73,7 +73,6 @@ impl ConsumerGroupSettings {
     }
 }
 
-/// A member's request to the group coordinator.
 #[derive(Clone, Debug, Encode)]
 pub(crate) enum GroupRequest {
     /// Extends the session. Has no reply.

@@ -47,14 +47,12 @@ pub struct TransactionalId {
 }
 
 impl TransactionalId {
-    /// Returns the transaction of a batch.
     pub fn of(batch: &SinkBatch) -> Self {
         let SinkBatch { generation, checkpoint, .. } = *batch;
         TransactionalId { task: batch.data.to, generation, checkpoint }
     }
 }
 
-/// A sink's request to the broker.
 #[derive(Clone, Debug, Encode)]
 pub enum SinkRequest {
     /// Writes at least one batch. The broker acknowledges this number of records, unless it is 0.
@@ -94,7 +92,6 @@ pub struct LostTransaction {
     pub age: Span,
 }
 
-/// The broker's reply to a [`SinkRequest`].
 #[derive(Debug, Encode)]
 pub struct SinkReply {
     /// `None` if records were refused, because their transaction has timed out.

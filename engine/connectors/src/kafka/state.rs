@@ -45,7 +45,6 @@ use entry::{Entry, Reporter, StateChange, UpsertedRow};
 use read_topic::ReadTopic;
 use sink_topics::{SinkTopics, SinkTransaction};
 
-/// Name of the topic that has the input.
 pub(super) const INPUT_TOPIC: SmolStr = SmolStr::new_static("input");
 /// Milliseconds between two runs of retention and compaction, and for which the model remembers an
 /// idle producer. Kafka's intervals are minutes and days.
@@ -87,7 +86,6 @@ pub(super) struct StateSnapshot {
     unreported: Vec<(u64, CommittedTransaction)>,
 }
 
-/// The result of an entry for its client.
 #[derive(Debug, Default)]
 pub(super) struct EntryResult {
     /// Whether records were refused, because their transaction has timed out.
@@ -363,7 +361,6 @@ impl BrokerState {
         }
     }
 
-    /// Fills an empty state from a snapshot.
     pub(super) fn restore(&mut self, snapshot: &StateSnapshot) {
         (self.generation, self.now) = (snapshot.generation, snapshot.now);
         for &(spout, partition, offset) in &snapshot.offsets {

@@ -86,7 +86,6 @@ impl Default for DebeziumConfig {
 }
 
 impl DebeziumConfig {
-    /// Returns the topic of a table, if it is captured.
     fn topic(&self, table: &TableSchema) -> Option<SmolStr> {
         let topic = format_smolstr!("{}.{}", table.namespace, table.name);
         let is_included = self.included.is_empty() || self.included.contains(&topic);
@@ -98,7 +97,6 @@ impl DebeziumConfig {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct OffsetUnavailable;
 
-/// A running connector.
 #[derive(Clone, Debug)]
 pub struct Debezium {
     config: DebeziumConfig,

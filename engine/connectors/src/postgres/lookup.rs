@@ -19,7 +19,6 @@ pub(super) struct RowSelect {
 
 impl MessageBody for RowSelect {}
 
-/// Reply to a [`RowSelect`].
 #[derive(Debug, Encode)]
 pub(super) struct SelectedRow(pub(super) RowSelect, pub(super) Option<SinkRecord>);
 

@@ -23,7 +23,6 @@ use super::sink::DatabaseWriter;
 use super::sink_tables::{SinkDatabase, SinkStatement};
 
 const MAIN: Lane = Lane(0);
-/// CPU time to look up a row.
 const LOOK_UP_CPU: Span = Span::micros(5);
 
 /// A relational database, in which each sink has a table. Transactional sinks commit in two phases,

@@ -36,7 +36,6 @@ const COLUMNS: [&str; 3] = ["key", "output", "tuple"];
 /// Global id of a transaction: its writer, and the first checkpoint that can cover it.
 pub(crate) type GlobalId = (TaskId, Generation, CheckpointId);
 
-/// A request of a sink.
 #[derive(Clone, Debug, Encode, Decode)]
 pub(crate) enum SinkStatement {
     /// Writes rows: in the writer's open transaction if the sink is transactional.

@@ -37,7 +37,6 @@ mod input_queue;
 
 use input_queue::{InputQueue, QueueDeclaration, TaskConsumer};
 
-/// CPU time to serve a request.
 const REQUEST_CPU: Span = Span::micros(5);
 /// Minimum interval between checks for new records.
 const MIN_POLL_INTERVAL: Span = Span::millis(1);

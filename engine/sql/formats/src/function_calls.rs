@@ -21,7 +21,6 @@ pub trait JsonFunctions: Debug + Send + Sync {
     fn call(&self, name: &str, arguments: &str) -> Result<String, String>;
 }
 
-/// Converts the arguments and results of [`JsonFunctions`].
 #[derive(Debug)]
 pub struct JsonCode(pub Box<dyn JsonFunctions>);
 

@@ -215,7 +215,6 @@ impl JsonFormat {
         find_first_fields(json, names, limit)
     }
 
-    /// Converts one object.
     pub(super) fn parse_row(
         &self,
         columns: &[FormatColumn],

@@ -23,7 +23,6 @@ mod record_parts;
 mod records;
 mod scan_range;
 
-/// A declared table.
 #[derive(Clone, Debug)]
 pub struct Table {
     pub name: String,

@@ -204,7 +204,6 @@ fn check_new_key(members: &[Value], member: &Value) -> Result<(), ComponentError
 }
 
 impl Accumulators {
-    /// Returns the accumulator states before the first row.
     pub fn initial_states(&self) -> Vec<Value> {
         vec![Value::Null; self.calls.len()]
     }
@@ -538,7 +537,6 @@ impl AggregateCall {
         !matches!(self.function, Aggregate::FirstValue | Aggregate::LastValue)
     }
 
-    /// Returns the type in which values are summed.
     pub fn sum_type(&self) -> SqlType {
         match (self.function, self.args[0].ty) {
             (Aggregate::Average, ty) if ty.is_integer() => SqlType::BigInt,

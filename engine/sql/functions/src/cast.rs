@@ -48,7 +48,6 @@ pub fn list(items: impl IntoIterator<Item = Value>) -> Value {
     Value::List(Arc::new(items.into_iter().collect()))
 }
 
-/// Returns the key and the value of each entry of a map.
 pub fn entries(map: &Value) -> impl Iterator<Item = (&Value, &Value)> {
     items(map).iter().filter_map(|entry| match items(entry) {
         [key, value] => Some((key, value)),
@@ -68,7 +67,6 @@ pub fn map_of(entries: impl IntoIterator<Item = (Value, Value)>) -> Value {
     list(distinct.into_iter().map(list))
 }
 
-/// Converts a number to a double.
 pub fn to_float(value: &Value, ty: SqlType) -> f64 {
     match (value, ty) {
         (Value::Float(number), _) => *number,
@@ -81,7 +79,6 @@ pub fn to_float(value: &Value, ty: SqlType) -> f64 {
     }
 }
 
-/// Converts a double to a value of type `ty`.
 pub fn from_float(number: f64, ty: SqlType) -> Value {
     match ty {
         SqlType::BigInt => Value::Int(number as i64),

@@ -17,7 +17,6 @@ pub enum Role {
     WindowEnd,
 }
 
-/// A column of a relation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Column {
     pub name: String,

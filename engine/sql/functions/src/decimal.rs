@@ -42,7 +42,6 @@ pub(crate) fn unpack_wide(value: &Value) -> I256 {
 /// Maximum number of digits of an intermediate result.
 const WIDE_PRECISION: u32 = 76;
 
-/// Whether a number has at most this many digits.
 pub fn fits(units: I256, digits: u8) -> bool {
     pow10_wide(digits.into()).is_some_and(|limit| units.abs() < limit)
 }

@@ -46,7 +46,6 @@ pub enum Operation {
     IsDistinct,
     Arithmetic(Arithmetic),
     Negate,
-    /// Adds an interval in months to a date or timestamp.
     AddMonths,
     /// Whole months between two timestamps.
     MonthsBetween,
@@ -85,7 +84,6 @@ pub enum Operation {
 #[derive(Clone, Debug)]
 pub struct UserCall {
     pub name: String,
-    /// Byte range of the name in the script.
     pub location: Range<usize>,
     /// `None` if a stand-in computes the result.
     pub function: Option<Arc<UserFunction>>,
@@ -97,7 +95,6 @@ impl PartialEq for UserCall {
     }
 }
 
-/// Maximum of [`Expression::size`].
 pub const MAX_EXPRESSION_SIZE: usize = 50_000;
 
 pub const EQUAL: Operation = Operation::Compare([false, true, false]);
@@ -123,7 +120,6 @@ impl Expression {
     pub fn call(operation: Operation, args: Vec<Expression>, ty: SqlType) -> Expression {
         Expression::new(Node::Call(operation, args), ty)
     }
-    /// Builds `NOW()`.
     pub fn now() -> Expression {
         Expression::call(Operation::Read(Reading::Now), Vec::new(), SqlType::TimestampLtz(3))
     }
@@ -226,7 +222,6 @@ impl Expression {
             (None, node) => matches!(node, Node::Literal(_)).then(|| self.clone()),
         }
     }
-    /// Renumbers the column references.
     pub fn remap_columns(&self, new_index: &dyn Fn(usize) -> usize) -> Expression {
         self.transform(&|node, ty| match node {
             Node::Column(at) => Some(Expression::column(new_index(*at), ty)),
@@ -240,7 +235,6 @@ impl Expression {
             node => predicate(node),
         }
     }
-    /// Whether `predicate` holds for the expression or any part of it.
     pub fn any_part(&self, predicate: &dyn Fn(&Expression) -> bool) -> bool {
         predicate(self)
             || matches!(&self.node, Node::Call(_, args)

@@ -105,7 +105,6 @@ impl Regex {
         found.get(group).map(|(start, end)| start.min(limit)..end.min(limit))
     }
 
-    /// Whether the pattern matches anywhere in `text`.
     pub(crate) fn is_match(&self, text: &str) -> Result<bool, String> {
         self.check(text)?;
         Ok(self.compiled.is_match(text))

@@ -20,7 +20,6 @@ mod registry;
 pub mod text;
 pub mod time;
 
-/// An argument with its type.
 pub type Argument = (Value, SqlType);
 
 pub struct ScalarFunction {

@@ -10,7 +10,6 @@ use SqlType::*;
 pub(crate) const MAX_VARCHAR: u32 = i32::MAX as u32;
 /// Maximum length of a string that a function returns or that a `CHAR` is padded to.
 const MAX_RESULT_LENGTH: usize = 1 << 24;
-/// Maximum precision of a `DECIMAL`.
 pub const MAX_PRECISION: u8 = 38;
 
 /// The type of a column or an expression.
@@ -21,7 +20,6 @@ pub const MAX_PRECISION: u8 = 38;
 /// a list of its elements, and a map a list of `[key, value]` lists with distinct keys.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum SqlType {
-    /// The type of `NULL`.
     Null,
     Boolean,
     TinyInt,
@@ -52,10 +50,8 @@ pub enum SqlType {
     Row(&'static RowType),
 }
 
-/// The fields of a `ROW`.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RowType {
-    /// Name and type of each field.
     pub fields: Vec<(String, SqlType)>,
 }
 
@@ -87,7 +83,6 @@ pub(crate) fn check_length(length: usize) -> Result<(), String> {
     }
 }
 
-/// A binary arithmetic operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Arithmetic {
     Plus,
@@ -101,17 +96,14 @@ impl SqlType {
     /// Text of any length.
     pub const STRING: SqlType = STRING;
 
-    /// Returns `ARRAY<element>`.
     pub fn array(element: SqlType) -> SqlType {
         static ELEMENTS: Interner<SqlType> = Interner::new();
         Array(ELEMENTS.intern(element))
     }
-    /// Returns `MAP<key, value>`.
     pub fn map(key: SqlType, value: SqlType) -> SqlType {
         static ENTRIES: Interner<(SqlType, SqlType)> = Interner::new();
         Map(ENTRIES.intern((key, value)))
     }
-    /// Returns the `ROW` with these names and types of fields.
     pub fn row(fields: impl IntoIterator<Item = (String, SqlType)>) -> SqlType {
         static ROWS: Interner<RowType> = Interner::new();
         Row(ROWS.intern(RowType { fields: fields.into_iter().collect() }))

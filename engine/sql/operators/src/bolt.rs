@@ -30,7 +30,6 @@ pub fn decode_kind(value: &Value) -> RowKind {
 
 /// A SQL operator that processes the changes of its inputs.
 pub trait StreamOperator: Debug + Send + Sync + 'static {
-    /// Declares states and timers.
     fn declare(&self, _declarer: &mut Declarer) {}
     /// Processes a change on input `side`.
     fn on_row(
@@ -189,7 +188,6 @@ impl OperatorContext<'_> {
     pub fn set_timer(&mut self, at: i64) {
         self.bolt.set_timer(at.saturating_add(self.delay));
     }
-    /// See [`BoltContext::feeds_timers`].
     pub fn feeds_timers(&mut self, times: impl Fn() -> [i64; 2]) {
         let delay = self.delay;
         self.bolt.feeds_timers(&|| {
@@ -244,7 +242,6 @@ impl OperatorContext<'_> {
     }
 }
 
-/// Wraps a row in a list value.
 pub fn pack_row(row: &[Value]) -> Value {
     Value::List(Arc::new(row.to_vec()))
 }

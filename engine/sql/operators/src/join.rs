@@ -319,7 +319,6 @@ const WINDOW: [ListState; 2] = [ListState::new(0, "left"), ListState::new(1, "ri
 pub struct WindowJoin {
     pub spec: JoinSpec,
     pub join_type: JoinType,
-    /// The window-end column of each side.
     pub window_ends: [usize; 2],
     /// The zone of the window bounds, unless it is UTC.
     pub zone: Option<Zone>,

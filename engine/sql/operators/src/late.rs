@@ -31,7 +31,6 @@ impl LateRow {
         LateRow { kind, side, change, watermark: 0, row, matches, other_time_column: 0 }
     }
 
-    /// Reports the row as late, with event time `time`.
     pub fn report(self, time: i64, cx: &mut OperatorContext<'_>) {
         let list =
             |all: Vec<Row>| pack_row(&all.iter().map(|row| pack_row(row)).collect::<Vec<_>>());

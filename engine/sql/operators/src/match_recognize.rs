@@ -75,7 +75,6 @@ impl MatchSpec {
     pub fn key_fields(&self) -> impl Iterator<Item = usize> {
         [0].into_iter().chain(self.partition.iter().map(|at| at + 1))
     }
-    /// Returns the output fields of the pattern bolt, given its input fields.
     pub fn output_fields(&self, fields: &[String]) -> Vec<String> {
         let keys = self.key_fields().map(|at| fields[at].clone());
         let stages = (0..self.stages.len()).map(|at| self.stage_name(at));

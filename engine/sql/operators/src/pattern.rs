@@ -21,7 +21,6 @@ pub struct MatchSpec {
     pub measures: Vec<MatchExpr>,
 }
 
-/// A variable of the pattern.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Stage {
     pub name: String,

@@ -10,7 +10,6 @@ use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
 
-/// A sort column with its direction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Order {
     pub column: usize,
@@ -19,7 +18,6 @@ pub struct Order {
     pub nulls_first: bool,
 }
 
-/// Compares two rows by the sort keys in `order`.
 #[inline]
 pub fn compare_rows(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
     for by in order {
@@ -44,7 +42,6 @@ const WAITING: ValueState = ValueState::new(0, "waiting");
 /// Time of the last emitted rows.
 const LAST_EMITTED: ValueState = ValueState::new(1, "last");
 
-/// Emits rows in event-time order.
 #[derive(Clone, Debug)]
 pub struct EventTimeSort {
     /// Sort keys. The first is the event time.

@@ -28,7 +28,6 @@ pub struct TableSpout {
     /// By partition: the segment that is being read.
     pub parsed: Vec<Option<Arc<ParsedSegment>>>,
     pub fields: Arc<[String]>,
-    /// Buffer for the rows of one record.
     pub rows: DecodedRows,
     /// Whether an update that changes the primary key becomes a delete and an insert.
     pub splits_key_changes: bool,

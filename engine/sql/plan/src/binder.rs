@@ -34,7 +34,6 @@ pub(crate) type BindHook<'a> = dyn Fn(&Expr) -> Option<Result<Expression, Settin
 #[derive(Clone, Copy)]
 pub(crate) struct Binder<'a> {
     pub scope: &'a Scope,
-    /// The columns of the outer query.
     pub outer: Option<&'a Scope>,
     pub hook: &'a BindHook<'a>,
 }
@@ -82,7 +81,6 @@ impl Binder<'_> {
         all.iter().map(|expr| self.bind_expr(expr)).collect()
     }
 
-    /// Binds an expression.
     pub(crate) fn bind_expr(&self, expr: &Expr) -> Result<Expression, SettingsError> {
         match (self.hook)(expr) {
             Some(answer) => answer,
@@ -235,7 +233,6 @@ impl Binder<'_> {
         self.build_case(args, location)
     }
 
-    /// Binds a boolean expression.
     pub(crate) fn bind_condition(&self, expr: &Expr) -> Result<Expression, SettingsError> {
         let bound = self.bind_expr(expr)?;
         match bound.ty {

@@ -87,7 +87,6 @@ struct PhysicalPlanner<'a> {
     emitters: Vec<EmittedRelation>,
     /// Whether an operator of the current insert processes mini-batches.
     has_mini_batch: bool,
-    /// Name of the latest materializer.
     materializer: Option<String>,
     notes: Vec<ScriptNote>,
     caveats: Vec<Caveat>,

@@ -41,7 +41,6 @@ mod using;
 mod values;
 mod windows;
 
-/// Plans queries over declared tables.
 #[derive(Clone, Copy)]
 pub struct Planner<'a> {
     pub tables: &'a [Table],
@@ -59,7 +58,6 @@ pub struct Subquery {
     width: usize,
     /// Conditions that correlate the rows with those of the outer query.
     on: Vec<Expression>,
-    /// The `ORDER BY` columns.
     order: Vec<usize>,
     /// Whether there is at most one row per outer row.
     is_single_row: bool,
@@ -112,7 +110,6 @@ fn check_comparable(relation: &Relation, location: &TextRange) -> Result<(), Set
     Err(error_at(location, message, "select the other columns"))
 }
 
-/// Whether the expression is `PROCTIME()`.
 fn is_proctime_call(expr: &Expr) -> bool {
     matches!(&expr.kind, ExprKind::Call(call)
         if call.name.name.eq_ignore_ascii_case("PROCTIME") && call.args.is_empty())
@@ -149,7 +146,6 @@ pub fn plan_static_query(tables: &[Table], text: &str) -> Result<Relation, Setti
     planner.plan_query(&parse_query(text)?)
 }
 
-/// Returns the index of an item in a list, to which it is added if it is new.
 fn index_or_push<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     items.iter().position(|other| *other == item).unwrap_or_else(|| {
         items.push(item);

@@ -44,7 +44,6 @@ pub struct AsOf {
 pub enum Operator {
     /// Scan of the declared table with this index.
     Table(usize),
-    /// Literal rows.
     Values(Arc<[Vec<Value>]>),
     Step(Step),
     Union,
@@ -119,7 +118,6 @@ pub(crate) fn clear_time_roles(columns: &mut [Column]) {
 }
 
 impl Relation {
-    /// Returns the scan of a table that has this index in its job.
     pub fn scan(table: &Table, index: usize) -> Relation {
         let columns = table.columns.clone();
         Relation { operator: Operator::Table(index), inputs: Vec::new(), columns }
@@ -287,7 +285,6 @@ pub fn is_streamed(relation: &Relation, table: usize) -> bool {
     }
 }
 
-/// Counts how often a query scans a table.
 pub fn count_scans(relation: &Relation, table: usize) -> usize {
     let own = usize::from(relation.operator == Operator::Table(table));
     own + relation.inputs.iter().map(|input| count_scans(input, table)).sum::<usize>()

@@ -29,7 +29,6 @@ mod namespace;
 mod reader;
 mod secrets;
 
-/// Options of [`Script::parse`].
 #[derive(Clone, Debug, Default)]
 pub struct ScriptOptions {
     pub flink_version: FlinkVersion,
@@ -39,14 +38,12 @@ pub struct ScriptOptions {
     pub functions: Vec<UserFunction>,
 }
 
-/// The phase in which a mistake is found.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ScriptPhase {
     Parse,
     Plan,
 }
 
-/// A mistake in a script.
 #[derive(Clone, Debug)]
 pub struct ScriptError {
     /// Number of the statement, from 1; 0 for the script as a whole.
@@ -74,7 +71,6 @@ pub struct Explanation {
     /// Number of the statement, from 1.
     pub statement: usize,
     pub text: String,
-    /// Caveats of the explained plan.
     pub caveats: Vec<Caveat>,
 }
 
@@ -90,7 +86,6 @@ pub struct Script {
     explanations: Vec<Explanation>,
 }
 
-/// Whether a query looks rows up in a table.
 fn looks_up(relation: &Relation, table: usize) -> bool {
     matches!(relation.operator, Operator::LookupJoin { .. })
         && relation.inputs[1].operator == Operator::Table(table)

@@ -6,7 +6,6 @@ use stormglass_sql_functions::types::SqlType;
 use crate::error_at;
 use crate::tokens::{Parser, Token};
 
-/// Help text that lists the supported types.
 const TYPES_HELP: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, \
                      DECIMAL(10, 2), CHAR(5), VARCHAR(5), STRING, BYTES, DATE, TIME, TIMESTAMP(3), \
                      TIMESTAMP_LTZ(3), ARRAY<INT>, MAP<STRING, INT> and ROW<a INT, b STRING>";

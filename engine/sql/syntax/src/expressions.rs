@@ -39,7 +39,6 @@ impl Parser<'_> {
         Expr { kind, location: self.range_from(start) }
     }
 
-    /// Parses an expression.
     pub(super) fn expr(&mut self) -> ParseResult<Expr> {
         self.nested(|parser| {
             let start = parser.location().start;

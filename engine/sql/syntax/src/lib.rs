@@ -32,7 +32,6 @@ mod tokens;
 /// Byte range in the SQL text.
 pub type TextRange = Range<usize>;
 
-/// An identifier with its location.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ident {
     pub name: String,
@@ -119,7 +118,6 @@ pub struct Over {
     pub frame: Option<(bool, Option<Expr>)>,
 }
 
-/// An item of `ORDER BY`.
 #[derive(Clone, Debug)]
 pub struct SortKey {
     pub expr: Expr,
@@ -171,7 +169,6 @@ pub struct Select {
     pub location: TextRange,
 }
 
-/// An item of the select list.
 #[derive(Clone, Debug)]
 pub enum SelectItem {
     /// `*` or `table.*`.
@@ -227,7 +224,6 @@ pub struct WindowCall {
     pub lengths: Vec<(Option<Ident>, Expr)>,
 }
 
-/// `MATCH_RECOGNIZE`.
 #[derive(Clone, Debug)]
 pub struct MatchRecognize {
     pub partition: Vec<Expr>,
@@ -266,7 +262,6 @@ pub enum OnConflict {
     Error,
 }
 
-/// A `CREATE TABLE` statement.
 #[derive(Clone, Debug)]
 pub struct CreateTable {
     /// Catalog and database, once they are resolved.
@@ -276,7 +271,6 @@ pub struct CreateTable {
     /// The event-time column and the watermark expression.
     pub watermark: Option<(Ident, Expr)>,
     pub key: Vec<Ident>,
-    /// The columns that are declared `NOT NULL`.
     pub not_null: Vec<Ident>,
     pub partitioned_by: Vec<Ident>,
     pub options: Vec<TableOption>,

@@ -282,7 +282,6 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// Parses a table reference without its alias.
     fn table_primary(&mut self) -> ParseResult<TableRef> {
         let start = self.location().start;
         let lateral = self.eat_keyword("LATERAL");
@@ -447,7 +446,6 @@ impl Parser<'_> {
         Ok(MatchRecognize { partition, order, measures, skip, pattern, within, define })
     }
 
-    /// Parses a pattern variable with its quantifier.
     fn variable(&mut self) -> ParseResult<Variable> {
         for (symbol, construct) in
             [("(", "groups are"), ("|", "alternatives are"), ("{-", "`{-` is")]

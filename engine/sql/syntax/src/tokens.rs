@@ -97,7 +97,6 @@ pub(super) struct Parser<'a> {
     depth: usize,
     /// Number of binary operators above the deepest operand so far, within the current nesting.
     height: usize,
-    /// The errors of the invalid tokens.
     invalid: Vec<SettingsError>,
     /// The hints that no statement has taken yet.
     hints: Vec<Hint>,
@@ -299,7 +298,6 @@ impl<'a> Parser<'a> {
     pub(super) fn peek(&self) -> &Token {
         &self.tokens[self.position].0
     }
-    /// Returns the token after the next one.
     pub(super) fn peek_second(&self) -> &Token {
         self.tokens.get(self.position + 1).map_or(&Token::End, |(token, _)| token)
     }
@@ -352,7 +350,6 @@ impl<'a> Parser<'a> {
             .split(' ')
             .all(|word| found.next().is_some_and(|found| found.eq_ignore_ascii_case(word)))
     }
-    /// Consumes `symbol` if it is next, and returns whether it was.
     pub(super) fn eat_symbol(&mut self, sign: &str) -> bool {
         let found = self.at_symbol(sign);
         self.position += usize::from(found);
@@ -397,7 +394,6 @@ impl<'a> Parser<'a> {
     fn at_reserved(&self) -> bool {
         RESERVED.iter().any(|word| self.at_keyword(word))
     }
-    /// Consumes an identifier if one is next.
     pub(super) fn eat_ident(&mut self) -> Option<Ident> {
         let name = match self.peek() {
             Token::Word(word) if !self.at_reserved() => word.clone(),
@@ -454,7 +450,6 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Parses a comma-separated list.
     pub(super) fn list<T>(
         &mut self,
         item: impl Fn(&mut Self) -> Result<T, SettingsError>,
@@ -465,7 +460,6 @@ impl<'a> Parser<'a> {
         }
         Ok(items)
     }
-    /// Parses a comma-separated list in parentheses.
     pub(super) fn paren_list<T>(
         &mut self,
         item: impl Fn(&mut Self) -> Result<T, SettingsError>,

@@ -44,7 +44,6 @@ pub(super) fn load(request: &ScheduleRequest<'_>) -> Vec<NodeId> {
 
 /// Placement of executors on workers while it is being computed.
 struct Layout {
-    /// The workers to use.
     workers: Vec<NodeId>,
     /// The load of each executor.
     loads: Vec<u64>,

@@ -16,7 +16,6 @@ pub struct Executor {
 }
 
 impl Executor {
-    /// Returns the executor's tasks in ascending order.
     pub fn tasks(self) -> impl DoubleEndedIterator<Item = TaskId> + Clone {
         (self.first.0..=self.last.0).map(TaskId)
     }

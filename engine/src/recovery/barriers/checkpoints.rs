@@ -59,7 +59,6 @@ pub enum CheckpointRequest {
     /// The generation is about to be replaced. Ignores the minimum pause, but not the limit on
     /// concurrent checkpoints.
     Immediate,
-    /// The checkpoint interval has elapsed.
     Periodic,
 }
 
@@ -83,7 +82,6 @@ pub struct CheckpointAck {
     pub checkpoint: CheckpointId,
     pub generation: Generation,
     pub attempt: Attempt,
-    /// The task's snapshot.
     pub part: Arc<SnapshotHandle>,
 }
 
@@ -94,7 +92,6 @@ pub enum AcknowledgeResult {
     Discarded,
     /// The task is unknown, or its generation or attempt is not the checkpoint's.
     Unknown,
-    /// The task has already acknowledged the checkpoint.
     Duplicate,
     /// The snapshot refers to a shared file that may be deleted, so the checkpoint must be
     /// declined.
@@ -116,7 +113,6 @@ impl AcknowledgeResult {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AbortedCheckpoint {
     pub checkpoint: CheckpointId,
-    /// Generation that triggered the checkpoint.
     pub generation: Generation,
     /// Client that waits for this savepoint, if any.
     pub requester: Option<ClientRequestId>,
@@ -169,12 +165,10 @@ impl CheckpointRegistry {
         }
     }
 
-    /// Whether a checkpoint or savepoint is in progress.
     pub(crate) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }
 
-    /// Requests a checkpoint as soon as possible.
     pub fn request_immediate(&mut self) {
         let is_requested = self.queue.contains(&CheckpointRequest::Immediate)
             || self.reserving == Some(CheckpointRequest::Immediate);
@@ -275,7 +269,6 @@ impl CheckpointRegistry {
         barrier
     }
 
-    /// Returns the kind of a checkpoint, or `None` if it is not pending.
     pub fn pending_kind(&self, checkpoint: CheckpointId) -> Option<CheckpointKind> {
         self.position(checkpoint).map(|at| self.pending[at].barrier.kind)
     }

@@ -204,7 +204,6 @@ impl CheckpointCoordinator {
         is_serial && self.checkpoints.has_pending()
     }
 
-    /// Reserves a checkpoint id if a checkpoint is due.
     fn trigger_if_due(&mut self, env: &mut Env) {
         if !env.is_running() || env.metadata().final_savepoint().is_some() || self.awaits_batch(env)
         {

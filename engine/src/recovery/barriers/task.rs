@@ -32,14 +32,11 @@ use crate::task::states::{States, local};
 use crate::task::timer_tokens::Token;
 use crate::task::{restore, timer_tokens};
 
-/// Checkpointing state of one task.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TaskCheckpointer {
     /// Snapshot that still waits for in-flight data or for its barriers to leave.
     pending: Option<PendingSnapshot>,
-    /// Timer after which a checkpoint's alignment times out.
     alignment_timer: Option<(CheckpointId, TimerId)>,
-    /// Savepoint with which the job stops.
     stop_savepoint: Option<CheckpointId>,
     /// Checkpoint that the task was restored from, if it belongs to this job.
     restored_from: Option<Arc<CompletedCheckpoint>>,
@@ -307,7 +304,6 @@ impl TaskCheckpointer {
         true
     }
 
-    /// Starts a checkpoint at this source.
     fn on_trigger(&mut self, barrier: Barrier, runtime: &mut TaskRuntime, env: &mut Env) {
         let Role::Source(source) = &mut runtime.role else { return };
         if !env.is_running || !source.is_new_checkpoint(barrier.checkpoint) {
@@ -454,7 +450,6 @@ impl TaskCheckpointer {
         env.reserve(Site::InFlight, runtime.id, 0);
     }
 
-    /// Sets or cancels the timer for the alignment timeout.
     fn update_alignment_timer(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let BarrierMode::Unaligned { timeout } = env.cluster.barriers else { return };
         let aligning = runtime.inputs().and_then(|inputs| inputs.alignment_deadline(timeout));

@@ -34,7 +34,6 @@ pub struct CheckpointSpout {
     is_requested: bool,
 }
 
-/// Progress of the current step.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum StepState {
     Idle,
@@ -50,7 +49,6 @@ enum StepState {
     Acked(Vec<Arc<SnapshotHandle>>),
 }
 
-/// Next action of the checkpoint spout.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SpoutDecision {
     /// Wait for the step in progress.
@@ -59,7 +57,6 @@ pub enum SpoutDecision {
     WaitUntil(Instant),
     /// Persist this state, with the snapshots that the tasks have prepared.
     Persist(TxState, Vec<Arc<SnapshotHandle>>),
-    /// Emit this step.
     Emit(CheckpointAction),
 }
 

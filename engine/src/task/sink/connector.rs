@@ -134,7 +134,6 @@ impl ConnectorSink {
         }
     }
 
-    /// Opens the sink with the state of a snapshot.
     pub(super) fn restore(&mut self, snapshot: &Snapshot, env: &mut Env) {
         let state = snapshot.operator.as_ref().map(|state| Vec::decode(state.bytes()));
         let mut restored: Vec<Committable> =

@@ -178,7 +178,6 @@ impl Source {
         self.fail(&lost, false, env);
     }
 
-    /// Returns the download in progress, if any.
     pub(crate) fn download(&mut self) -> Option<&mut FileDownload> {
         self.reader.download.as_mut().map(|download| &mut download.1)
     }

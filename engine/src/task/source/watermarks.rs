@@ -17,18 +17,14 @@ use crate::task::bugs;
 use crate::task::emitter::Emitter;
 use crate::task::links::Env;
 
-/// Event time in a source task.
 #[derive(Clone, Debug)]
 pub(super) struct SourceTime {
     strategy: WatermarkStrategy,
     pub(super) progress: SourceProgress,
     /// The broker's log, known after the first reply.
     log: Option<InputLog>,
-    /// Time at which each partition last delivered a record.
     last_record_at: Vec<(Partition, Instant)>,
-    /// Event time of the slowest source.
     pub(super) slowest: i64,
-    /// Time at which this source last reported its event time.
     last_report_at: Option<Instant>,
 }
 
@@ -52,7 +48,6 @@ impl SourceTime {
         }))
     }
 
-    /// Whether watermark alignment is enabled.
     pub(super) fn is_aligned(&self) -> bool {
         self.strategy.drift.is_some()
     }

@@ -50,7 +50,6 @@ struct Increments {
     origin: Option<(CheckpointId, Vec<FileRef>)>,
     /// For each later snapshot, the keys changed since the previous one.
     changed: Vec<(CheckpointId, Keys)>,
-    /// Keys changed since the last snapshot.
     recent_changes: Keys,
 }
 

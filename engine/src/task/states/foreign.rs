@@ -64,7 +64,6 @@ struct RowQuery {
     row: Option<Arc<[Value]>>,
 }
 
-/// Returns the task that sent a query.
 pub(crate) fn querying_task(number: u32) -> TaskId {
     TaskId((number >> 16) as u16)
 }

@@ -62,7 +62,6 @@ fn content(group: &GroupSnapshot) -> (KeyGroup, &[u8]) {
     (group.group, group.data.bytes())
 }
 
-/// Returns a snapshot without its key groups.
 fn without_groups(snapshot: &Snapshot) -> Snapshot {
     Snapshot { groups: Arc::default(), ..snapshot.clone() }
 }

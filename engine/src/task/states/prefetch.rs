@@ -20,7 +20,6 @@ use crate::task::links::Env;
 use crate::task::runtime::{Role, TaskRuntime};
 use crate::task::snapshot_upload::SnapshotUploads;
 
-/// Returns the keys of a batch's tuples.
 pub(crate) fn batch_keys(
     data: &Data,
     component: &Component,
@@ -159,7 +158,6 @@ impl TaskRuntime {
         ready(false).or_else(|| ready(true).filter(|_| env.cx.bug(bugs::WAITING_BATCH_OVERTAKEN)))
     }
 
-    /// Whether a batch can be executed.
     pub(crate) fn has_next_batch(&mut self, env: &mut Env) -> bool {
         match self.needs_prefetch() {
             true => self.next_ready_index(env).is_some(),

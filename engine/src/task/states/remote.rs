@@ -70,13 +70,11 @@ pub(crate) struct RemoteState {
     /// For each snapshot that no completed checkpoint covers, the keys changed since the previous
     /// snapshot.
     changes: Vec<(CheckpointId, Keys)>,
-    /// Keys changed since the last snapshot.
     recent_changes: Keys,
     lookups: RowLookups,
     pub(crate) merges: Merges,
 }
 
-/// Bookkeeping for a cached key.
 #[derive(Clone, Debug, Default)]
 struct CacheEntry {
     /// Number of queued batches that need the row.
@@ -87,7 +85,6 @@ struct CacheEntry {
     eviction_rank: u64,
 }
 
-/// Keys that a queued batch needs.
 #[derive(Clone, Debug)]
 struct BatchKeys {
     /// Distinct keys of the batch.
@@ -162,7 +159,6 @@ impl RemoteState {
         Box::new(remote)
     }
 
-    /// Returns the sequence number of the next batch to inspect.
     pub(crate) fn next_batch(&self) -> u64 {
         self.next_batch
     }
@@ -197,7 +193,6 @@ impl RemoteState {
         self.lookups.enqueue(key);
     }
 
-    /// Sends the queued lookups.
     pub(crate) fn send_lookups(&mut self, uploads: &SnapshotUploads, env: &mut Env) {
         self.lookups.update_files(uploads.newest_files(), env);
         self.lookups.send(env);
@@ -242,7 +237,6 @@ impl RemoteState {
         self.lookups.is_lost() && self.lookups.uses_files(origin)
     }
 
-    /// Whether any state file is known to be lost.
     pub(crate) fn has_lost_file(&self) -> bool {
         self.lookups.is_lost()
     }

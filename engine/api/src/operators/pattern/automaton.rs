@@ -83,7 +83,6 @@ struct State {
     edges: Vec<Edge>,
 }
 
-/// The automaton of a pattern.
 #[derive(Clone, Debug)]
 pub(super) struct Automaton {
     states: Vec<State>,

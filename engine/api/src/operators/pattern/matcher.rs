@@ -106,7 +106,6 @@ pub(super) struct MatchResult {
     pub(super) timed_out: Option<i64>,
 }
 
-/// The partial matches of a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Matcher {
     /// Always includes one empty match that waits for a first event.

@@ -9,7 +9,6 @@ use alloc::sync::Arc;
 
 use crate::value::Value;
 
-/// Number of bits per digit.
 const BITS: usize = 32;
 /// Position of the bit with the value 1. The smallest float is 2^-1074.
 const UNIT_BIT: usize = 1088;

@@ -9,11 +9,8 @@ use stormglass_sim::hash::Mixer;
 /// they were waiting for credit.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct InFlight {
-    /// The emitting task.
     pub from: TaskId,
-    /// The receiving task.
     pub to: TaskId,
-    /// The tuples, in order.
     pub batch: Batch,
 }
 
@@ -29,7 +26,6 @@ impl TupleIdHasher {
         self.mixer.pair(root.0, child.0.into());
         self.tuples += 1;
     }
-    /// Returns the number of tuples added.
     pub fn tuples(&self) -> u32 {
         self.tuples
     }

@@ -8,7 +8,6 @@ use stormglass_api::codec::{Decode, Encode};
 
 use super::cell::WriteTime;
 
-/// Number of a column.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub struct TableColumn(pub u16);
 
@@ -58,7 +57,6 @@ pub enum TableChange<R> {
         /// Writes up to this timestamp are deleted.
         timestamp: i64,
     },
-    /// Deletes the whole partition.
     DeletePartition {
         /// Writes up to this timestamp are deleted.
         timestamp: i64,

@@ -110,7 +110,6 @@ impl<P: Ord + Clone, R: Encode + Ord + Clone> TableReplica<P, R> {
         replica
     }
 
-    /// Switches on the planted bugs of the replica for which `is_on` returns true.
     #[doc(hidden)]
     pub fn plant_bugs(&mut self, is_on: impl FnOnce(PlantedBug) -> bool) {
         self.rules.last_to_arrive_wins = is_on(bugs::LAST_TO_ARRIVE_WINS);

@@ -72,7 +72,6 @@ impl StoredRow {
         path.is_empty().then_some(cell)
     }
 
-    /// Merges another replica's copy of the row into this one.
     pub(super) fn merge(&mut self, other: &StoredRow, rules: ReplicaRules) {
         other.marker.into_iter().for_each(|made| self.insert(made));
         self.deleted_until = self.deleted_until.max(other.deleted_until);

@@ -10,7 +10,6 @@ use super::cell::StoredCell;
 use super::change::{TableChange, TableColumn};
 use super::replica::{LivePartition, TableReplica};
 
-/// Unique key of a row.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub struct RowKey {
     /// Sink that writes the row.
@@ -139,7 +138,6 @@ impl LatestRows {
         self.partitions().next().is_none()
     }
 
-    /// Size in bytes.
     pub fn size(&self) -> u64 {
         let values = self.iter().filter_map(|(_, cell)| cell.value.as_deref());
         (27 * self.partitions().len() + values.map(<[u8]>::len).sum::<usize>()) as u64

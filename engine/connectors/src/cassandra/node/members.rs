@@ -8,7 +8,6 @@ use stormglass_sim::node::NodeId;
 use crate::cassandra::model::quorum::Consistency;
 use crate::cassandra::model::settings::TableSettings;
 
-/// Members and settings of a distributed table.
 #[derive(Debug)]
 pub(super) struct TableCluster {
     /// Table nodes, each with its zone (data centre).

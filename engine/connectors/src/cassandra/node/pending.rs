@@ -28,7 +28,6 @@ pub(super) struct ReplicaRequest {
     /// Replicas to contact; empty means all.
     pub(super) targets: Replicas,
     pub(super) replied: Replicas,
-    /// Time at which the request times out.
     pub(super) deadline: Instant,
 }
 

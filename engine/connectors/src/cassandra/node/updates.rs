@@ -83,7 +83,6 @@ fn cell(timestamp: i64, value: Option<Arc<[u8]>>) -> StoredCell {
     StoredCell { written: WriteTime { timestamp, expires: None }, value }
 }
 
-/// Returns this node's index in the table.
 fn own_index(table: &TableCluster, cx: &Cx) -> u16 {
     table.nodes.iter().position(|(node, _)| *node == cx.me()).unwrap_or_default() as u16
 }

@@ -160,7 +160,6 @@ impl Namespace {
         &self.deleted
     }
 
-    /// Records that a store has freed a block of a deleted file.
     pub fn on_freed(&mut self, id: FileId, store: u16) {
         for block in self.deleted.iter_mut().filter(|block| block.id == id) {
             block.replicas = block.replicas.without(store);

@@ -90,7 +90,6 @@ impl From<&Arc<StoredBatch>> for BatchImage {
     }
 }
 
-/// A change of a log.
 #[derive(Clone, Debug, Encode, Decode)]
 pub(super) enum LogChange {
     Append(BatchImage),
@@ -113,7 +112,6 @@ impl LogChange {
     }
 }
 
-/// The logs that a broker has.
 pub(super) struct LogSetup<'a> {
     pub(super) service: &'a str,
     pub(super) input: &'a InputLog,
@@ -144,7 +142,6 @@ struct HostedLog {
 #[derive(Clone, Debug)]
 struct InputProducer {
     records: Arc<dyn RecordSet>,
-    /// Number of the input's retries that were sent.
     retries_sent: usize,
 }
 
@@ -282,7 +279,6 @@ impl BrokerLogs {
         self.log(at).range(Isolation::ReadUncommitted)
     }
 
-    /// Returns the end of a log's records that are on disk.
     pub(super) fn durable_end(&self, at: usize) -> u64 {
         self.logs[at].durable_end
     }
@@ -483,7 +479,6 @@ impl BrokerLogs {
         self.journal.as_ref().is_none_or(Journal::is_ready)
     }
 
-    /// Whether all changes are on disk.
     pub(super) fn is_synced(&self) -> bool {
         !self.is_syncing() && self.unsynced.is_empty()
     }

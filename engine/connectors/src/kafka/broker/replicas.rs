@@ -95,7 +95,6 @@ impl MessageBody for Replication {
     }
 }
 
-/// A broker's replica of one partition.
 #[derive(Clone, Debug)]
 struct PartitionReplica {
     partition: Partition,
@@ -134,7 +133,6 @@ struct Follower {
     durable_end: Option<u64>,
     /// End of the records sent.
     sent: u64,
-    /// Time of the follower's last message.
     last_contact: Instant,
     caught_up_at: Instant,
     /// Time at which all records after `durable_end` were last sent again.
@@ -143,7 +141,6 @@ struct Follower {
     gap: Option<u64>,
 }
 
-/// Manages a broker's replicas of all partitions.
 #[derive(Clone, Debug)]
 pub(super) struct ReplicaManager {
     brokers: Vec<NodeId>,
@@ -212,7 +209,6 @@ impl ReplicaManager {
         true
     }
 
-    /// Replicates the batches that were just appended.
     pub(super) fn on_appended(&mut self, cx: &mut Cx) {
         self.schedule_tick(Span::ZERO, cx);
     }

@@ -54,7 +54,6 @@ pub(crate) struct GroupReader {
     unanswered_for: Option<Span>,
     is_poll_due: bool,
     next_commit_at: Instant,
-    /// The task's fetch.
     waiting: Option<Fetch>,
     /// Number of unanswered fetches. A failure or a new partition adds one.
     fetches_in_flight: u32,

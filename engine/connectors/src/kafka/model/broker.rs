@@ -27,7 +27,6 @@ pub struct Topics {
     topics_created: u64,
     transactions: Transactions,
     groups: SortedMap<SmolStr, ConsumerGroup>,
-    /// Planted bugs that are enabled.
     pub planted: BugSwitches,
 }
 
@@ -47,7 +46,6 @@ impl Topic {
 }
 
 impl Topics {
-    /// Creates a broker without topics.
     pub fn new(settings: BrokerSettings) -> Self {
         Topics { settings, ..Topics::default() }
     }
@@ -95,7 +93,6 @@ impl Topics {
         self.topics.get_mut(name).ok_or(TopicError::UnknownTopicOrPartition)
     }
 
-    /// Returns the log of a partition.
     pub fn log(&self, partition: &TopicPartition) -> TopicResult<&TopicLog> {
         let log = self.topic(&partition.topic)?.partitions.get(partition.partition as usize);
         log.ok_or(TopicError::UnknownTopicOrPartition)

@@ -15,7 +15,6 @@ use crate::kafka::model::log::{LogSegment, TopicLog};
 use crate::kafka::model::record::{BatchContent, StoredBatch, StoredRecord};
 use crate::kafka::model::settings::TopicSettings;
 
-/// A compaction in progress.
 struct Cleaner<'a> {
     /// Latest offset of each key in the dirty part of the log.
     offset_map: SortedMap<Arc<[u8]>, u64>,

@@ -90,7 +90,6 @@ pub enum AssignmentChange {
     Lost,
 }
 
-/// State of a consumer in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum JoinState {
     /// The next poll sends a request to join.
@@ -133,7 +132,6 @@ impl Position {
 }
 
 impl GroupClient {
-    /// Handles an error from the group coordinator.
     fn on_error(&mut self, error: TopicError) {
         let is_fenced = error == TopicError::FencedInstanceId;
         self.state = if is_fenced { JoinState::Fenced } else { JoinState::MustJoin };

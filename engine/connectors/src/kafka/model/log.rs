@@ -88,7 +88,6 @@ impl LogSegment {
 /// Producer id, first offset and marker offset of an aborted transaction.
 pub(super) type AbortedTransaction = (u64, [u64; 2]);
 
-/// The log of a partition.
 #[derive(Clone, Debug)]
 pub struct TopicLog {
     /// Never empty.
@@ -170,7 +169,6 @@ impl TopicLog {
         self.epochs.last().map_or(0, |last| last.epoch)
     }
 
-    /// Updates the state of a batch's producer.
     pub(super) fn track_producer(&mut self, batch: &StoredBatch) {
         let Some(ProducerIdentity { id, epoch }) = batch.producer else { return };
         let state = self.producers.entry(id).or_insert_with(|| ProducerState::new(epoch));

@@ -67,7 +67,6 @@ pub struct GroupMember {
     pub generation: u32,
 }
 
-/// A request to join a group, or to join it again.
 pub(super) struct JoinRequest<'a> {
     /// Member id; empty for a new member.
     pub(super) id: &'a SmolStr,
@@ -127,7 +126,6 @@ pub(super) struct GroupMembers {
 }
 
 impl GroupMembers {
-    /// Returns the time since which the group has no members.
     pub(super) fn empty_since(&self) -> Option<i64> {
         self.members.is_empty().then_some(self.last_left_at)
     }

@@ -51,7 +51,6 @@ enum Phase {
     Failed(TopicError),
 }
 
-/// A client that writes to topics.
 #[derive(Clone, Debug)]
 pub struct TopicProducer {
     settings: ProducerSettings,
@@ -59,7 +58,6 @@ pub struct TopicProducer {
     identity: Option<ProducerIdentity>,
     /// Whether a record or an offset was sent in this transaction.
     has_sent: bool,
-    /// The next sequence number by partition.
     sequences: SortedMap<TopicPartition, i32>,
     /// Per topic, the sticky partition for records without a key, and the bytes sent to it.
     sticky: SortedMap<SmolStr, (u32, u64)>,

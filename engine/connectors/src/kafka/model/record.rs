@@ -44,7 +44,6 @@ impl TopicRecord {
         TopicRecord { timestamp, key, value, headers: Vec::new() }
     }
 
-    /// Returns the record with a copy of these headers.
     #[must_use]
     pub fn with_headers(self, headers: &[(String, Vec<u8>)]) -> Self {
         TopicRecord { headers: headers.to_vec(), ..self }
@@ -90,7 +89,6 @@ pub enum Marker {
     Abort,
 }
 
-/// A record with its offset.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredRecord {
     pub offset: u64,
@@ -100,7 +98,6 @@ pub struct StoredRecord {
 
 /// Numbered records that are stored outside the log.
 pub(crate) trait RecordSet: Any + Debug + Send + Sync {
-    /// Returns a copy of a record.
     fn record(&self, number: u64) -> TopicRecord;
     /// Returns the size of some records in bytes.
     fn size(&self, numbers: Range<u64>) -> u64;
@@ -133,7 +130,6 @@ pub enum BatchContent {
     Control(Option<Marker>),
 }
 
-/// A batch as stored in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredBatch {
     /// Offset of the first record, even if compaction removed it.
@@ -148,7 +144,6 @@ pub struct StoredBatch {
     pub(crate) leader_epoch: u32,
     pub(crate) is_transactional: bool,
     pub max_timestamp: i64,
-    /// Records or a marker.
     pub content: BatchContent,
     /// Time from which the batch's tombstones and markers may be removed.
     pub(crate) delete_horizon: Option<i64>,
@@ -172,7 +167,6 @@ impl StoredBatch {
         }
     }
 
-    /// Returns the set whose records the batch shares, if it has the type `S`.
     pub(crate) fn shared<S: RecordSet>(&self) -> Option<&S> {
         let BatchContent::Shared(SharedRecords { set, .. }) = &self.content else { return None };
         (&**set as &dyn Any).downcast_ref()

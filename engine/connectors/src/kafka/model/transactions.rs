@@ -13,12 +13,10 @@ use stormglass_sim::sorted::SortedMap;
 use crate::kafka::model::error::{TopicError, TopicResult};
 use crate::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
 
-/// State of a transactional id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionState {
     /// A producer has initialized but not written anything.
     Empty,
-    /// A transaction is open.
     Ongoing,
     /// The last transaction has ended.
     Complete(Marker),
@@ -60,7 +58,6 @@ pub(super) struct Transactions {
 }
 
 impl Transactions {
-    /// Allocates a new producer id.
     pub(super) const fn new_producer(&mut self) -> ProducerIdentity {
         self.producer_count += 1;
         ProducerIdentity { id: self.producer_count, epoch: 0 }
@@ -191,7 +188,6 @@ impl Transactions {
         });
     }
 
-    /// State and epoch of a transactional id.
     pub(super) fn describe(&self, id: &SmolStr) -> Option<(TransactionState, i16)> {
         self.ids.get(id).map(|known| (known.state, known.producer.epoch))
     }

@@ -47,7 +47,6 @@ const SEGMENT_BYTES: u64 = 16 << 10;
 /// Milliseconds after which a task's producer registers again, before the model forgets it.
 const PRODUCER_IDLE_MS: i64 = super::CLEANUP_INTERVAL_MS;
 
-/// The topics of all tasks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChangelogTopics {
     tasks: SortedMap<TaskId, TaskTopics>,
@@ -57,7 +56,6 @@ pub(crate) struct ChangelogTopics {
     changed_tasks: Vec<TaskId>,
 }
 
-/// Inbox, changelog and subscribers of one task.
 #[derive(Clone, Debug)]
 struct TaskTopics {
     inbox: TopicPartition,
@@ -76,7 +74,6 @@ struct TaskTopics {
     keeps_recent: bool,
     /// Number of the first transaction in the changelog topic.
     oldest: u64,
-    /// Subscribed replicas of the task.
     subscribers: Vec<Subscriber>,
 }
 
@@ -104,7 +101,6 @@ struct Subscriber {
     chunks: Option<(u64, u64)>,
 }
 
-/// Maximum number of state chunks in flight.
 const MAX_CHUNKS_IN_FLIGHT: u64 = 2;
 
 impl RecordSet for Data {
@@ -280,7 +276,6 @@ impl ChangelogTopics {
         self.changed_tasks.push(task);
     }
 
-    /// Sends updates to the subscribers of all changed tasks.
     pub(super) fn send_updates(&mut self, model: &Topics, replies: &mut Replies, cx: &mut Cx) {
         let mut changed = core::mem::take(&mut self.changed_tasks);
         changed.sort_unstable();

@@ -210,7 +210,6 @@ impl ReadTopic {
         }
     }
 
-    /// Returns the records that readers can fetch from a partition.
     fn readable(&self, partition: usize) -> &[Record] {
         match &self.late_consumer {
             Some(late) => &late.records[partition],

@@ -155,7 +155,6 @@ impl ChangeCapture {
         })
     }
 
-    /// Number of transactions that were executed.
     pub(super) const fn executed(&self) -> usize {
         self.executed
     }

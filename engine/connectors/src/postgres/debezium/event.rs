@@ -33,7 +33,6 @@ pub struct DebeziumOffset {
     pub(super) messages: usize,
 }
 
-/// An event of the connector.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DebeziumEvent {
     /// `namespace.table`, or `transaction`.
@@ -46,15 +45,17 @@ pub struct DebeziumEvent {
     pub offset: DebeziumOffset,
 }
 
-/// The contents of an event.
 #[derive(Clone, PartialEq, Debug)]
 pub enum EventValue {
     /// `op` is `r` for a row of the snapshot, `c` for a create, `u` for an update, `d` for a
     /// delete, and `t` for a truncate.
-    Change { op: char, before: Option<EventRow>, after: Option<EventRow> },
+    Change {
+        op: char,
+        before: Option<EventRow>,
+        after: Option<EventRow>,
+    },
     /// Follows a delete, so that a compacted topic drops the key.
     Tombstone,
-    /// Start of a transaction.
     Begin,
     /// End of a transaction with this number of changes.
     End(usize),

@@ -42,7 +42,6 @@ use crate::postgres::bugs;
 
 /// Time window in which commits are grouped into one write.
 const LINGER: Span = Span::millis(20);
-/// CPU time to serve a fetch.
 const FETCH_CPU: Span = Span::micros(5);
 /// Token of the timer for the next transaction. All other timers are for waiting fetches.
 const COMMIT_TIMER: u64 = 1;
@@ -61,7 +60,6 @@ pub struct DebeziumSettings {
 }
 
 impl DebeziumSettings {
-    /// Name of this kind of service.
     pub const KIND: &str = "debezium";
 
     /// Creates the database, with a table for each partition that is read from the service.
@@ -82,7 +80,6 @@ impl DebeziumSettings {
     }
 }
 
-/// Whether a spout reads a partition from a service.
 pub fn is_read_from(topology: &Topology, service: ServiceId, partition: Partition) -> bool {
     topology
         .spouts()

@@ -19,15 +19,12 @@ use super::table::{ColumnSchema, ReplicaIdentity, TableId, TableSchema};
 pub enum ChangeEvent {
     /// Start of a committed transaction.
     Begin,
-    /// End of a committed transaction.
     Commit,
     /// Start of a transaction that was prepared under this name.
     BeginPrepare(SmolStr),
     /// End of a transaction that was prepared under this name.
     Prepare(SmolStr),
-    /// The transaction prepared under this name was committed.
     CommitPrepared(SmolStr),
-    /// The transaction prepared under this name was rolled back.
     RollbackPrepared(SmolStr),
     Row(RowChange),
     Truncate {
@@ -35,14 +32,12 @@ pub enum ChangeEvent {
         tables: Vec<SmolStr>,
         /// Whether `CASCADE` was given, so that referencing tables are included.
         cascade: bool,
-        /// Whether `RESTART IDENTITY` was given.
         restart_identity: bool,
     },
 }
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct RowChange {
-    /// The name of the table.
     pub table: SmolStr,
     pub table_id: TableId,
     /// Index in the table of each column of `old` and `new`.

@@ -16,7 +16,6 @@ pub struct ChangeLog {
     pub entries: Vec<LoggedTransaction>,
 }
 
-/// An entry of the log.
 #[derive(Clone, Debug)]
 pub struct LoggedTransaction {
     pub id: DatabaseTransaction,
@@ -27,15 +26,12 @@ pub struct LoggedTransaction {
     pub schema: Arc<DatabaseSchema>,
 }
 
-/// Kind of a log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TransactionStep {
     Committed,
     /// Prepared under this name: the transaction can be committed even after a crash.
     Prepared(SmolStr),
-    /// The transaction prepared under this name was committed.
     CommittedPrepared(SmolStr),
-    /// The transaction prepared under this name was rolled back.
     RolledBackPrepared(SmolStr),
 }
 

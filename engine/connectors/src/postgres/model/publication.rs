@@ -33,7 +33,6 @@ pub struct Publication {
     pub namespaces: Vec<SmolStr>,
     /// Tables that are published by name.
     pub tables: Vec<PublishedTable>,
-    /// Kinds of changes that are published.
     pub kinds: Vec<ChangeKind>,
     /// Whether a partition's changes are published as those of its topmost published ancestor
     /// (`publish_via_partition_root`).
@@ -42,7 +41,6 @@ pub struct Publication {
     pub with_generated: bool,
 }
 
-/// A table of a publication.
 #[derive(Clone, Debug)]
 pub struct PublishedTable {
     pub table: TableId,
@@ -54,7 +52,6 @@ pub struct PublishedTable {
 
 type RowPredicate = dyn Fn(&[Value]) -> bool + Send + Sync;
 
-/// A condition on rows.
 #[derive(Clone)]
 pub struct RowFilter {
     /// Columns that the condition reads.
@@ -97,7 +94,6 @@ impl Publication {
             || self.entry(id).is_some()
     }
 
-    /// Returns the indexes of a table's published columns.
     pub(super) fn columns(&self, id: TableId, table: &TableSchema) -> Vec<usize> {
         let listed = self.entry(id).and_then(|entry| entry.columns.as_ref());
         let is_published = |at: &usize| {

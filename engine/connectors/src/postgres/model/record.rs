@@ -13,7 +13,6 @@ use stormglass_sim::units::Text;
 
 use super::publication::ChangeKind;
 
-/// A change of a row.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ChangeRecord {
     /// Number of the transaction that made the change.

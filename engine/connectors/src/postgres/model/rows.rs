@@ -17,7 +17,6 @@ pub struct DatabaseTransaction(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RowId(pub(super) u64);
 
-/// The values of a row.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DatabaseRow {
     /// Values by column. Columns added after the row was written may be missing.

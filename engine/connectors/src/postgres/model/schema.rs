@@ -13,7 +13,6 @@ use super::table::{ReplicaIdentity, TableId, TableSchema};
 #[derive(Clone, Debug, Default)]
 pub struct DatabaseSchema {
     pub tables: SortedMap<TableId, TableSchema>,
-    /// Publications by name.
     pub publications: SortedMap<SmolStr, Publication>,
 }
 
@@ -26,7 +25,6 @@ pub(super) struct PublishedRelation<'a> {
 }
 
 impl PublishedRelation<'_> {
-    /// Whether any of the publications publishes this kind of change.
     pub(super) fn publishes(&self, kind: ChangeKind) -> bool {
         self.publications.iter().any(|publication| publication.kinds.contains(&kind))
     }
@@ -41,7 +39,6 @@ impl PublishedRelation<'_> {
 }
 
 impl DatabaseSchema {
-    /// Returns the id for the next table.
     pub fn next_table(&self) -> TableId {
         TableId(self.tables.iter().next_back().map_or(0, |(last, _)| last.0 + 1))
     }

@@ -13,7 +13,6 @@ use super::schema::DatabaseSchema;
 use super::table::{ColumnSchema, ForeignKey, ReferentialAction, TableId, TableSchema};
 use super::transactions::{Database, DatabaseError};
 
-/// A statement of a transaction.
 #[derive(Debug)]
 pub struct Statement<'a> {
     database: &'a mut Database,

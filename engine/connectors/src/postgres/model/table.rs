@@ -10,7 +10,6 @@ use stormglass_api::value::Value;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct TableId(pub u32);
 
-/// The definition of a table.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TableSchema {
     pub namespace: SmolStr,
@@ -33,7 +32,6 @@ pub struct TableSchema {
     pub partition_of: Option<TableId>,
 }
 
-/// A column of a table.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ColumnSchema {
     pub name: SmolStr,
@@ -50,7 +48,6 @@ pub struct ColumnSchema {
     pub generated: GeneratedColumn,
 }
 
-/// Storage strategy for the large values of a column.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ColumnStorage {
     /// Always in the row (`PLAIN`, and `MAIN`).
@@ -64,7 +61,6 @@ pub enum ColumnStorage {
 /// Whether and how a column is computed from other columns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum GeneratedColumn {
-    /// Not generated.
     #[default]
     None,
     /// Computed on write and stored.
@@ -83,7 +79,6 @@ pub enum ReplicaIdentity {
     Key(usize),
     /// The whole row.
     Full,
-    /// No identity.
     Nothing,
 }
 
@@ -92,13 +87,10 @@ pub enum ReplicaIdentity {
 pub struct ForeignKey {
     /// Referencing columns.
     pub columns: Vec<usize>,
-    /// Referenced table.
     pub table: TableId,
     /// Referenced columns, in the same order as `columns`.
     pub referenced_columns: Vec<usize>,
-    /// Action when the referenced row is deleted.
     pub on_delete: ReferentialAction,
-    /// Action when the referenced key changes.
     pub on_update: ReferentialAction,
 }
 
@@ -110,7 +102,6 @@ pub enum ReferentialAction {
     Refuse,
     /// The referencing row is updated or deleted too.
     Cascade,
-    /// The referencing columns are set to null.
     SetNull,
 }
 

@@ -54,9 +54,7 @@ impl fmt::Display for DatabaseError {
 /// An entry of a transaction's undo log.
 #[derive(Clone, Debug)]
 enum Undo {
-    /// This version was written.
     Written(TableId, RowId),
-    /// This version was deleted.
     Deleted(TableId, RowId),
     /// The schema was changed from this one.
     Schema(Arc<DatabaseSchema>),
@@ -69,7 +67,6 @@ struct OpenTransaction {
     /// Name and position of each savepoint.
     savepoints: Vec<(SmolStr, (usize, usize))>,
     has_failed: bool,
-    /// Name under which the transaction is prepared, if it is.
     prepared_name: Option<SmolStr>,
 }
 
@@ -414,7 +411,6 @@ impl Database {
         }
     }
 
-    /// Marks a transaction as failed.
     pub(super) fn mark_failed(&mut self, id: DatabaseTransaction) {
         self.open.entry(id).or_default().has_failed = true;
     }

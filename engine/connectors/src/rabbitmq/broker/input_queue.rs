@@ -85,7 +85,6 @@ impl InputQueue {
         }
     }
 
-    /// Whether a task of a component consumes this queue.
     pub(super) fn is_consumed_by(&self, component: ComponentId, task: TaskId) -> bool {
         self.component == component && self.owner.is_none_or(|owner| owner == task)
     }

@@ -155,7 +155,6 @@ impl<H> Consumers<H> {
         }
     }
 
-    /// Returns the tags of a consumer's unacknowledged messages.
     pub(super) fn unacked(&self, id: ConsumerId) -> impl Iterator<Item = DeliveryTag> {
         let consumer = self.all.iter().find(|consumer| consumer.id == id);
         consumer.into_iter().flat_map(|consumer| consumer.unacked.keys().copied())

@@ -27,7 +27,6 @@ pub struct MessageProperties {
     pub ttl: Option<Span>,
     /// Size in bytes.
     pub size: u64,
-    /// Number of times that the message has already been requeued.
     pub requeues: u32,
 }
 
@@ -44,9 +43,7 @@ pub struct QueueDelivery<M> {
 pub enum QueueEvent<M> {
     /// A consumer receives a message and holds it until it is settled.
     Delivered(ConsumerId, DeliveryTag, QueueDelivery<M>),
-    /// The queue drops a message as a dead letter.
     DeadLettered(M, DeathReason),
-    /// The queue has reached the site of a planted bug.
     BugReached(PlantedBug),
 }
 
@@ -86,7 +83,6 @@ pub struct Queue<M> {
 }
 
 impl<M: Clone> Queue<M> {
-    /// Creates an empty queue.
     pub fn new(settings: QueueSettings) -> Self {
         Queue {
             settings,
@@ -108,7 +104,6 @@ impl<M: Clone> Queue<M> {
         Queue { max_priority, ..self }
     }
 
-    /// Switches on planted bugs.
     #[must_use]
     pub fn with_bugs(self, switches: BugSwitches) -> Self {
         Queue { switches, ..self }

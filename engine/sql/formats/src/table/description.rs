@@ -10,7 +10,6 @@ use stormglass_sql_functions::types::SqlType;
 /// The kinds of changes that a table contains or accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ChangelogMode {
-    /// Inserts only.
     Insert,
     /// Upserts and deletes by primary key.
     Upsert,
@@ -93,7 +92,6 @@ pub struct TableOption {
     pub location: Range<usize>,
 }
 
-/// A table that a script declares.
 #[derive(Clone, PartialEq, Debug)]
 pub struct TableDescription {
     /// Name of the table's spout and topic; unique in the script.
@@ -103,9 +101,7 @@ pub struct TableDescription {
     /// Byte range of the name in the script.
     pub location: Range<usize>,
     pub columns: Vec<ColumnDescription>,
-    /// Columns of the primary key.
     pub key: Vec<usize>,
-    /// Columns after `PARTITIONED BY`.
     pub partitioned_by: Vec<usize>,
     /// The event-time column, and the watermark delay in milliseconds.
     pub watermark: Option<(usize, i64)>,
@@ -127,7 +123,6 @@ pub struct TableDescription {
     pub stand_ins: Vec<String>,
 }
 
-/// The option of a Kafka sink for the timeout of its transactions.
 pub const TRANSACTION_TIMEOUT: &str = "properties.transaction.timeout.ms";
 
 impl TableDescription {
@@ -159,7 +154,6 @@ impl TableDescription {
         }
     }
 
-    /// Returns the timeout that a Kafka sink sets for its transactions.
     pub fn transaction_timeout(&self) -> Option<Span> {
         let millis: u32 = self.option(TRANSACTION_TIMEOUT)?.trim().parse().ok()?;
         let is_kafka =
@@ -193,7 +187,6 @@ impl TableDescription {
         option.map_or(&self.location, |option| &option.location)
     }
 
-    /// Returns the error for the value of an option.
     pub fn invalid(&self, key: &str, help: impl Into<String>) -> SettingsError {
         let message = format!("`{key}` cannot be '{}'", self.option(key).unwrap_or_default());
         SettingsError::new(self.location_of(key).clone(), message, help.into())

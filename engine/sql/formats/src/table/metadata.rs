@@ -24,7 +24,6 @@ enum Property {
     Constant(Value),
 }
 
-/// A column that is declared with `METADATA`.
 #[derive(Clone, Debug)]
 pub(super) struct MetadataColumn {
     /// Position in the table.

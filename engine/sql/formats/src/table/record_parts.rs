@@ -149,7 +149,6 @@ impl Table {
         table.watermark.filter(|_| table.connector != TableConnector::Scenario).map(|(at, _)| at)
     }
 
-    /// Records which columns the query reads.
     pub fn set_used_columns(&mut self, mut used: Vec<bool>) {
         let times = self.watermark.map(|(time, _)| time).into_iter().chain(self.required_time());
         self.key.iter().chain(&self.not_null).copied().chain(times).for_each(|at| used[at] = true);

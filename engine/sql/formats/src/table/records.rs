@@ -191,7 +191,6 @@ impl Table {
         named.zip(self.format_name).is_some_and(|(named, used)| named.eq_ignore_ascii_case(used))
     }
 
-    /// Whether the records have keys in a format.
     pub(crate) fn has_record_keys(&self) -> bool {
         self.parts.key.is_some()
     }

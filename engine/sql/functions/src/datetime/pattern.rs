@@ -37,11 +37,9 @@ pub enum PatternUse {
 
 enum PatternItem {
     Literal(char),
-    /// A letter, and the number of its repetitions.
     Field(char, usize),
 }
 
-/// A compiled pattern.
 pub struct DatePattern {
     items: Vec<PatternItem>,
     is_lenient: bool,
@@ -70,7 +68,6 @@ fn is_fixed(letter: char, width: usize) -> bool {
     }
 }
 
-/// Checks that a field is supported.
 fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), String> {
     let known = match usage {
         PatternUse::Format => "yuYQMLwdDEaHkKhmsS",

@@ -11,7 +11,6 @@ use crate::cast::{compare, entries, items, list, map_of};
 use crate::regex::Regex;
 use crate::types::{STRING, SqlType};
 
-/// Maximum number of arguments of a constructor.
 pub(super) const MANY: usize = 10_000;
 
 fn element_type(ty: SqlType) -> Option<SqlType> {
@@ -35,7 +34,6 @@ fn elements(args: &[Argument]) -> impl DoubleEndedIterator<Item = Value> {
     items(&args[0].0).iter().cloned()
 }
 
-/// Applies `function` unless the first argument is null.
 fn unless_null(args: &[Argument], function: impl FnOnce() -> Value) -> Result<Value, String> {
     Ok(if args[0].0 == Value::Null { Value::Null } else { function() })
 }

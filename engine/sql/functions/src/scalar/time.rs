@@ -13,7 +13,6 @@ use crate::datetime::zone::Zone;
 use crate::datetime::{self, Unit};
 use crate::types::SqlType;
 
-/// The pattern of functions that are given none.
 pub const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
 
 fn zone_arg(args: &[Argument], at: usize) -> Result<Zone, String> {

@@ -8,7 +8,6 @@ use stormglass_sql_functions::aggregate::list_mut;
 
 use crate::bolt::{pack_row, unpack_row};
 
-/// Maximum number of rows in a page.
 const PAGE_ROWS: usize = 64;
 
 /// The position of a row, or the end. A change of the rows makes it invalid.
@@ -103,7 +102,6 @@ impl PagedRows<'_> {
         RowCursor { page, start: skipped + row * self.width }
     }
 
-    /// Inserts a row before a position.
     pub fn insert(&mut self, mut at: RowCursor, row: &[Value]) {
         assert_eq!(row.len(), self.width, "all rows of a state have the same columns");
         if at == self.end() {
@@ -144,7 +142,6 @@ impl PagedRows<'_> {
     }
 }
 
-/// Returns the rows in the pages of a cell.
 pub fn rows_in(pages: &[Value], width: usize) -> impl DoubleEndedIterator<Item = &[Value]> {
     pages.iter().flat_map(move |page| unpack_row(page).chunks(width))
 }

@@ -17,7 +17,6 @@ const HEADER: usize = 2;
 
 /// Mean number of rows in a bucket after the table is resized.
 const BUCKET_ROWS: usize = 5;
-/// Maximum number of buckets in a page.
 const PAGE_BUCKETS: usize = 128;
 
 /// The rows in a cell. A *numbered* row has `width` values and then its arrival number.

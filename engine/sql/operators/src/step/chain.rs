@@ -101,7 +101,6 @@ fn copied_columns(steps: &[Step], width: usize) -> Option<(usize, &[Expression])
     }
 }
 
-/// Returns the rows into which steps turn a row.
 pub fn apply_steps(
     steps: &[Step],
     row: &[Value],

@@ -18,7 +18,6 @@ use crate::state::paged_rows::partition_point;
 
 /// The summary of each slice, sorted by their ends.
 const SLICES: ValueState = ValueState::new(0, "slices");
-/// The end of the next window to emit.
 const NEXT_END: ValueState = ValueState::new(1, "next-end");
 /// A cache for hopping windows, split at an earlier window end, the pivot. First comes the summary
 /// of the slices from the pivot to the last emitted end, then an empty one with the pivot's time.

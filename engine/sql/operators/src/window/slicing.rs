@@ -41,7 +41,6 @@ impl Slicing {
         window_deadline(end, self.windows.zone)
     }
 
-    /// Returns the start of the window with this end.
     pub fn start(&self, end: i64) -> i64 {
         let WindowAssigner { size, offset, is_cumulative, .. } = self.windows;
         if is_cumulative { end - 1 - (end - 1 - offset).rem_euclid(size) } else { end - size }

@@ -158,7 +158,6 @@ impl Binder<'_> {
         }
     }
 
-    /// Resolves a scalar function.
     pub(super) fn build_scalar_call(
         &self,
         name: &str,
@@ -236,7 +235,6 @@ fn round_time(time: Expression, unit: Unit, up: bool) -> Expression {
     Expression::call(Operation::RoundTime { unit, up }, vec![time], rounded_type).cast(ty)
 }
 
-/// Builds `TIMESTAMPDIFF`.
 fn timestamp_diff(unit: Unit, from: Expression, to: Expression) -> Expression {
     let ty = match (from.ty, to.ty, unit.length()) {
         (SqlType::TimestampLtz(_), SqlType::TimestampLtz(_), Some(_)) => SqlType::TimestampLtz(3),

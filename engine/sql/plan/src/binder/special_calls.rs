@@ -26,7 +26,6 @@ pub(super) fn clock_function(name: &str) -> Option<Expression> {
     }))
 }
 
-/// Builds the access to a field of a row.
 pub(super) fn field(row: Expression, name: &Ident) -> BindResult {
     let SqlType::Row(ty) = row.ty else {
         let message = format!("{} has no field `{}`", row.ty, name.name);

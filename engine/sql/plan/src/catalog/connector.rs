@@ -65,7 +65,6 @@ pub type TopicFormats<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
 pub struct Declaration<'a> {
     /// Unique name of the table in the topology.
     pub name: &'a str,
-    /// Catalog and database.
     pub database: &'a str,
     /// Type of the table's catalog, if that catalog stores the rows of its tables.
     pub catalog_type: Option<&'a str>,

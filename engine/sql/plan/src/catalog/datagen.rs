@@ -40,7 +40,6 @@ pub enum TemplatePart {
     Word(String),
 }
 
-/// Parses an option, if it is present.
 fn number<T: FromStr>(table: &TableDescription, key: &str) -> Result<Option<T>, SettingsError> {
     let parse = |text: &str| text.trim().parse().map_err(|_| table.invalid(key, "write a number"));
     table.option(key).map(parse).transpose()

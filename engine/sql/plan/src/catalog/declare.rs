@@ -165,13 +165,11 @@ fn watermark_delay(watermark: &Expression, time: usize) -> Option<i64> {
     }
 }
 
-/// Whether the expression calls this function without arguments.
 fn is_call_of(expr: &Expr, function: &str) -> bool {
     matches!(&expr.kind, ExprKind::Call(call)
         if call.name.name.eq_ignore_ascii_case(function) && call.args.is_empty())
 }
 
-/// Binds an expression over the columns of a table.
 pub fn bind_over_columns(expr: &Expr, columns: &[Column]) -> Result<Expression, SettingsError> {
     let scope = Scope(columns.iter().map(|column| (None, column.clone())).collect());
     Binder { scope: &scope, outer: None, hook: &|_| None }.bind_expr(expr)

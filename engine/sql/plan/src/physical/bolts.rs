@@ -18,7 +18,6 @@ use crate::relation::changelog::ChangelogTraits;
 /// Default parallelism of a bolt, unless it needs a single task to preserve order.
 const PARALLELISM: u16 = 2;
 
-/// An input of a bolt.
 #[derive(Clone, Copy)]
 pub(super) struct BoltInput<'a> {
     stream: &'a Stream,

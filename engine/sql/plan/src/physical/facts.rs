@@ -43,7 +43,6 @@ impl PlannedJob {
         self.topology.clone().build().map_err(|why| error_at(&(0..0), why.to_string(), ""))
     }
 
-    /// Returns the inserts into a sink.
     pub fn inserts_into(&self, sink: &PlannedSink) -> Vec<&Insert> {
         self.job.inserts.iter().filter(|insert| insert.sink == sink.name).collect()
     }
@@ -54,7 +53,6 @@ pub struct PlannedSink {
     pub name: String,
     /// The union of its queries, with the steps that check and format their rows.
     pub relation: Relation,
-    /// Key columns, if the sink takes upserts.
     pub upsert_key: Option<Vec<usize>>,
     /// The operators that can receive late rows, each with the name of its bolt.
     pub event_time_operators: Vec<(Relation, String)>,
@@ -73,7 +71,6 @@ pub struct EmittedRelation {
     pub steps: Vec<Step>,
 }
 
-/// A bolt that keeps state.
 #[derive(Clone, Debug)]
 pub struct StatefulBolt {
     pub name: String,
@@ -113,7 +110,6 @@ pub enum CaveatKind {
     ReplayedMiniBatch(Arc<TableDescription>),
 }
 
-/// State with a time to live.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ExpiringState {
     /// Empty until the bolt is planned.

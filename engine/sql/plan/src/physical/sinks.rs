@@ -18,7 +18,6 @@ use crate::relation::{Operator, Relation};
 /// The rows of one insert on their way into its sink.
 pub(super) struct SinkInput {
     pub(super) stream: Stream,
-    /// Key columns, if the sink takes upserts.
     pub(super) key: Option<Vec<usize>>,
     /// The query, with the steps that check and format its rows.
     relation: Relation,

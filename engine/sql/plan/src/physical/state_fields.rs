@@ -31,7 +31,6 @@ impl StateField {
         StateField { is_not_null, ..self }
     }
 
-    /// Describes an expression over a row.
     pub fn of(expression: &Expression, row: &[StateField]) -> StateField {
         let ty = expression.ty;
         let (operation, args) = match &expression.node {
@@ -96,7 +95,6 @@ impl StateField {
         StateField::new(meaning, ty).not_null(is_not_null)
     }
 
-    /// Describes the result of an aggregate call.
     pub fn of_call(call: &AggregateCall, row: &[StateField]) -> StateField {
         let name = match call.function {
             Aggregate::Minimum => "MIN".into(),
@@ -166,7 +164,6 @@ pub struct AccumulatorRow {
     pub fields: Vec<StateField>,
     /// Per field: the index of its call, or `None` for the hidden count of rows.
     parts: Vec<Option<(usize, AccumulatorPart)>>,
-    /// Per call: whether it is `DISTINCT`.
     distinct: Vec<bool>,
 }
 

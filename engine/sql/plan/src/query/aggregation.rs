@@ -25,7 +25,6 @@ use super::{EmptyGroup, Planner, SelectBlock, Subquery, check_uncorrelated, inde
 use crate::binder::{Binder, Scope};
 use crate::relation::{Operator, Relation, clear_time_roles};
 
-/// The keys by which a query groups its rows.
 struct GroupKeys {
     /// Keys of `GROUP BY`, followed by those that correlate the query with the outer one.
     exprs: Vec<Expression>,

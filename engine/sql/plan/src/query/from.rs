@@ -22,7 +22,6 @@ struct FromItem<'q> {
 }
 
 impl Planner<'_> {
-    /// Plans the `FROM` clause, and returns the relation with its scope.
     pub(super) fn plan_from(&self, select: &Select) -> Result<(Relation, Scope), SettingsError> {
         let mut result = (Relation::one_row(), Scope::default());
         for (at, clause) in select.from.iter().enumerate() {

@@ -126,7 +126,6 @@ fn check_variable(
 struct PatternBinder<'a> {
     /// Binds over one row.
     plain: Binder<'a>,
-    /// Names of the variables.
     names: Vec<&'a str>,
     /// The values of other rows that the current expression reads.
     refs: RefCell<Vec<MatchRef>>,

@@ -21,7 +21,6 @@ use crate::relation::{Operator, Relation};
 /// First placeholder column index for `OVER` results, whose columns are added later.
 const OVER_BASE: usize = 1 << 32;
 
-/// The window specification of a call with `OVER`.
 #[derive(Clone)]
 struct OverWindow {
     partition: Vec<Expression>,

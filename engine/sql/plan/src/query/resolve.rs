@@ -330,7 +330,6 @@ impl Resolver<'_> {
         }
     }
 
-    /// Resolves an expression over `columns`.
     fn expression(&self, expression: &Expression, columns: &[Column]) -> Expression {
         let ty = expression.ty;
         let (operation, args) = match &expression.node {

@@ -20,9 +20,7 @@ pub(super) struct Selection {
     columns: Vec<Column>,
     /// Number of selected columns.
     width: usize,
-    /// The `ORDER BY` columns.
     order: Vec<usize>,
-    /// The conditions of `QUALIFY`.
     qualify: Vec<Expression>,
 }
 
@@ -215,7 +213,6 @@ fn bind_qualify(
     Ok(bound.conjuncts())
 }
 
-/// Resolves the `ORDER BY` columns of a set operation.
 pub(super) fn resolve_order(
     relation: Relation,
     order: &[SortKey],

@@ -73,7 +73,6 @@ fn plan_set_operation(
     })
 }
 
-/// Casts the columns of a relation to `types`.
 fn cast_columns(relation: Relation, types: &[SqlType]) -> Relation {
     if relation.columns.iter().zip(types).all(|(column, ty)| column.ty == *ty) {
         return relation;

@@ -70,7 +70,6 @@ impl ChangelogTraits {
     }
 }
 
-/// Derives the changelog traits after `steps` from those of the input.
 pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> ChangelogTraits {
     for step in steps {
         match step {

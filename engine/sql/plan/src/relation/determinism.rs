@@ -44,7 +44,6 @@ impl UnstableValue {
         format!("{} can differ between a row and its retraction", self.subject)
     }
 
-    /// Returns the remedy for that.
     pub fn remedy(&self) -> &'static str {
         match self.is_lookup {
             true => "read the changes of the table, and use a regular join",

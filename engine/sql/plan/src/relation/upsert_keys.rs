@@ -30,7 +30,6 @@ pub struct UpsertKeys<'a> {
     pub is_lenient: bool,
 }
 
-/// Returns the columns that an expression reads.
 pub fn columns_read(expr: &Expression) -> ColumnSet {
     match &expr.node {
         Node::Column(at) => [*at].into(),

@@ -168,7 +168,6 @@ impl Namespace {
         })
     }
 
-    /// Returns the error for a table that does not exist.
     pub(super) fn unknown_table(&self, name: &Ident, path: &ObjectPath) -> SettingsError {
         let names: Vec<String> = self.visible().map(|(name, _)| name).collect();
         let help = match self.catalog_type(path) {

@@ -29,7 +29,6 @@ use crate::settings::{
 mod inserts;
 mod values;
 
-/// A table as it was declared.
 struct DeclaredTable {
     definition: CreateTable,
     catalog_type: Option<String>,

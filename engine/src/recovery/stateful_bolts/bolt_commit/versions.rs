@@ -25,7 +25,6 @@ pub struct StateVersions<S, A> {
 }
 
 impl<S: Clone, A> StateVersions<S, A> {
-    /// Creates the versions of a restored task.
     pub fn restored(state: S, version: Option<CheckpointId>, tx_state: TxState) -> Self {
         StateVersions {
             initialised: false,

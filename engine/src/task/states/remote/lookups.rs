@@ -22,7 +22,6 @@ use crate::task::{bugs, timer_tokens};
 /// Delay before retrying a lookup that no store could answer.
 const RETRY_DELAY: Span = Span::millis(100);
 
-/// Row lookups of a task.
 #[derive(Clone, Debug)]
 pub(super) struct RowLookups {
     task: TaskId,
@@ -37,13 +36,11 @@ pub(super) struct RowLookups {
     is_lost: bool,
 }
 
-/// An active lookup.
 #[derive(Clone, Debug)]
 struct RowLookup {
     files: Arc<[FileRef]>,
     /// Index of the first file that may contain the key.
     next_file: usize,
-    /// Store to which a request is in flight.
     store: Option<u16>,
     /// Stores that have no intact copy of the next file.
     bad_replicas: Replicas,

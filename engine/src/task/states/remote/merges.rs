@@ -34,7 +34,6 @@ impl Merges {
         self.waiting.is_empty()
     }
 
-    /// Returns the download in progress, if any.
     pub(crate) fn download(&mut self) -> Option<&mut FileDownload> {
         self.download.as_mut()
     }
@@ -58,7 +57,6 @@ impl Merges {
         );
     }
 
-    /// Drops the merge of an aborted checkpoint.
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let first = self.waiting.front().map(|(barrier, _)| barrier.checkpoint);
         self.waiting.retain(|(barrier, _)| barrier.checkpoint != checkpoint);
