@@ -52,7 +52,7 @@ impl fmt::Display for ComponentError {
 }
 
 /// Result of executing a record or tuple.
-pub type Outcome = Result<(), ComponentError>;
+pub type Outcome<T = ()> = Result<T, ComponentError>;
 
 /// Emits tuples; the part of the context that spouts and bolts share.
 ///

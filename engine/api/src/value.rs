@@ -105,6 +105,15 @@ impl Value {
             _ => None,
         }
     }
+
+    /// Returns the items of a list; empty for any other value.
+    #[inline]
+    pub fn items(&self) -> &[Value] {
+        match self {
+            Value::List(items) => items,
+            _ => &[],
+        }
+    }
     #[inline]
     pub fn as_str(&self) -> Option<&str> {
         match self {

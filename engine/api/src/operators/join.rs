@@ -189,7 +189,7 @@ impl Join {
         row.extend(times.iter().copied().map(Value::Int));
         for (input, side) in self.inputs.iter().zip(sides) {
             match side {
-                Some(fields) => row.extend_from_slice(list_items(fields)),
+                Some(fields) => row.extend_from_slice(fields.items()),
                 None => row.resize(row.len() + input.fields.len(), Value::Null),
             }
         }
@@ -246,14 +246,6 @@ impl JoinTuple {
     }
 }
 
-/// Returns the items of a list; empty for any other value.
-fn list_items(value: &Value) -> &[Value] {
-    match value {
-        Value::List(all) => all,
-        _ => &[],
-    }
-}
-
 /// Inserts an entry into a list that is sorted by time and fields, so that results do not depend on
 /// the order of arrival.
 fn insert_sorted<const N: usize>(cell: &mut Value, entry: [Value; N]) {
@@ -268,7 +260,7 @@ fn insert_sorted<const N: usize>(cell: &mut Value, entry: [Value; N]) {
 
 /// Removes and returns the leading entries, of `N` values each, for which `is_due` holds.
 fn drain_while<const N: usize>(cell: &mut Value, is_due: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-    let count = list_items(cell).chunks(N).take_while(|entry| is_due(entry)).count();
+    let count = cell.items().chunks(N).take_while(|entry| is_due(entry)).count();
     let Value::List(entries) = cell else { return Vec::new() };
     if count == 0 {
         return Vec::new();

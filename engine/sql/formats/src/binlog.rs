@@ -1,10 +1,10 @@
 //! The change events that Canal and Maxwell make of MySQL's binary log.
 
-use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 
-use crate::json::{JsonFormat, elements, find_fields};
+use crate::json::{JsonFormat, elements, find_fields, find_first_fields};
 use crate::{DecodedRows, FormatColumn, RowFormat, error, utf8};
 
 /// Flink's formats `canal-json` and `maxwell-json`. An event has the new values in `data`; an
@@ -20,7 +20,7 @@ pub struct BinlogJsonFormat {
 }
 
 impl BinlogJsonFormat {
-    fn objects<'a>(&self, json: Option<&'a str>) -> Result<Vec<&'a str>, ComponentError> {
+    fn objects<'a>(&self, json: Option<&'a str>) -> Outcome<Vec<&'a str>> {
         Ok(match json.filter(|json| *json != "null") {
             Some(json) if self.is_canal => elements(json)?.collect(),
             json => json.into_iter().collect(),
@@ -28,13 +28,9 @@ impl BinlogJsonFormat {
     }
 
     /// Returns the row before an update.
-    fn old_row(
-        &self,
-        columns: &[FormatColumn],
-        old: &str,
-        new: &[Value],
-    ) -> Result<Vec<Value>, ComponentError> {
-        let changed = find_fields(old, columns.iter().map(|column| column.name.as_str()))?;
+    fn old_row(&self, columns: &[FormatColumn], old: &str, new: &[Value]) -> Outcome<Vec<Value>> {
+        let names = columns.iter().map(|column| column.name.as_str());
+        let changed = find_first_fields(old, names, usize::MAX)?;
         let values = self.json.parse_row(columns, old)?.into_iter().zip(new).zip(changed);
         Ok(values.map(|((old, new), field)| field.map_or_else(|| new.clone(), |_| old)).collect())
     }
@@ -43,15 +39,16 @@ impl BinlogJsonFormat {
         if matches!(json.trim(), "" | "null") {
             return Ok(());
         }
-        let fields = find_fields(json, ["database", "table", "type", "data", "old"].into_iter())?;
-        let text = |at: usize| fields[at].unwrap_or_default().trim_matches('"');
-        let mut patterns = self.includes.iter().enumerate();
-        if patterns.any(|(at, pattern)| {
-            pattern.as_ref().is_some_and(|pattern| !pattern.is_match(text(at)))
-        }) {
-            return Ok(());
+        let [database, table, kind, data, old] =
+            find_fields(json, ["database", "table", "type", "data", "old"])?;
+        let [database, table, kind] =
+            [database, table, kind].map(|field| field.unwrap_or_default().trim_matches('"'));
+        for (pattern, name) in self.includes.iter().zip([database, table]) {
+            if pattern.as_ref().is_some_and(|pattern| !pattern.is_match(name)) {
+                return Ok(());
+            }
         }
-        let kind = match (self.is_canal, text(2)) {
+        let kind = match (self.is_canal, kind) {
             (true, "INSERT") | (false, "insert") => RowKind::Insert,
             (true, "UPDATE") | (false, "update") => RowKind::UpdateAfter,
             (true, "DELETE") | (false, "delete") => RowKind::Delete,
@@ -61,11 +58,11 @@ impl BinlogJsonFormat {
                 return error(format!("its `type` is `{other}`: no insert, update or delete"));
             }
         };
-        if fields[3].is_none_or(|data| data == "null") {
+        if data.is_none_or(|data| data == "null") {
             return error("its `data` is null");
         }
-        let mut olds = self.objects(fields[4])?.into_iter();
-        for data in self.objects(fields[3])? {
+        let mut olds = self.objects(old)?.into_iter();
+        for data in self.objects(data)? {
             let row = self.json.parse_row(columns, data)?;
             if kind == RowKind::UpdateAfter {
                 let Some(old) = olds.next() else { return error("its update has no `old`") };
@@ -95,7 +92,7 @@ impl RowFormat for BinlogJsonFormat {
         columns: &[FormatColumn],
         kind: RowKind,
         row: &[Value],
-    ) -> Result<Option<Vec<u8>>, ComponentError> {
+    ) -> Outcome<Option<Vec<u8>>> {
         let row = self.json.write_row(columns, row)?;
         let kind = if kind.adds() { "insert" } else { "delete" };
         let event = match self.is_canal {
@@ -110,7 +107,7 @@ impl RowFormat for BinlogJsonFormat {
         columns: &[FormatColumn],
         old: Option<&[Value]>,
         new: &[Value],
-    ) -> Result<Option<Vec<u8>>, ComponentError> {
+    ) -> Outcome<Option<Vec<u8>>> {
         let old = old.map(|old| self.json.write_row(columns, old)).transpose()?;
         let (old, new) = (old.as_deref().unwrap_or("null"), self.json.write_row(columns, new)?);
         let event = match self.is_canal {

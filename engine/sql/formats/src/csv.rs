@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::iter::repeat_n;
 
+use stormglass_api::component::Outcome;
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
-use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
@@ -100,7 +100,7 @@ impl CsvFormat {
 
     /// Splits the first line of a text with other rules for quotes than those of RFC 4180.
     #[cold]
-    fn split(&self, text: &str) -> Result<Vec<Option<Cow<'static, str>>>, ComponentError> {
+    fn split(&self, text: &str) -> Outcome<Vec<Option<Cow<'static, str>>>> {
         let (mut fields, mut field, mut is_quoted) = (Vec::new(), None::<String>, false);
         let mut letters = text.chars().peekable();
         while let Some(letter) = letters.next() {
@@ -123,19 +123,13 @@ impl CsvFormat {
                 _ => field.get_or_insert_default().push(letter),
             }
         }
-        match is_quoted {
-            true => error("a quote is not closed"),
-            false => {
-                Ok(fields.into_iter().chain([field]).map(|field| field.map(Cow::from)).collect())
-            }
+        if is_quoted {
+            return error("a quote is not closed");
         }
+        Ok(fields.into_iter().chain([field]).map(|field| field.map(Cow::from)).collect())
     }
 
-    fn parse_row(
-        &self,
-        columns: &[FormatColumn],
-        line: &str,
-    ) -> Result<Vec<Value>, ComponentError> {
+    fn parse_row(&self, columns: &[FormatColumn], line: &str) -> Outcome<Vec<Value>> {
         if !self.is_standard() {
             return self.parse_fields(columns, self.split(line)?.into_iter());
         }
@@ -148,7 +142,7 @@ impl CsvFormat {
         &self,
         columns: &[FormatColumn],
         mut fields: impl Iterator<Item = Option<Cow<'a, str>>> + Clone,
-    ) -> Result<Vec<Value>, ComponentError> {
+    ) -> Outcome<Vec<Value>> {
         // SQL prepends the kind of change.
         let mut row = Vec::with_capacity(columns.len() + 1);
         for (column, field) in columns.iter().zip(fields.by_ref()) {
@@ -167,7 +161,7 @@ impl CsvFormat {
             row.resize(columns.len(), Value::Null);
         } else if found != columns.len() {
             let columns = columns.len();
-            return Err(ComponentError(format!("it has {found} values, but {columns} columns")));
+            return error(format!("it has {found} values, but {columns} columns"));
         }
         Ok(row)
     }
@@ -199,11 +193,8 @@ fn plain_length(text: &[u8], delimiter: u8) -> usize {
             return 8 * at + found.trailing_zeros() as usize / 8;
         }
     }
-    8 * words.len()
-        + rest
-            .iter()
-            .take_while(|byte| **byte != delimiter && !matches!(byte, b'"' | ..b' '))
-            .count()
+    let is_plain = |byte: &&u8| **byte != delimiter && !matches!(byte, b'"' | ..b' ');
+    8 * words.len() + rest.iter().take_while(is_plain).count()
 }
 
 /// Reads 1 to 18 digits from the start of a text. Returns their value and their number.
@@ -223,7 +214,7 @@ fn parse_exported(text: &str, ty: SqlType) -> Option<Value> {
 }
 
 /// Returns the text before the first line break outside of quotes. Flink ignores the rest.
-fn first_line(text: &str) -> Result<&str, ComponentError> {
+fn first_line(text: &str) -> Outcome<&str> {
     let mut is_quoted = false;
     let end = text.bytes().position(|byte| {
         is_quoted ^= byte == b'"';
@@ -232,7 +223,7 @@ fn first_line(text: &str) -> Result<&str, ComponentError> {
     // A quote within a field is an ordinary character.
     let last = text.rsplit_once('"').map_or("", |(before, _)| before);
     match is_quoted && !last.ends_with(char::is_alphanumeric) {
-        true => Err(ComponentError("a quote is not closed".into())),
+        true => error("a quote is not closed"),
         false => Ok(&text[..end.unwrap_or(text.len())]),
     }
 }
@@ -304,7 +295,7 @@ impl RowFormat for CsvFormat {
         columns: &[FormatColumn],
         _: RowKind,
         row: &[Value],
-    ) -> Result<Option<Vec<u8>>, ComponentError> {
+    ) -> Outcome<Option<Vec<u8>>> {
         let field = |(column, value): (&FormatColumn, &Value)| {
             let text = self.unquoted(value, column.ty);
             let Some(quote) = self.quote.filter(|_| *value != Value::Null) else { return text };
@@ -313,14 +304,12 @@ impl RowFormat for CsvFormat {
                 || self.escape.is_some_and(|escape| text.contains(escape))
                 || text.is_empty() && self.is_export;
             let is_bare = column.ty.is_number() || column.ty == SqlType::Boolean;
-            match needs_quotes && !is_bare {
-                true => {
-                    let is_doubled = |letter| letter == quote || Some(letter) == self.escape;
-                    let repeat = |letter| repeat_n(letter, 1 + usize::from(is_doubled(letter)));
-                    format!("{quote}{}{quote}", text.chars().flat_map(repeat).collect::<String>())
-                }
-                false => text,
+            if is_bare || !needs_quotes {
+                return text;
             }
+            let is_doubled = |letter| letter == quote || Some(letter) == self.escape;
+            let repeat = |letter| repeat_n(letter, 1 + usize::from(is_doubled(letter)));
+            format!("{quote}{}{quote}", text.chars().flat_map(repeat).collect::<String>())
         };
         let fields = columns.iter().zip(row).map(field).map(String::into_bytes);
         Ok(Some(fields.collect::<Vec<_>>().join(&self.delimiter)))

@@ -1,6 +1,6 @@
 //! Debezium's change events in JSON.
 
-use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 
@@ -28,30 +28,31 @@ impl DebeziumJsonFormat {
         if matches!(json.trim(), "" | "null") {
             return Ok(());
         }
-        let find = |json| find_fields(json, ["op", "before", "after", "payload"].into_iter());
-        let mut fields = find(json)?;
-        match (self.has_schema, fields[3]) {
+        let find = |json| find_fields(json, ["op", "before", "after", "payload"]);
+        let [mut op, mut before, mut after, payload] = find(json)?;
+        match (self.has_schema, payload) {
             (true, Some("null")) => return Ok(()),
-            (true, Some(payload)) => fields = find(payload)?,
+            (true, Some(payload)) => [op, before, after, _] = find(payload)?,
             (true, None) => {
                 return error("it has no `payload`; remove 'debezium-json.schema-include'");
             }
-            (false, Some(_)) if fields[0].is_none() => {
+            (false, Some(_)) if op.is_none() => {
                 return error("it has a `payload`; set 'debezium-json.schema-include' = 'true'");
             }
             (false, _) => {}
         }
-        let row = |index: usize| match fields[index].filter(|json| *json != "null") {
+        let row = |field: Option<&str>, if_null| match field {
+            None | Some("null") => error(if_null),
             Some(json) => self.json.parse_row(columns, json),
-            None if index == 1 => error("its `before` is null; use REPLICA IDENTITY FULL"),
-            None => error("its `after` is null"),
         };
-        match fields[0].map(|op| op.trim_matches('"')) {
-            Some("r" | "c") => rows.push((RowKind::Insert, row(2)?)),
+        let before = || row(before, "its `before` is null; use REPLICA IDENTITY FULL");
+        let after = || row(after, "its `after` is null");
+        match op.map(|op| op.trim_matches('"')) {
+            Some("r" | "c") => rows.push((RowKind::Insert, after()?)),
             Some("u") => {
-                rows.extend([(RowKind::UpdateBefore, row(1)?), (RowKind::UpdateAfter, row(2)?)]);
+                rows.extend([(RowKind::UpdateBefore, before()?), (RowKind::UpdateAfter, after()?)]);
             }
-            Some("d") => rows.push((RowKind::Delete, row(1)?)),
+            Some("d") => rows.push((RowKind::Delete, before()?)),
             Some(op) => return error(format!("its `op` is `{op}`, which is none of r, c, u, d")),
             None => return error("it has no `op`, so it is no change event of Debezium"),
         }
@@ -77,7 +78,7 @@ impl RowFormat for DebeziumJsonFormat {
         columns: &[FormatColumn],
         kind: RowKind,
         row: &[Value],
-    ) -> Result<Option<Vec<u8>>, ComponentError> {
+    ) -> Outcome<Option<Vec<u8>>> {
         let row = self.json.write_row(columns, row)?;
         let event = match kind.adds() {
             true => format!(r#"{{"before":null,"after":{row},"op":"c"}}"#),
@@ -91,7 +92,7 @@ impl RowFormat for DebeziumJsonFormat {
         columns: &[FormatColumn],
         old: Option<&[Value]>,
         new: &[Value],
-    ) -> Result<Option<Vec<u8>>, ComponentError> {
+    ) -> Outcome<Option<Vec<u8>>> {
         let old = old.map(|old| self.json.write_row(columns, old)).transpose()?;
         let (old, new) = (old.as_deref().unwrap_or("null"), self.json.write_row(columns, new)?);
         Ok(Some(self.in_envelope(format!(r#"{{"before":{old},"after":{new},"op":"u"}}"#))))

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use serde_json::value::RawValue;
-use stormglass_api::component::ComponentError;
+use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::value::Value;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
@@ -25,11 +25,7 @@ pub trait JsonFunctions: Debug + Send + Sync {
 pub struct JsonCode(pub Box<dyn JsonFunctions>);
 
 impl FunctionCode for JsonCode {
-    fn call(
-        &self,
-        function: &UserFunction,
-        args: &[(Value, SqlType)],
-    ) -> Result<Value, ComponentError> {
+    fn call(&self, function: &UserFunction, args: &[(Value, SqlType)]) -> Outcome<Value> {
         let UserFunction { name, result, .. } = function;
         let format = JsonFormat { has_plain_decimals: true, ..JsonFormat::default() };
         let mut pairs = Vec::new();

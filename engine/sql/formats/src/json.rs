@@ -114,18 +114,19 @@ fn malformed(error: serde_json::Error) -> ComponentError {
 }
 
 /// Returns the fields with these names, as they are written. Ignores what follows the object.
-pub(crate) fn find_fields<'a, 'n>(
+pub(crate) fn find_fields<'a, const N: usize>(
     json: &'a str,
-    names: impl ExactSizeIterator<Item = &'n str> + Clone,
-) -> Result<Vec<Option<&'a str>>, ComponentError> {
-    find_first_fields(json, names, usize::MAX)
+    names: [&str; N],
+) -> Outcome<[Option<&'a str>; N]> {
+    let fields = find_first_fields(json, names.into_iter(), usize::MAX)?;
+    Ok(std::array::from_fn(|at| fields[at]))
 }
 
-fn find_first_fields<'a, 'n>(
+pub(crate) fn find_first_fields<'a, 'n>(
     json: &'a str,
     names: impl ExactSizeIterator<Item = &'n str> + Clone,
     limit: usize,
-) -> Result<Vec<Option<&'a str>>, ComponentError> {
+) -> Outcome<Vec<Option<&'a str>>> {
     let index_of = |name: &str| names.clone().position(|known| known == name);
     let finder = FieldFinder { count: names.len(), limit, index_of };
     serde_json::Deserializer::from_str(json).deserialize_map(finder).map_err(malformed)
@@ -210,23 +211,19 @@ impl JsonFormat {
         &self,
         json: &'a str,
         names: impl ExactSizeIterator<Item = &'n str> + Clone,
-    ) -> Result<Vec<Option<&'a str>>, ComponentError> {
+    ) -> Outcome<Vec<Option<&'a str>>> {
         let limit = if self.reads_all_fields { usize::MAX } else { names.len() };
         find_first_fields(json, names, limit)
     }
 
-    pub(super) fn parse_row(
-        &self,
-        columns: &[FormatColumn],
-        json: &str,
-    ) -> Result<Vec<Value>, ComponentError> {
+    pub(super) fn parse_row(&self, columns: &[FormatColumn], json: &str) -> Outcome<Vec<Value>> {
         let fields = self.find_columns(json, columns.iter().map(|column| column.name.as_str()))?;
         // SQL prepends the kind of change.
         let mut row = Vec::with_capacity(columns.len() + 1);
         for (column, field) in columns.iter().zip(fields) {
             row.push(match field {
                 None if self.fail_on_missing_field => {
-                    return Err(ComponentError(format!("it has no field `{}`", column.name)));
+                    return error(format!("it has no field `{}`", column.name));
                 }
                 Some(json) if column.is_read => match self.parse_field(json, column.ty) {
                     Some(value) => value,
@@ -252,11 +249,7 @@ impl JsonFormat {
         }
     }
 
-    pub(super) fn write_row(
-        &self,
-        columns: &[FormatColumn],
-        row: &[Value],
-    ) -> Result<String, ComponentError> {
+    pub(super) fn write_row(&self, columns: &[FormatColumn], row: &[Value]) -> Outcome<String> {
         let mut out = String::new();
         let fields = columns.iter().map(|column| (column.name.as_str(), column.ty));
         self.write_object(&mut out, fields, row).map(|()| out)
@@ -290,11 +283,11 @@ impl JsonFormat {
             (Value::Null, _) => *out += "null",
             (_, SqlType::Row(row)) => {
                 let fields = row.fields.iter().map(|(name, ty)| (name.as_str(), *ty));
-                self.write_object(out, fields, cast::items(value))?;
+                self.write_object(out, fields, value.items())?;
             }
             (_, SqlType::Array(element)) => {
                 out.push('[');
-                for item in cast::items(value) {
+                for item in value.items() {
                     self.write_value(out, item, *element).map(|()| out.push(','))?;
                 }
                 close(out, ']');
@@ -342,7 +335,7 @@ impl RowFormat for JsonFormat {
         columns: &[FormatColumn],
         _: RowKind,
         row: &[Value],
-    ) -> Result<Option<Vec<u8>>, ComponentError> {
+    ) -> Outcome<Option<Vec<u8>>> {
         Ok(Some(self.write_row(columns, row)?.into_bytes()))
     }
 

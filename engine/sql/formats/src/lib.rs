@@ -92,7 +92,7 @@ pub trait RowFormat: Debug + Send + Sync {
         columns: &[FormatColumn],
         kind: RowKind,
         row: &[Value],
-    ) -> Result<Option<Vec<u8>>, ComponentError>;
+    ) -> Outcome<Option<Vec<u8>>>;
 
     /// Returns the one event in which a database reports an update; `None` if the format has none.
     ///
@@ -103,7 +103,7 @@ pub trait RowFormat: Debug + Send + Sync {
         _columns: &[FormatColumn],
         _old: Option<&[Value]>,
         _new: &[Value],
-    ) -> Result<Option<Vec<u8>>, ComponentError> {
+    ) -> Outcome<Option<Vec<u8>>> {
         Ok(None)
     }
 
@@ -124,10 +124,10 @@ pub trait RowFormat: Debug + Send + Sync {
     }
 }
 
-fn error<T>(message: impl Into<String>) -> Result<T, ComponentError> {
+fn error<T>(message: impl Into<String>) -> Outcome<T> {
     Err(ComponentError(message.into()))
 }
 
-fn utf8(bytes: &[u8]) -> Result<&str, ComponentError> {
+fn utf8(bytes: &[u8]) -> Outcome<&str> {
     str::from_utf8(bytes).map_err(|_| ComponentError("it is not UTF-8 text".into()))
 }

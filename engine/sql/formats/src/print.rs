@@ -30,10 +30,10 @@ fn text(value: &Value, ty: SqlType) -> String {
             format!("[{}]", join(bytes.iter().map(|byte| byte.cast_signed().to_string())))
         }
         (_, SqlType::Row(row)) => {
-            line(RowKind::Insert, row.fields.iter().map(|field| field.1), cast::items(value))
+            line(RowKind::Insert, row.fields.iter().map(|field| field.1), value.items())
         }
         (_, SqlType::Array(element)) => {
-            format!("[{}]", join(cast::items(value).iter().map(|item| text(item, *element))))
+            format!("[{}]", join(value.items().iter().map(|item| text(item, *element))))
         }
         (_, SqlType::Map(types)) => {
             let entry = |(key, value)| format!("{}={}", text(key, types.0), text(value, types.1));

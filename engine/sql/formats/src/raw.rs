@@ -1,11 +1,11 @@
 //! The bytes of a record as a single value.
 
-use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
 
-use crate::{DecodedRows, FormatColumn, RowFormat, utf8};
+use crate::{DecodedRows, FormatColumn, RowFormat, error, utf8};
 
 /// Flink's `raw` format, for one column. A string is UTF-8, a number is binary and big-endian,
 /// bytes stay as they are, and a tombstone is null.
@@ -14,10 +14,8 @@ pub struct RawFormat;
 
 impl RawFormat {
     /// Returns the type of the only column, and the size of its values unless they are strings.
-    pub(super) fn layout(
-        columns: &[FormatColumn],
-    ) -> Result<(SqlType, Option<usize>), ComponentError> {
-        let refuse = |what| Err(ComponentError(format!("the format raw has {what}")));
+    pub(super) fn layout(columns: &[FormatColumn]) -> Outcome<(SqlType, Option<usize>)> {
+        let refuse = |what| error(format!("the format raw has {what}"));
         let [FormatColumn { ty, .. }] = columns else {
             return refuse(format!("one column, not {}", columns.len()));
         };
@@ -47,7 +45,7 @@ impl RowFormat for RawFormat {
             (Some(bytes), None) => Value::from(utf8(bytes)?),
             (Some(bytes), Some(size)) if bytes.len() != size => {
                 let found = bytes.len();
-                return Err(ComponentError(format!("it has {found} bytes, but {ty} has {size}")));
+                return error(format!("it has {found} bytes, but {ty} has {size}"));
             }
             (Some(bytes), Some(_)) => {
                 let bits = bytes.iter().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
@@ -68,7 +66,7 @@ impl RowFormat for RawFormat {
         columns: &[FormatColumn],
         _: RowKind,
         row: &[Value],
-    ) -> Result<Option<Vec<u8>>, ComponentError> {
+    ) -> Outcome<Option<Vec<u8>>> {
         let (ty, size) = RawFormat::layout(columns)?;
         let bits = match row {
             [Value::Str(text)] => return Ok(Some(text.as_bytes().to_vec())),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::component::ComponentError;
+use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::value::Value;
 
 use crate::environment::FixedEnvironment;
@@ -192,11 +192,11 @@ fn update_count(counts: &mut Vec<Value>, value: &Value, ty: SqlType, delta: i64)
 }
 
 /// Checks the key of a new member of `JSON_OBJECTAGG`.
-fn check_new_key(members: &[Value], member: &Value) -> Result<(), ComponentError> {
-    let key = cast::items(member).first();
+fn check_new_key(members: &[Value], member: &Value) -> Outcome {
+    let key = member.items().first();
     match key.and_then(Value::as_str) {
         None => Err(ComponentError("a key of JSON_OBJECTAGG is null".into())),
-        Some(name) if members.iter().any(|other| cast::items(other).first() == key) => {
+        Some(name) if members.iter().any(|other| other.items().first() == key) => {
             Err(ComponentError(format!("JSON_OBJECTAGG has the key '{name}' twice")))
         }
         Some(_) => Ok(()),
@@ -209,12 +209,7 @@ impl Accumulators {
     }
 
     /// Accumulates a row, or retracts it if `adds` is false.
-    pub fn update(
-        &self,
-        states: &mut [Value],
-        row: &[Value],
-        adds: bool,
-    ) -> Result<(), ComponentError> {
+    pub fn update(&self, states: &mut [Value], row: &[Value], adds: bool) -> Outcome {
         for (call, state) in self.calls.iter().zip(states) {
             self.update_one(call, state, row, adds)?;
         }
@@ -228,7 +223,7 @@ impl Accumulators {
         state: &mut Value,
         row: &[Value],
         adds: bool,
-    ) -> Result<(), ComponentError> {
+    ) -> Outcome {
         if let Some(filter) = &call.filter
             && !filter.holds(row)?
         {
@@ -291,7 +286,7 @@ impl Accumulators {
         state: &mut Value,
         value: Value,
         delta: i64,
-    ) -> Result<(), ComponentError> {
+    ) -> Outcome {
         let arg_type = call.args.first().map_or(SqlType::Null, |arg| arg.ty);
         match call.function {
             Aggregate::Count => *state = (state.as_int().unwrap_or(0) + delta).into(),
@@ -313,11 +308,12 @@ impl Accumulators {
                 let (value, by) = (cast::to_float(&value, arg_type), delta as f64);
                 let fields = list_mut(state);
                 fields.resize(3, 0.0.into());
-                let number = |at: usize| fields[at].as_float().unwrap_or(0.0);
-                let count = number(0) + by;
-                let difference = value - number(1);
-                let mean = if count == 0.0 { 0.0 } else { number(1) + by * difference / count };
-                let squares = number(2) + by * difference * (value - mean);
+                let [count, old_mean, squares] =
+                    [0, 1, 2].map(|at| fields[at].as_float().unwrap_or(0.0));
+                let count = count + by;
+                let difference = value - old_mean;
+                let mean = if count == 0.0 { 0.0 } else { old_mean + by * difference / count };
+                let squares = squares + by * difference * (value - mean);
                 *fields = vec![count.into(), mean.into(), squares.into()];
             }
             Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
@@ -356,16 +352,16 @@ impl Accumulators {
     }
 
     /// Adds the rows of other accumulators. See [`AggregateCall::merges_slices`].
-    pub fn merge(&self, states: &mut [Value], others: &[Value]) -> Result<(), ComponentError> {
+    pub fn merge(&self, states: &mut [Value], others: &[Value]) -> Outcome {
         let int = |value: &Value| value.as_int().unwrap_or(0);
         for ((call, state), other) in self.calls.iter().zip(states).zip(others) {
-            let parts = cast::items(other);
+            let parts = other.items();
             match call.function {
                 _ if *other == Value::Null => {}
                 _ if *state == Value::Null => *state = other.clone(),
                 _ if call.distinct => {
                     let both = list_mut(state);
-                    for pair in cast::items(&parts[1]).chunks_exact(2) {
+                    for pair in parts[1].items().chunks_exact(2) {
                         let (counts, added) = (list_mut(&mut both[1]), int(&pair[1]));
                         let count = update_count(counts, &pair[0], call.args[0].ty, added);
                         if (count > 0) != (count > added) {
@@ -437,7 +433,7 @@ impl Accumulators {
         &self,
         rows: impl Iterator<Item = &'a [Value]> + Clone,
         row: &mut Vec<Value>,
-    ) -> Result<(), ComponentError> {
+    ) -> Outcome {
         for call in self.calls.iter() {
             // A sum of an integer column needs no accumulator on the heap.
             if matches!(call.function, Aggregate::Sum | Aggregate::Average)
@@ -460,10 +456,7 @@ impl Accumulators {
     }
 
     fn result(&self, call: &AggregateCall, state: &Value) -> Value {
-        let values: &[Value] = match state {
-            Value::List(all) => all,
-            _ => &[],
-        };
+        let values = state.items();
         match call.function {
             Aggregate::Count => state.as_int().unwrap_or(0).into(),
             Aggregate::Sum | Aggregate::Average => match values {
@@ -471,12 +464,14 @@ impl Accumulators {
                 _ => Value::Null,
             },
             Aggregate::Variance { root, sample } => {
-                let number = |at: usize| values.get(at).and_then(Value::as_float).unwrap_or(0.0);
-                let divisor = number(0) - f64::from(u8::from(sample));
+                let [Value::Float(count), _, Value::Float(squares)] = *values else {
+                    return Value::Null;
+                };
+                let divisor = count - f64::from(u8::from(sample));
                 if divisor <= 0.0 {
                     return Value::Null;
                 }
-                let variance = number(2) / divisor;
+                let variance = squares / divisor;
                 cast::from_float(if root { variance.sqrt() } else { variance }, call.ty)
             }
             Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
@@ -516,6 +511,16 @@ impl Accumulators {
 }
 
 impl AggregateCall {
+    /// Returns a call without `DISTINCT` and `FILTER`.
+    pub fn new(function: Aggregate, arg: Expression, ty: SqlType) -> AggregateCall {
+        AggregateCall { function, args: vec![arg], distinct: false, filter: None, ty }
+    }
+
+    /// Returns the arguments and the filter.
+    pub fn expressions(&self) -> impl Iterator<Item = &Expression> {
+        self.args.iter().chain(&self.filter)
+    }
+
     /// Whether the result is independent of the order of rows.
     pub fn is_commutative(&self) -> bool {
         match self.function {

@@ -35,21 +35,13 @@ pub fn can_cast(from: SqlType, to: SqlType) -> bool {
         || matches!((from, to), (SqlType::Time(_), SqlType::Time(_)))
 }
 
-/// Returns the elements of an array, the fields of a row or the entries of a map.
-pub fn items(value: &Value) -> &[Value] {
-    match value {
-        Value::List(items) => items,
-        _ => &[],
-    }
-}
-
 /// Builds an array, a row or a map.
 pub fn list(items: impl IntoIterator<Item = Value>) -> Value {
     Value::List(Arc::new(items.into_iter().collect()))
 }
 
 pub fn entries(map: &Value) -> impl Iterator<Item = (&Value, &Value)> {
-    items(map).iter().filter_map(|entry| match items(entry) {
+    map.items().iter().filter_map(|entry| match entry.items() {
         [key, value] => Some((key, value)),
         _ => None,
     })
@@ -107,12 +99,7 @@ pub fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) ->
 /// Formats a double like Java's `Double.toString`.
 fn float_text(number: f64) -> String {
     if !number.is_finite() {
-        return if number.is_nan() {
-            "NaN"
-        } else {
-            ["-Infinity", "Infinity"][usize::from(number > 0.0)]
-        }
-        .into();
+        return number.to_string().replace("inf", "Infinity");
     }
     if number == 0.0 || (1e-3..1e7).contains(&number.abs()) {
         return format!("{number:?}");
@@ -137,7 +124,7 @@ fn nested_text(value: &Value, ty: SqlType) -> String {
             (entries(value).map(entry).collect(), '{', '}')
         }
         _ => {
-            let parts = items(value).iter().enumerate();
+            let parts = value.items().iter().enumerate();
             let parts = parts.map(|(at, item)| text(item, ty.item_type(at))).collect();
             if matches!(ty, SqlType::Row(_)) { (parts, '(', ')') } else { (parts, '[', ']') }
         }

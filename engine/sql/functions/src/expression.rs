@@ -5,10 +5,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ethnum::I256;
-use stormglass_api::component::ComponentError;
+use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
 
+use crate::column::Column;
 use crate::datetime::zone::Zone;
 use crate::datetime::{self, Unit};
 use crate::environment::{Environment, FixedEnvironment, Reading};
@@ -98,6 +99,8 @@ impl PartialEq for UserCall {
 pub const MAX_EXPRESSION_SIZE: usize = 50_000;
 
 pub const EQUAL: Operation = Operation::Compare([false, true, false]);
+pub const AT_LEAST: Operation = Operation::Compare([false, true, true]);
+pub const AT_MOST: Operation = Operation::Compare([true, true, false]);
 
 fn error(message: impl Into<String>) -> ComponentError {
     ComponentError(message.into())
@@ -114,6 +117,15 @@ impl Expression {
     pub fn column(index: usize, ty: SqlType) -> Expression {
         Expression::new(Node::Column(index), ty)
     }
+    /// Returns a reference to each column of a row.
+    pub fn columns(row: &[Column]) -> Vec<Expression> {
+        row.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty)).collect()
+    }
+
+    pub fn null(ty: SqlType) -> Expression {
+        Expression::literal(Value::Null, ty)
+    }
+
     pub fn literal(value: impl Into<Value>, ty: SqlType) -> Expression {
         Expression::new(Node::Literal(value.into()), ty)
     }
@@ -127,6 +139,10 @@ impl Expression {
     pub fn predicate(operation: Operation, args: Vec<Expression>) -> Expression {
         Expression::call(operation, args, SqlType::Boolean)
     }
+    pub fn negated(self) -> Expression {
+        Expression::predicate(Operation::Not, vec![self])
+    }
+
     /// Casts the expression to `to`, if its type differs.
     pub fn cast(self, to: SqlType) -> Expression {
         if self.ty == to {
@@ -235,6 +251,10 @@ impl Expression {
             node => predicate(node),
         }
     }
+    pub fn reads_column(&self, is_wanted: &dyn Fn(usize) -> bool) -> bool {
+        self.any_leaf(&|node| matches!(node, Node::Column(at) if is_wanted(*at)))
+    }
+
     pub fn any_part(&self, predicate: &dyn Fn(&Expression) -> bool) -> bool {
         predicate(self)
             || matches!(&self.node, Node::Call(_, args)
@@ -312,7 +332,7 @@ impl Expression {
     ///
     /// # Errors
     /// If a literal makes the call fail for every row.
-    pub fn fold_constants(self) -> Result<Expression, ComponentError> {
+    pub fn fold_constants(self) -> Outcome<Expression> {
         let Node::Call(operation, args) = &self.node else { return Ok(self) };
         if self.needs_zone()
             || matches!(
@@ -346,15 +366,11 @@ impl Expression {
     }
 
     /// Whether the condition is true for a row. Null counts as false.
-    pub fn holds(&self, row: &[Value]) -> Result<bool, ComponentError> {
+    pub fn holds(&self, row: &[Value]) -> Outcome<bool> {
         self.holds_in(row, &FixedEnvironment)
     }
 
-    pub fn holds_in(
-        &self,
-        row: &[Value],
-        environment: &dyn Environment,
-    ) -> Result<bool, ComponentError> {
+    pub fn holds_in(&self, row: &[Value], environment: &dyn Environment) -> Outcome<bool> {
         if let Node::Call(Operation::Compare(orders), args) = &self.node
             && let Some(a) = args[0].eval_integer(row)
             && let Some(b) = args[1].eval_integer(row)
@@ -391,7 +407,7 @@ impl Expression {
 
     /// Evaluates an expression that [is deterministic](Expression::is_deterministic).
     #[inline]
-    pub fn eval(&self, row: &[Value]) -> Result<Value, ComponentError> {
+    pub fn eval(&self, row: &[Value]) -> Outcome<Value> {
         self.eval_in(row, &FixedEnvironment)
     }
 
@@ -400,11 +416,7 @@ impl Expression {
     /// # Errors
     /// If a cast or a function fails, on division by zero, or if a time is out of range.
     #[inline(always)]
-    pub fn eval_in(
-        &self,
-        row: &[Value],
-        environment: &dyn Environment,
-    ) -> Result<Value, ComponentError> {
+    pub fn eval_in(&self, row: &[Value], environment: &dyn Environment) -> Outcome<Value> {
         match self.leaf(row) {
             Some(value) => Ok(value.clone()),
             None => self.eval_call(row, environment),
@@ -418,7 +430,7 @@ impl Expression {
         row: &'a [Value],
         environment: &dyn Environment,
         spare: &'a mut Option<Value>,
-    ) -> Result<&'a Value, ComponentError> {
+    ) -> Outcome<&'a Value> {
         match self.leaf(row) {
             Some(value) => Ok(value),
             None => Ok(spare.insert(self.eval_call(row, environment)?)),
@@ -432,7 +444,7 @@ impl Expression {
         row: &[Value],
         environment: &dyn Environment,
         values: &mut Vec<Value>,
-    ) -> Result<(), ComponentError> {
+    ) -> Outcome {
         match self.leaf(row) {
             Some(value) => value.push_to(values),
             None if let Some(number) = self.eval_integer(row) => Value::Int(number).push_to(values),
@@ -451,11 +463,7 @@ impl Expression {
         }
     }
 
-    fn eval_call(
-        &self,
-        row: &[Value],
-        environment: &dyn Environment,
-    ) -> Result<Value, ComponentError> {
+    fn eval_call(&self, row: &[Value], environment: &dyn Environment) -> Outcome<Value> {
         let eval = |arg: &Expression| arg.eval_in(row, environment);
         let Node::Call(operation, args) = &self.node else {
             return Err(error("a column of another query"));
@@ -520,11 +528,11 @@ impl Expression {
                 Value::Int(moment) => unit.round(moment, *up).ok_or_else(out_of_range)?.into(),
                 _ => Value::Null,
             },
-            Operation::Cast { is_try: tries } => {
+            Operation::Cast { is_try } => {
                 let value = eval(&args[0])?;
                 match cast::cast(&value, args[0].ty, self.ty) {
                     Some(value) => value,
-                    None if *tries => Value::Null,
+                    None if *is_try => Value::Null,
                     None => {
                         let text = cast::to_text(&value, args[0].ty);
                         return Err(error(format!("'{text}' is no {}", self.ty)));
@@ -559,10 +567,9 @@ impl Expression {
                     _ => Value::Null,
                 }
             }
-            Operation::Field(at) => match eval(&args[0])? {
-                Value::List(fields) => fields.get(*at).cloned().unwrap_or(Value::Null),
-                _ => Value::Null,
-            },
+            Operation::Field(at) => {
+                eval(&args[0])?.items().get(*at).cloned().unwrap_or(Value::Null)
+            }
             Operation::Read(reading) => reading.read(environment),
             Operation::Shift { zone, to_local } => match eval(&args[0])? {
                 Value::Int(instant) if *to_local => zone.to_local(instant).into(),
@@ -570,12 +577,10 @@ impl Expression {
                 _ => Value::Null,
             },
             // Only constant rows are computed before `resolve` has replaced this.
-            Operation::TextAsNumber(mistake) => {
-                return Err(ComponentError(mistake.message.clone()));
-            }
+            Operation::TextAsNumber(mistake) => return Err(error(&mistake.message)),
             Operation::StandIn(call) => {
                 let values = args.iter().map(|arg| Ok((eval(arg)?, arg.ty)));
-                let values = values.collect::<Result<Vec<_>, ComponentError>>()?;
+                let values = values.collect::<Outcome<Vec<_>>>()?;
                 match &call.function {
                     Some(function) => function.eval(&values)?,
                     None => stand_in::eval(&call.name.to_lowercase(), &values, self.ty),
@@ -609,7 +614,7 @@ pub fn eval_arithmetic(
     b: &Value,
     b_type: SqlType,
     ty: SqlType,
-) -> Result<Value, ComponentError> {
+) -> Outcome<Value> {
     let by_zero = || error("division by zero");
     if ty.is_float() {
         let (a, b) = (cast::to_float(a, a_type), cast::to_float(b, b_type));

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use stormglass_api::component::ComponentError;
+use stormglass_api::component::Outcome;
 use stormglass_api::value::Value;
 
 use crate::stand_in;
@@ -15,11 +15,7 @@ pub trait FunctionCode: Debug + Send + Sync {
     ///
     /// # Errors
     /// If the call fails the job.
-    fn call(
-        &self,
-        function: &UserFunction,
-        args: &[(Value, SqlType)],
-    ) -> Result<Value, ComponentError>;
+    fn call(&self, function: &UserFunction, args: &[(Value, SqlType)]) -> Outcome<Value>;
 }
 
 /// A scalar or table function.
@@ -34,7 +30,7 @@ pub struct UserFunction {
 }
 
 impl UserFunction {
-    pub fn eval(&self, args: &[(Value, SqlType)]) -> Result<Value, ComponentError> {
+    pub fn eval(&self, args: &[(Value, SqlType)]) -> Outcome<Value> {
         match &self.code {
             Some(code) => code.call(self, args),
             None => Ok(stand_in::eval(&self.name, args, self.result)),

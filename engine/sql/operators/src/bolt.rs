@@ -13,6 +13,7 @@ use stormglass_api::time::{BEGINNING, END, Timer};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
+use stormglass_sql_functions::aggregate::list_mut;
 use stormglass_sql_functions::datetime::MAX_TIME_MS;
 
 use crate::step::chain::Chain;
@@ -28,17 +29,19 @@ pub fn decode_kind(value: &Value) -> RowKind {
     RowKind::ALL.get(at).copied().unwrap_or(RowKind::Insert)
 }
 
+/// A change that arrives at an operator.
+#[derive(Clone, Copy, Debug)]
+pub struct InputChange<'a> {
+    /// Index of the operator's input.
+    pub side: usize,
+    pub change: RowKind,
+    pub row: &'a [Value],
+}
+
 /// A SQL operator that processes the changes of its inputs.
 pub trait StreamOperator: Debug + Send + Sync + 'static {
     fn declare(&self, _declarer: &mut Declarer) {}
-    /// Processes a change on input `side`.
-    fn on_row(
-        &self,
-        side: usize,
-        change: RowKind,
-        row: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome;
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome;
     /// Called when the watermark reaches a timer.
     fn on_timer(&self, _at: i64, _key: &[Value], _cx: &mut OperatorContext<'_>) -> Outcome {
         Ok(())
@@ -57,14 +60,8 @@ pub fn next_slot(operator: &dyn StreamOperator) -> u16 {
 pub struct PassThrough;
 
 impl StreamOperator for PassThrough {
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        row: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
-        cx.emit(change, row)
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        cx.emit(input.change, input.row)
     }
 }
 
@@ -78,13 +75,8 @@ impl StreamOperator for CurrentWatermark {
         declarer.timers();
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        row: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
         let watermark = match cx.bolt.watermark() {
             BEGINNING => Value::Null,
             _ => cx.watermark().min(MAX_TIME_MS).into(),
@@ -108,6 +100,17 @@ pub struct SqlBolt {
     pub fields: Arc<[String]>,
 }
 
+impl SqlBolt {
+    #[inline(always)]
+    fn split<'a>(
+        &'a mut self,
+        bolt: &'a mut dyn BoltContext,
+    ) -> (&'a dyn StreamOperator, OperatorContext<'a>) {
+        let SqlBolt { operator, steps, buffer, delay, .. } = self;
+        (&**operator, OperatorContext { bolt, steps, buffer, delay: *delay, held: None })
+    }
+}
+
 impl Bolt for SqlBolt {
     fn declare(&self, declarer: &mut Declarer) {
         let fields: Vec<&str> = self.fields.iter().map(String::as_str).collect();
@@ -115,24 +118,13 @@ impl Bolt for SqlBolt {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let Some((kind, row)) = tuple.values.split_first() else { return Ok(()) };
-        let mut cx = OperatorContext {
-            bolt: cx,
-            steps: &mut self.steps,
-            buffer: &mut self.buffer,
-            delay: self.delay,
-            held: None,
-        };
-        self.operator.on_row(self.sides[tuple.input], decode_kind(kind), row, &mut cx)
+        let input = InputChange { side: self.sides[tuple.input], change: decode_kind(kind), row };
+        let (operator, mut cx) = self.split(cx);
+        operator.on_row(input, &mut cx)
     }
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let mut cx = OperatorContext {
-            bolt: cx,
-            steps: &mut self.steps,
-            buffer: &mut self.buffer,
-            delay: self.delay,
-            held: None,
-        };
-        self.operator.on_timer(timer.at.saturating_sub(self.delay), timer.key, &mut cx)
+        let (operator, mut cx) = self.split(cx);
+        operator.on_timer(timer.at.saturating_sub(cx.delay), timer.key, &mut cx)
     }
 }
 
@@ -211,14 +203,10 @@ impl OperatorContext<'_> {
     ) -> T {
         let (mut change, mut result) = (Some(change), None);
         self.bolt.update(cell, &mut |value| {
-            if !matches!(value, Value::List(_)) {
-                *value = Value::List(Arc::default());
-            }
-            if let Value::List(items) = value {
-                result = change.take().map(|change| change(Arc::make_mut(items)));
-                if items.is_empty() {
-                    *value = Value::Null;
-                }
+            let items = list_mut(value);
+            result = change.take().map(|change| change(items));
+            if items.is_empty() {
+                *value = Value::Null;
             }
         });
         result.expect("an update calls its change once")
@@ -228,7 +216,7 @@ impl OperatorContext<'_> {
         let mut taken = Value::Null;
         self.bolt.update(cell, &mut |value| taken = std::mem::replace(value, Value::Null));
         match taken {
-            Value::List(all) => Arc::try_unwrap(all).unwrap_or_else(|all| all.to_vec()),
+            Value::List(all) => Arc::unwrap_or_clone(all),
             _ => Vec::new(),
         }
     }
@@ -248,8 +236,5 @@ pub fn pack_row(row: &[Value]) -> Value {
 
 /// Returns the row in a list value; empty for any other value.
 pub fn unpack_row(value: &Value) -> &[Value] {
-    match value {
-        Value::List(row) => row,
-        _ => &[],
-    }
+    value.items()
 }

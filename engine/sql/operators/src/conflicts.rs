@@ -9,7 +9,7 @@ use stormglass_sql_functions::cast;
 use stormglass_sql_functions::column::Column;
 
 use crate::bolt::{
-    OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+    InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::upserts::is_same_row;
 
@@ -33,13 +33,8 @@ impl StreamOperator for FirstRowWins {
         declarer.state(WRITTEN).state(WAITING).timers();
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        row: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
         cx.update_list(&WAITING, |waiting| waiting.extend([encode_kind(change), pack_row(row)]));
         cx.bolt.set_timer(cx.bolt.watermark().saturating_add(1));
         Ok(())
@@ -48,14 +43,14 @@ impl StreamOperator for FirstRowWins {
     fn on_timer(&self, _: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let written = cx.bolt.get(WRITTEN).cloned().filter(|row| *row != Value::Null);
         let mut live = Vec::from_iter(written.clone());
-        for entry in cx.take_list(&WAITING).chunks_exact(2) {
-            let row = unpack_row(&entry[1]);
+        for [kind, packed] in cx.take_list(&WAITING).as_chunks().0 {
+            let row = unpack_row(packed);
             let known =
                 live.iter().position(|other| is_same_row(self.row_key.as_deref(), other, row));
-            match (known, decode_kind(&entry[0]).adds()) {
-                (Some(at), true) => live[at] = entry[1].clone(),
+            match (known, decode_kind(kind).adds()) {
+                (Some(at), true) => live[at] = packed.clone(),
                 (Some(at), false) => drop(live.remove(at)),
-                (None, true) => live.push(entry[1].clone()),
+                (None, true) => live.push(packed.clone()),
                 (None, false) => {}
             }
         }

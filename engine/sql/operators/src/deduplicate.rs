@@ -7,7 +7,7 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
 use stormglass_sql_functions::expression::Expression;
 
-use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
 
 const ROW: ValueState = ValueState::new(0, "row");
@@ -31,16 +31,11 @@ impl StreamOperator for KeepLastRow {
         declarer.state(ROW);
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
         let before = cx.bolt.get(ROW).filter(|before| **before != Value::Null);
         let change = match &self.filter {
-            Some(filter) if change.adds() && !filter.holds(input)? => RowKind::Delete,
+            Some(filter) if change.adds() && !filter.holds(row)? => RowKind::Delete,
             _ => change,
         };
         if !change.adds() {
@@ -51,12 +46,12 @@ impl StreamOperator for KeepLastRow {
             return Ok(());
         }
         let Some(before) = before else {
-            cx.bolt.put(ROW, pack_row(input));
-            return cx.emit(RowKind::Insert, input);
+            cx.bolt.put(ROW, pack_row(row));
+            return cx.emit(RowKind::Insert, row);
         };
         let keeps_previous = match self.time {
-            Some(at) => unpack_row(before)[at] > input[at],
-            None => !self.repeats && unpack_row(before) == input,
+            Some(at) => unpack_row(before)[at] > row[at],
+            None => !self.repeats && unpack_row(before) == row,
         };
         if keeps_previous {
             return Ok(());
@@ -64,11 +59,11 @@ impl StreamOperator for KeepLastRow {
         cx.with_buffer(|cx, before| {
             cx.update_list(&ROW, |stored| {
                 before.append(stored);
-                push_row(stored, input);
+                push_row(stored, row);
             });
             cx.emit(RowKind::UpdateBefore, before)
         })?;
-        cx.emit(RowKind::UpdateAfter, input)
+        cx.emit(RowKind::UpdateAfter, row)
     }
 }
 
@@ -87,17 +82,12 @@ impl StreamOperator for KeepFirstRow {
         }
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        _: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let row = input.row;
         let before = cx.bolt.get(ROW).cloned().filter(|before| *before != Value::Null);
-        let time = self.time.and_then(|column| input[column].as_int());
+        let time = self.time.and_then(|column| row[column].as_int());
         if let Some(time) = time.filter(|time| *time < cx.watermark()) {
-            cx.drop_late(0, RowKind::Insert, input, time);
+            cx.drop_late(0, RowKind::Insert, row, time);
             return Ok(());
         }
         if before == Some(EMITTED) {
@@ -105,7 +95,7 @@ impl StreamOperator for KeepFirstRow {
         }
         let Some(column) = self.time else {
             cx.bolt.put(ROW, EMITTED);
-            return cx.emit(RowKind::Insert, input);
+            return cx.emit(RowKind::Insert, row);
         };
         let Some(time) = time else { return Ok(()) };
         if let Some(before) = before.as_ref().and_then(|before| unpack_row(before)[column].as_int())
@@ -115,7 +105,7 @@ impl StreamOperator for KeepFirstRow {
             }
             cx.delete_timer(before);
         }
-        cx.bolt.put(ROW, pack_row(input));
+        cx.bolt.put(ROW, pack_row(row));
         cx.set_timer(time);
         cx.feeds_timers(|| [time; 2]);
         Ok(())

@@ -9,7 +9,7 @@ use stormglass_sim::time::Span;
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate};
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 
-use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
 use crate::state::expiry::{deadline_after, has_passed, report_expiry};
 
@@ -94,13 +94,8 @@ impl StreamOperator for GroupAggregate {
         }
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        row: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
         if !change.adds() && cx.bolt.bug(bugs::RETRACTION_IGNORED) {
             return Ok(());
         }

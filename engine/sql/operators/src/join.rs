@@ -1,6 +1,6 @@
 //! Regular, semi, anti and window joins.
 
-use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::cell::Ttl;
 use stormglass_api::state::{ListState, MapState};
@@ -9,7 +9,7 @@ use stormglass_api::value::{Value, push_row};
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 use stormglass_sql_functions::expression::Expression;
 
-use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
 use crate::state::expiry::report_expired_entries;
 use crate::upserts::is_same_row;
@@ -66,12 +66,7 @@ impl JoinSpec {
     }
 
     /// Whether two rows with equal keys satisfy the non-equi condition.
-    pub fn matches(
-        &self,
-        side: usize,
-        row: &[Value],
-        other: &[Value],
-    ) -> Result<bool, ComponentError> {
+    pub fn matches(&self, side: usize, row: &[Value], other: &[Value]) -> Outcome<bool> {
         match &self.on {
             Some(on) => on.holds(&self.concat(side, row, Some(other))),
             None => Ok(true),
@@ -118,7 +113,7 @@ fn find_matches(
     side: usize,
     row: &[Value],
     cx: &mut OperatorContext<'_>,
-) -> Result<Vec<MatchedRow>, ComponentError> {
+) -> Outcome<Vec<MatchedRow>> {
     if !spec.can_match(side, row) {
         return Ok(Vec::new());
     }
@@ -190,47 +185,33 @@ impl StreamOperator for RegularJoin {
         declarer.state(self.sides[0].rows).state(self.sides[1].rows);
     }
 
-    fn on_row(
-        &self,
-        side: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { side, change, row } = input;
         (0..2).for_each(|side| report_expired_entries(self.sides[side].rows, side, cx));
         let (spec, other) = (&self.spec, 1 - side);
-        let replaced = self.sides[side].take_version(input, cx);
-        let input = match &replaced {
-            _ if change.adds() || !self.takes_upserts => input,
+        let replaced = self.sides[side].take_version(row, cx);
+        let row = match &replaced {
+            _ if change.adds() || !self.takes_upserts => row,
             Some(stored) => unpack_row(stored),
             None if self.join_type.keeps(other) => return Ok(()),
-            None => input,
+            None => row,
         };
-        let found = find_matches(spec, &self.sides, side, input, cx)?;
+        let found = find_matches(spec, &self.sides, side, row, cx)?;
         let match_count: i64 = found.iter().map(|partner| partner.copies).sum();
-        update_state(
-            &self.sides[side],
-            input,
-            change.adds(),
-            if self.join_type.keeps(side) { match_count } else { 0 },
-            cx,
-        );
-        if found.is_empty() {
-            return match self.join_type.keeps(side) {
-                true => {
-                    let change = if change.adds() { RowKind::Insert } else { RowKind::Delete };
-                    cx.emit(change, &spec.concat(side, input, None))
-                }
-                false => Ok(()),
-            };
-        }
+        let (keeps_own, keeps_other) = (self.join_type.keeps(side), self.join_type.keeps(other));
+        let stored_count = if keeps_own { match_count } else { 0 };
+        update_state(&self.sides[side], row, change.adds(), stored_count, cx);
         // Outer joins emit inserts and deletes, because an update may gain or lose its match.
         let kind = match change.adds() {
-            true if self.join_type.keeps(side) || self.join_type.keeps(other) => RowKind::Insert,
-            false if self.join_type.keeps(side) => RowKind::Delete,
+            true if keeps_own || keeps_other => RowKind::Insert,
+            false if keeps_own => RowKind::Delete,
             _ => change,
         };
-        if self.join_type.keeps(other) && change.adds() {
+        if found.is_empty() && keeps_own {
+            return cx.emit(kind, &spec.concat(side, row, None));
+        }
+        let padded = |matched: &MatchedRow| spec.concat(other, unpack_row(&matched.row), None);
+        if keeps_other && change.adds() {
             for matched in &found {
                 // A new version of a row is no further match. Flink counts it (FLINK-40681).
                 if replaced.is_some() && matched.match_count > 0 {
@@ -238,29 +219,19 @@ impl StreamOperator for RegularJoin {
                     continue;
                 }
                 if matched.match_count > 0 || !cx.bolt.bug(bugs::LONELY_ROW_KEPT) {
-                    matched.emit_if_count(
-                        0,
-                        RowKind::Delete,
-                        &spec.concat(other, unpack_row(&matched.row), None),
-                        cx,
-                    )?;
+                    matched.emit_if_count(0, RowKind::Delete, &padded(matched), cx)?;
                 }
                 matched.store_count(&self.sides[other], matched.match_count + 1, cx);
             }
         }
         for matched in &found {
             for _ in 0..matched.copies {
-                cx.emit(kind, &spec.concat(side, input, Some(unpack_row(&matched.row))))?;
+                cx.emit(kind, &spec.concat(side, row, Some(unpack_row(&matched.row))))?;
             }
         }
-        if self.join_type.keeps(other) && !change.adds() {
+        if keeps_other && !change.adds() {
             for matched in &found {
-                matched.emit_if_count(
-                    1,
-                    RowKind::Insert,
-                    &spec.concat(other, unpack_row(&matched.row), None),
-                    cx,
-                )?;
+                matched.emit_if_count(1, RowKind::Insert, &padded(matched), cx)?;
                 matched.store_count(&self.sides[other], matched.match_count - 1, cx);
             }
         }
@@ -281,22 +252,17 @@ impl StreamOperator for SemiJoin {
         declarer.state(self.sides[0].rows).state(self.sides[1].rows);
     }
 
-    fn on_row(
-        &self,
-        side: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { side, change, row } = input;
         (0..2).for_each(|side| report_expired_entries(self.sides[side].rows, side, cx));
-        self.sides[side].take_version(input, cx);
-        let found = find_matches(&self.spec, &self.sides, side, input, cx)?;
+        self.sides[side].take_version(row, cx);
+        let found = find_matches(&self.spec, &self.sides, side, row, cx)?;
         if side == 0 {
             let match_count = found.iter().map(|partner| partner.copies).sum();
-            update_state(&self.sides[0], input, change.adds(), match_count, cx);
-            return if found.is_empty() == self.is_anti { cx.emit(change, input) } else { Ok(()) };
+            update_state(&self.sides[0], row, change.adds(), match_count, cx);
+            return if found.is_empty() == self.is_anti { cx.emit(change, row) } else { Ok(()) };
         }
-        update_state(&self.sides[1], input, change.adds(), 0, cx);
+        update_state(&self.sides[1], row, change.adds(), 0, cx);
         for matched in found {
             let (flip_count, delta) = if change.adds() { (0, 1) } else { (1, -1) };
             let kind = match (self.is_anti, change.adds()) {
@@ -329,20 +295,15 @@ impl StreamOperator for WindowJoin {
         declarer.state(WINDOW[0]).state(WINDOW[1]).timers().clears_by_timer();
     }
 
-    fn on_row(
-        &self,
-        side: usize,
-        _: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { side, row, .. } = input;
         let end =
-            window_deadline(input[self.window_ends[side]].as_int().unwrap_or(i64::MAX), self.zone);
+            window_deadline(row[self.window_ends[side]].as_int().unwrap_or(i64::MAX), self.zone);
         if end > cx.watermark() {
-            WINDOW[side].add(cx.bolt, pack_row(input));
+            WINDOW[side].add(cx.bolt, pack_row(row));
             cx.set_timer(end);
         } else {
-            cx.drop_late(side, RowKind::Insert, input, end);
+            cx.drop_late(side, RowKind::Insert, row, end);
         }
         Ok(())
     }

@@ -4,12 +4,11 @@
 use std::sync::Arc;
 
 use stormglass_api::component::Outcome;
-use stormglass_api::operators::changes::RowKind;
 use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt};
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use crate::bolt::{OperatorContext, StreamOperator, unpack_row};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator, unpack_row};
 use crate::pattern::{MatchSpec, stage_name};
 
 impl MatchSpec {
@@ -105,14 +104,9 @@ pub struct MatchMeasures {
 }
 
 impl StreamOperator for MatchMeasures {
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
-        let (keys, found) = input.split_at(self.spec.partition.len());
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
+        let (keys, found) = row.split_at(self.spec.partition.len());
         let [time, stages @ ..] = found else { return Ok(()) };
         // An event with a single field is stored as that field, not as a list.
         let event = |stored: &Value| match self.width {

@@ -11,7 +11,8 @@ use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use crate::bolt::{
-    OperatorContext, StreamOperator, decode_kind, encode_kind, next_slot, pack_row, unpack_row,
+    InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, next_slot, pack_row,
+    unpack_row,
 };
 
 type RowChange = (RowKind, Vec<Value>);
@@ -82,9 +83,10 @@ impl MiniBatch {
 
     fn flush(&self, cx: &mut OperatorContext<'_>) -> Outcome {
         cx.held = Some(Vec::new());
-        for entry in cx.take_list(&self.buffer).chunks_exact(3) {
-            let side = entry[0].as_int().unwrap_or(0) as usize;
-            self.operator.on_row(side, decode_kind(&entry[1]), unpack_row(&entry[2]), cx)?;
+        for [side, kind, row] in cx.take_list(&self.buffer).as_chunks().0 {
+            let side = side.as_int().unwrap_or(0) as usize;
+            let input = InputChange { side, change: decode_kind(kind), row: unpack_row(row) };
+            self.operator.on_row(input, cx)?;
         }
         let changes = cx.held.take().unwrap_or_default();
         let changes = match self.result {
@@ -102,13 +104,8 @@ impl StreamOperator for MiniBatch {
         declarer.state(self.buffer).flush_timers();
     }
 
-    fn on_row(
-        &self,
-        side: usize,
-        change: RowKind,
-        row: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { side, change, row } = input;
         let rows = cx.update_list(&self.buffer, |buffer| {
             buffer.extend([Value::Int(side as i64), encode_kind(change), pack_row(row)]);
             buffer.len() as u64 / 3
@@ -117,7 +114,7 @@ impl StreamOperator for MiniBatch {
             return self.flush(cx);
         }
         if rows == 1 {
-            let latency = (self.latency.0 / 1_000_000).max(1) as i64;
+            let latency = self.latency.as_millis().max(1);
             let now = cx.processing_time();
             cx.bolt.set_processing_timer((now / latency + 1) * latency);
         }

@@ -1,15 +1,13 @@
 //! `OVER`: aggregates over the rows up to each row.
 
-use std::cmp::Ordering;
-
-use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{ListState, ValueState};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, list_mut};
 
-use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::sort::{Order, compare_rows};
 use crate::state::paged_rows::{PagedRows, RowCursor};
 
@@ -30,17 +28,23 @@ const PARTITION: ValueState = ValueState::new(1, "seen");
 /// Number of values in `PARTITION` before the rows.
 pub const HEADER: usize = 4;
 
-/// Fills in the results of `ROW_NUMBER`, `RANK`, `DENSE_RANK` and `LAG` for one row. `rows` and
-/// `groups` count the rows and peer groups before the row's own peer group. `earlier` returns the
-/// row at an offset before it.
+/// The place of a row in its partition. Peers are rows that are equal in the order.
+struct Ranking {
+    /// Number of rows before the row's peers.
+    rows: i64,
+    /// Number of earlier groups of peers.
+    groups: i64,
+    peer_index: usize,
+}
+
+/// Fills in the results of `ROW_NUMBER`, `RANK`, `DENSE_RANK` and `LAG` for one row. `earlier`
+/// returns the row at an offset before it.
 fn fill_rankings<'a>(
     calls: &Accumulators,
     results: &mut [Value],
-    rows: i64,
-    groups: i64,
+    Ranking { rows, groups, peer_index }: Ranking,
     earlier: &dyn Fn(usize) -> Option<&'a [Value]>,
-    peer_index: usize,
-) -> Result<(), ComponentError> {
+) -> Outcome {
     for (call, result) in calls.calls.iter().zip(results) {
         *result = match call.function {
             Aggregate::RowNumber => (rows + peer_index as i64 + 1).into(),
@@ -73,10 +77,8 @@ impl OverTime {
         if self.frame.preceding.is_none() {
             return cx.watermark();
         }
-        cx.bolt
-            .get(PARTITION)
-            .and_then(|seen| unpack_row(seen).get(3)?.as_int())
-            .unwrap_or(i64::MIN)
+        let last_emitted = cx.list(&PARTITION).get(HEADER - 1);
+        last_emitted.and_then(Value::as_int).unwrap_or(i64::MIN)
     }
 
     /// Emits the `rows` that share the time `at`, each with its results. Reuses their vector.
@@ -88,12 +90,8 @@ impl OverTime {
     /// Adds rows with the time `at` to their partition, and replaces them by the output.
     fn add_peers(&self, at: i64, rows: &mut Vec<Value>, partition: &mut Vec<Value>) -> Outcome {
         if partition.is_empty() {
-            partition.extend([
-                0.into(),
-                0.into(),
-                pack_row(&self.calls.initial_states()),
-                at.into(),
-            ]);
+            let states = pack_row(&self.calls.initial_states());
+            partition.extend([0.into(), 0.into(), states, at.into()]);
         }
         let stride = 1 + self.width;
         let old = (partition.len() - HEADER) / stride;
@@ -145,14 +143,8 @@ impl OverTime {
                 }
             }
             let earlier = |offset: usize| peer.checked_sub(offset).map(row);
-            fill_rankings(
-                &self.calls,
-                &mut rows[results..],
-                *count,
-                *groups,
-                &earlier,
-                peer - old,
-            )?;
+            let ranking = Ranking { rows: *count, groups: *groups, peer_index: peer - old };
+            fill_rankings(&self.calls, &mut rows[results..], ranking, &earlier)?;
         }
         let in_frame = match preceding {
             Some(before) if by_rows => before as usize + 1,
@@ -172,31 +164,24 @@ impl StreamOperator for OverTime {
         }
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        _: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let row = input.row;
         let Some(column) = self.time else {
             let has_range = !self.frame.by_rows && self.frame.preceding.is_some();
             let now = if has_range { cx.processing_time() } else { 0 };
             return cx.with_buffer(|cx, rows| {
-                push_row(rows, input);
+                push_row(rows, row);
                 self.emit_peers(now, rows, cx)
             });
         };
-        let Some(time) = input[column].as_int() else { return Ok(()) };
+        let Some(time) = row[column].as_int() else { return Ok(()) };
         if time <= self.late_until(cx) {
-            cx.drop_late(0, RowKind::Insert, input, time);
+            cx.drop_late(0, RowKind::Insert, row, time);
         } else {
             cx.update_list(&WAITING, |pages| {
                 let mut rows = PagedRows { pages, width: self.width };
-                rows.insert(
-                    rows.search(RowCursor::default(), |other| other[column] <= input[column]),
-                    input,
-                );
+                let at = rows.search(RowCursor::default(), |other| other[column] <= row[column]);
+                rows.insert(at, row);
             });
             cx.set_timer(time);
             cx.feeds_timers(|| [time; 2]);
@@ -232,7 +217,7 @@ pub struct OverValue {
 
 impl OverValue {
     /// Computes the results for each of the sorted `rows`.
-    fn results(&self, rows: &[Value]) -> Result<Vec<Vec<Value>>, ComponentError> {
+    fn results(&self, rows: &[Value]) -> Outcome<Vec<Vec<Value>>> {
         let (mut states, mut output, mut groups) = (self.calls.initial_states(), Vec::new(), 0);
         let is_equal =
             |a: &Value, b: &Value| compare_rows(&self.order, unpack_row(a), unpack_row(b)).is_eq();
@@ -251,14 +236,8 @@ impl OverValue {
                 let earlier = |offset: usize| {
                     rows.get((start + peer_index).checked_sub(offset)?).map(unpack_row)
                 };
-                fill_rankings(
-                    &self.calls,
-                    &mut results,
-                    start as i64,
-                    groups,
-                    &earlier,
-                    peer_index,
-                )?;
+                let ranking = Ranking { rows: start as i64, groups, peer_index };
+                fill_rankings(&self.calls, &mut results, ranking, &earlier)?;
                 output.push(results);
             }
             groups += 1;
@@ -272,30 +251,22 @@ impl StreamOperator for OverValue {
         declarer.state(ROWS);
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
         let mut rows = cx.take_list(&ROWS);
-        let before = self.results(&rows)?;
-        let (mut old, mut inserted_at) = (Vec::new(), None);
+        let mut old = self.results(&rows)?;
+        let mut inserted_at = None;
         if change.adds() {
-            let precedes = |other: &Value| {
-                compare_rows(&self.order, unpack_row(other), input) != Ordering::Greater
-            };
+            let precedes =
+                |other: &Value| compare_rows(&self.order, unpack_row(other), row).is_le();
             let at = rows.partition_point(precedes);
-            rows.insert(at, pack_row(input));
+            rows.insert(at, pack_row(row));
             inserted_at = Some(at);
-            old.extend(before);
             old.insert(at, Vec::new());
-        } else if let Some(at) = rows.iter().position(|other| unpack_row(other) == input) {
+        } else if let Some(at) = rows.iter().position(|other| unpack_row(other) == row) {
             rows.remove(at);
-            old.extend(before);
             let results = old.remove(at);
-            cx.emit(RowKind::Delete, &[input, &results].concat())?;
+            cx.emit(RowKind::Delete, &[row, &results].concat())?;
         } else {
             cx.put_list(&ROWS, rows);
             return Ok(());

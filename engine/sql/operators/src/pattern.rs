@@ -1,6 +1,6 @@
 //! The bound form of `MATCH_RECOGNIZE`: pattern, conditions and measures.
 
-use stormglass_api::component::ComponentError;
+use stormglass_api::component::Outcome;
 use stormglass_api::operators::pattern::Skip;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::{Accumulators, AggregateCall};
@@ -64,7 +64,7 @@ impl MatchExpr {
         mut current: Vec<Value>,
         time: i64,
         rows: &dyn Fn(Option<usize>) -> Vec<Vec<Value>>,
-    ) -> Result<Value, ComponentError> {
+    ) -> Outcome<Value> {
         for reference in &self.refs {
             let matched = rows(reference.variable);
             let eval_at =

@@ -8,7 +8,9 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 
-use crate::bolt::{OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row};
+use crate::bolt::{
+    InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row,
+};
 use crate::bugs;
 use crate::sort::{Order, compare_rows};
 use crate::state::expiry::report_expired_entries;
@@ -67,14 +69,14 @@ pub struct TopN {
 
 impl TopN {
     /// Returns the state of the sort values that have not expired, and a row's entry in it.
-    fn clock(&self, row: &[Value]) -> Option<(MapState, Value)> {
+    fn ttl_entry(&self, row: &[Value]) -> Option<(MapState, Value)> {
         let state = SORT_VALUES.ttl(self.ttl?);
         let values: Vec<Value> = self.order.iter().map(|by| row[by.column].clone()).collect();
         Some((state, pack_row(&values)))
     }
 
     fn has_expired(&self, row: &[Value], cx: &mut OperatorContext<'_>) -> bool {
-        self.clock(row).is_some_and(|(state, entry)| state.get(cx.bolt, &entry).is_none())
+        self.ttl_entry(row).is_some_and(|(state, entry)| state.get(cx.bolt, &entry).is_none())
     }
 
     fn limit(&self) -> usize {
@@ -238,13 +240,13 @@ impl TopN {
         tuples: &mut Vec<Value>,
     ) {
         let (to, mut removed) = (self.limit(), Vec::new());
-        let was = old.map(|at| rows.index_of(at, to));
+        let old_index = old.map(|at| rows.index_of(at, to));
         let old_row = old.and_then(|at| rows.get(at));
         let stays = old_row.zip(new).is_some_and(|(a, b)| compare_rows(&self.order, a, b).is_eq());
-        let is = match (old, new) {
+        let new_index = match (old, new) {
             (Some(at), Some(new)) if stays => {
                 removed = rows.replace(at, new);
-                was
+                old_index
             }
             _ => {
                 old.into_iter().for_each(|at| rows.remove(at, &mut removed));
@@ -256,20 +258,21 @@ impl TopN {
                 })
             }
         };
+        // The rows at an index after and before the change.
         let after = |index: usize| rows.get(rows.nth(index));
         let before = |index: usize| {
-            let others = index - usize::from(was.is_some_and(|was| was < index));
-            match was == Some(index) {
+            let others = index - usize::from(old_index.is_some_and(|old| old < index));
+            match old_index == Some(index) {
                 true => Some(&removed[..]),
-                false => after(others + usize::from(is.is_some_and(|is| is <= others))),
+                false => after(others + usize::from(new_index.is_some_and(|new| new <= others))),
             }
         };
         let mut push =
             |change, row: Option<&[Value]>, index| self.push_change(change, row, index, tuples);
-        match (was, is) {
+        match (old_index, new_index) {
             _ if self.window_end.is_some() => {}
             _ if self.needs_row_number || self.from > 1 => {
-                let (a, b) = (was.unwrap_or(to), is.unwrap_or(to));
+                let (a, b) = (old_index.unwrap_or(to), new_index.unwrap_or(to));
                 for index in a.min(b)..a.max(b).saturating_add(1).min(to) {
                     match (before(index), after(index)) {
                         (None, None) => break,
@@ -358,17 +361,12 @@ impl StreamOperator for TopN {
         }
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
         if let Some(end) = self.window_end {
-            let end = window_deadline(input[end].as_int().unwrap_or(i64::MAX), self.zone);
+            let end = window_deadline(row[end].as_int().unwrap_or(i64::MAX), self.zone);
             if end <= cx.watermark() {
-                cx.drop_late(0, change, input, end);
+                cx.drop_late(0, change, row, end);
                 return Ok(());
             }
             cx.set_timer(end);
@@ -379,17 +377,17 @@ impl StreamOperator for TopN {
         if let Some(ttl) = self.ttl {
             report_expired_entries(SORT_VALUES.ttl(ttl), 0, cx);
         }
-        let is_lost = !change.adds() && self.has_expired(input, cx);
-        if let Some((state, entry)) = self.clock(input).filter(|_| !is_lost) {
+        let is_lost = !change.adds() && self.has_expired(row, cx);
+        if let Some((state, entry)) = self.ttl_entry(row).filter(|_| !is_lost) {
             state.put(cx.bolt, entry, true.into());
         }
         cx.with_buffer(|cx, tuples| {
             let width = self.width;
             if self.stores_all() && !cx.list(&INDEX).is_empty() {
-                self.update_indexed(change, input, tuples, cx);
+                self.update_indexed(change, row, tuples, cx);
             } else {
                 cx.update_list(&ROWS, |pages| {
-                    self.update(&mut PagedRows { pages, width }, change, input, tuples)
+                    self.update(&mut PagedRows { pages, width }, change, row, tuples)
                 });
                 let count =
                     if self.stores_all() { rows_in(cx.list(&ROWS), width).count() } else { 0 };

@@ -8,7 +8,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
 
-use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Order {
@@ -53,20 +53,15 @@ impl StreamOperator for EventTimeSort {
         declarer.state(WAITING).state(LAST_EMITTED).timers();
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        _: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let row = input.row;
         let last = cx.bolt.get(LAST_EMITTED).and_then(Value::as_int).unwrap_or(i64::MIN);
-        let Some(time) = input[self.order[0].column].as_int() else { return Ok(()) };
+        let Some(time) = row[self.order[0].column].as_int() else { return Ok(()) };
         if time <= last {
-            cx.drop_late(0, RowKind::Insert, input, time);
+            cx.drop_late(0, RowKind::Insert, row, time);
         } else {
             let mut waiting = cx.take_list(&WAITING);
-            waiting.push(pack_row(input));
+            waiting.push(pack_row(row));
             cx.put_list(&WAITING, waiting);
             cx.set_timer(time);
             cx.feeds_timers(|| [time; 2]);

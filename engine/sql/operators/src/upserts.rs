@@ -6,7 +6,7 @@ use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 
-use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 
 /// The live rows of a key, in the order in which they were added.
 const ROWS: ValueState = ValueState::new(0, "rows");
@@ -35,13 +35,8 @@ impl StreamOperator for Upserts {
         }
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        row: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
         let is_same = |live: &Value| is_same_row(self.row_key.as_deref(), live, row);
         if change.adds() {
             if self.materializes {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::datetime::DAY;
@@ -12,7 +11,7 @@ use stormglass_sql_functions::expression::{
 };
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_functions::user_function::UserFunction;
-use stormglass_sql_syntax::{Expr, ExprKind, Ident, TextRange, error_at};
+use stormglass_sql_syntax::{Expr, ExprKind, Ident, SqlResult, TextRange, error_at, fail_at};
 
 use self::literals::{interval_literal, number_literal, typed_literal};
 
@@ -28,7 +27,7 @@ pub(crate) struct Scope(pub Vec<(Option<String>, Column)>);
 
 /// Callback that binds context-dependent expressions, such as aggregate calls. Returns `None` to
 /// leave an expression to the binder.
-pub(crate) type BindHook<'a> = dyn Fn(&Expr) -> Option<Result<Expression, SettingsError>> + 'a;
+pub(crate) type BindHook<'a> = dyn Fn(&Expr) -> Option<SqlResult<Expression>> + 'a;
 
 /// Binds the expressions of one clause of a query.
 #[derive(Clone, Copy)]
@@ -46,6 +45,20 @@ const UNITS_HELP: &str = "units are SECOND, MINUTE, HOUR, DAY, WEEK, MONTH, QUAR
 impl Scope {
     /// Table name of a column that `USING` has merged from both sides of a join.
     pub(crate) const MERGED: &str = "";
+
+    /// Returns the scope of these columns, qualified with `table`.
+    pub(crate) fn new(columns: &[Column], table: Option<&str>) -> Scope {
+        Scope(columns.iter().map(|column| (table.map(str::to_string), column.clone())).collect())
+    }
+
+    pub(crate) fn column(&self, at: usize) -> Expression {
+        Expression::column(at, self.0[at].1.ty)
+    }
+
+    /// Returns a binder without an outer query and without a hook.
+    pub(crate) fn binder(&self) -> Binder<'_> {
+        Binder { scope: self, outer: None, hook: &|_| None }
+    }
 
     /// Returns the merged column with this name. Unless a table is named, it hides its sources.
     pub(crate) fn merged(&self, name: &str) -> Option<usize> {
@@ -77,30 +90,24 @@ impl Binder<'_> {
         column.map_or(Role::Plain, |(_, column)| column.role)
     }
 
-    fn bind_all(&self, all: &[Expr]) -> Result<Vec<Expression>, SettingsError> {
+    pub(crate) fn bind_all(&self, all: &[Expr]) -> SqlResult<Vec<Expression>> {
         all.iter().map(|expr| self.bind_expr(expr)).collect()
     }
 
-    pub(crate) fn bind_expr(&self, expr: &Expr) -> Result<Expression, SettingsError> {
-        match (self.hook)(expr) {
-            Some(answer) => answer,
-            None => {
-                let bound = self.bind_syntax(expr)?;
-                // `NULLIF`, `BETWEEN` and others repeat an operand, so nesting doubles the size.
-                if bound.size() > MAX_EXPRESSION_SIZE {
-                    let message = format!("this expands to more than {MAX_EXPRESSION_SIZE} terms");
-                    return Err(error_at(
-                        &expr.location,
-                        message,
-                        "compute a part of it in a view",
-                    ));
-                }
-                fold_constants(bound, &expr.location)
-            }
+    pub(crate) fn bind_expr(&self, expr: &Expr) -> SqlResult<Expression> {
+        if let Some(answer) = (self.hook)(expr) {
+            return answer;
         }
+        let bound = self.bind_syntax(expr)?;
+        // `NULLIF`, `BETWEEN` and others repeat an operand, so nesting doubles the size.
+        if bound.size() > MAX_EXPRESSION_SIZE {
+            let message = format!("this expands to more than {MAX_EXPRESSION_SIZE} terms");
+            return fail_at(&expr.location, message, "compute a part of it in a view");
+        }
+        fold_constants(bound, &expr.location)
     }
 
-    fn bind_syntax(&self, expr: &Expr) -> Result<Expression, SettingsError> {
+    fn bind_syntax(&self, expr: &Expr) -> SqlResult<Expression> {
         let location = &expr.location;
         let predicate = |operation, args| Ok(Expression::predicate(operation, args));
         let conditions = |both: &[Expr]| {
@@ -109,7 +116,7 @@ impl Binder<'_> {
         match &expr.kind {
             ExprKind::Name(parts) => self.bind_name(parts, location),
             ExprKind::Field(row, name) => special_calls::field(self.bind_expr(row)?, name),
-            ExprKind::Null => Ok(Expression::literal(Value::Null, SqlType::Null)),
+            ExprKind::Null => Ok(Expression::null(SqlType::Null)),
             ExprKind::Bool(is) => Ok(Expression::literal(*is, SqlType::Boolean)),
             ExprKind::Text(text) => {
                 let length = text.chars().count() as u32;
@@ -118,9 +125,7 @@ impl Binder<'_> {
             ExprKind::Number(text) => number_literal(text, location),
             ExprKind::Typed(ty, text) => typed_literal(*ty, text, location),
             ExprKind::Interval(text, unit) => interval_literal(text, unit, location),
-            ExprKind::Not(operand) => {
-                predicate(Operation::Not, vec![self.bind_condition(operand)?])
-            }
+            ExprKind::Not(operand) => Ok(self.bind_condition(operand)?.negated()),
             ExprKind::And(both) => predicate(Operation::And, conditions(&both[..])?),
             ExprKind::Or(both) => predicate(Operation::Or, conditions(&both[..])?),
             ExprKind::IsNull(operand) => {
@@ -156,10 +161,10 @@ impl Binder<'_> {
             }
             ExprKind::InQuery(..) | ExprKind::Exists(_) => {
                 let help = "connect it with others by AND, in WHERE";
-                Err(error_at(location, "IN and EXISTS with a query have to stand alone", help))
+                fail_at(location, "IN and EXISTS with a query have to stand alone", help)
             }
             ExprKind::Query(_) => {
-                Err(error_at(location, "a query is no value here", "join the query instead"))
+                fail_at(location, "a query is no value here", "join the query instead")
             }
         }
     }
@@ -169,7 +174,7 @@ impl Binder<'_> {
         name: &Ident,
         args: &[Expr],
         function: Option<Arc<UserFunction>>,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         // A stand-in takes any type.
         let args = self.bind_all(args)?.into_iter().map(|arg| arg.typed_if_null(SqlType::STRING));
         let ty = function.as_ref().map_or(SqlType::Null, |function| function.result);
@@ -177,18 +182,14 @@ impl Binder<'_> {
         Ok(Expression::call(Operation::StandIn(Box::new(call)), args.collect(), ty))
     }
 
-    fn bind_negative(
-        &self,
-        operand: &Expr,
-        location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    fn bind_negative(&self, operand: &Expr, location: &TextRange) -> SqlResult<Expression> {
         if let ExprKind::Number(text) = &operand.kind {
             return number_literal(&format!("-{text}"), location);
         }
         let operand = self.bind_expr(operand)?;
         let ty = operand.ty;
         if !(ty.is_number() || matches!(ty, SqlType::Interval | SqlType::Months | SqlType::Null)) {
-            return Err(error_at(location, format!("{ty} has no sign"), CAST_HELP));
+            return fail_at(location, format!("{ty} has no sign"), CAST_HELP);
         }
         Ok(Expression::call(Operation::Negate, vec![operand], ty))
     }
@@ -199,11 +200,11 @@ impl Binder<'_> {
         to: SqlType,
         is_try: bool,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         let operand = self.bind_expr(operand)?;
         if !cast::can_cast(operand.ty, to) {
             let message = format!("{} cannot become {to}", operand.ty);
-            return Err(error_at(location, message, "cast it to STRING first"));
+            return fail_at(location, message, "cast it to STRING first");
         }
         if operand.ty == SqlType::Null {
             return Ok(operand.cast(to));
@@ -217,7 +218,7 @@ impl Binder<'_> {
         when: &[(Expr, Expr)],
         otherwise: Option<&Expr>,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         let mut args = Vec::new();
         for (condition, result) in when {
             args.push(match operand {
@@ -228,28 +229,24 @@ impl Binder<'_> {
         }
         args.push(match otherwise {
             Some(result) => self.bind_expr(result)?,
-            None => Expression::literal(Value::Null, SqlType::Null),
+            None => Expression::null(SqlType::Null),
         });
         self.build_case(args, location)
     }
 
-    pub(crate) fn bind_condition(&self, expr: &Expr) -> Result<Expression, SettingsError> {
+    pub(crate) fn bind_condition(&self, expr: &Expr) -> SqlResult<Expression> {
         let bound = self.bind_expr(expr)?;
         match bound.ty {
             SqlType::Boolean | SqlType::Null => Ok(bound.cast(SqlType::Boolean)),
             ty => {
                 let message = format!("expected a condition, found {ty}");
-                Err(error_at(&expr.location, message, "compare it with something"))
+                fail_at(&expr.location, message, "compare it with something")
             }
         }
     }
 
     /// Casts expressions to their common type.
-    fn coerce(
-        &self,
-        exprs: Vec<Expression>,
-        location: &TextRange,
-    ) -> Result<Vec<Expression>, SettingsError> {
+    fn coerce(&self, exprs: Vec<Expression>, location: &TextRange) -> SqlResult<Vec<Expression>> {
         self.coerce_with(SqlType::common_type, exprs, location)
     }
 
@@ -258,30 +255,26 @@ impl Binder<'_> {
         common_type: fn(SqlType, SqlType) -> Option<SqlType>,
         exprs: Vec<Expression>,
         location: &TextRange,
-    ) -> Result<Vec<Expression>, SettingsError> {
+    ) -> SqlResult<Vec<Expression>> {
         let mut ty = SqlType::Null;
         // A string literal adopts the type of the other operands.
         let is_text_literal = |expr: &Expression| expr.ty.is_text() && expr.as_literal().is_some();
-        for expr in exprs
-            .iter()
-            .filter(|expr| !is_text_literal(expr))
-            .chain(exprs.iter().filter(|expr| is_text_literal(expr)))
-        {
+        let (literals, others): (Vec<_>, Vec<_>) =
+            exprs.iter().partition(|expr| is_text_literal(expr));
+        for expr in others.iter().chain(&literals) {
             ty = match common_type(ty, expr.ty) {
                 Some(ty) => ty,
                 None if is_text_literal(expr) && cast::can_cast(expr.ty, ty) => ty,
                 None => {
                     let message = format!("{ty} and {} have no common type", expr.ty);
-                    return Err(error_at(location, message, CAST_HELP));
+                    return fail_at(location, message, CAST_HELP);
                 }
             };
         }
         // Keep the fractional seconds of a literal.
         let ty = match ty {
-            SqlType::Timestamp(..3) if exprs.iter().any(is_text_literal) => SqlType::Timestamp(3),
-            SqlType::TimestampLtz(..3) if exprs.iter().any(is_text_literal) => {
-                SqlType::TimestampLtz(3)
-            }
+            SqlType::Timestamp(..3) if !literals.is_empty() => SqlType::Timestamp(3),
+            SqlType::TimestampLtz(..3) if !literals.is_empty() => SqlType::TimestampLtz(3),
             ty => ty,
         };
         exprs.into_iter().map(|expr| fold_constants(expr.cast(ty), location)).collect()
@@ -289,11 +282,7 @@ impl Binder<'_> {
 
     /// Builds a `CASE` from (condition, result) pairs and a final `ELSE` result, casting the
     /// results to their common type.
-    fn build_case(
-        &self,
-        args: Vec<Expression>,
-        location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    fn build_case(&self, args: Vec<Expression>, location: &TextRange) -> SqlResult<Expression> {
         let last = args.len() - 1;
         let is_result = |at: usize| at % 2 == 1 || at == last;
         let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
@@ -313,7 +302,7 @@ impl Binder<'_> {
         a: Expression,
         b: Expression,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         let operation = Operation::Arithmetic(op);
         let is_additive = matches!(op, Arithmetic::Plus | Arithmetic::Minus);
         let ty = match (a.ty, b.ty) {
@@ -325,7 +314,7 @@ impl Binder<'_> {
                 let days = b.as_literal().and_then(Value::as_int).filter(|ms| ms % DAY == 0);
                 let Some(ms) = days else {
                     let help = "cast the date to TIMESTAMP(3)";
-                    return Err(error_at(location, "a date has whole days", help));
+                    return fail_at(location, "a date has whole days", help);
                 };
                 let days = Expression::literal(ms / DAY, SqlType::Interval);
                 return Ok(Expression::call(operation, vec![a, days], SqlType::Date));
@@ -351,17 +340,14 @@ impl Binder<'_> {
                 true => "use TIMESTAMPDIFF(SECOND, ..., ...)",
                 false => CAST_HELP,
             };
-            return Err(error_at(location, message, help));
+            return fail_at(location, message, help);
         };
         Ok(Expression::call(operation, vec![a.typed_if_null(ty), b.typed_if_null(ty)], ty))
     }
 }
 
 /// Folds constants, so that an invalid literal is rejected before the run.
-fn fold_constants(
-    expression: Expression,
-    location: &TextRange,
-) -> Result<Expression, SettingsError> {
+fn fold_constants(expression: Expression, location: &TextRange) -> SqlResult<Expression> {
     let help = "correct the value that is written here: it would fail the job";
     expression.fold_constants().map_err(|error| error_at(location, error.0, help))
 }

@@ -10,14 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::TableDescription;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_operators::row_cache::RowCache;
 use stormglass_sql_operators::step::{Step, drops_update_before};
-use stormglass_sql_syntax::{TextRange, error_at};
+use stormglass_sql_syntax::{SqlResult, TextRange, error_at, fail_at};
 
+pub(crate) use self::bolts::free_name;
 use self::explain::PlanText;
 use self::facts::{Caveat, CaveatKind, EmittedRelation, StatefulBolt, TracedOperator};
 use self::state_types::state_types;
@@ -51,7 +51,7 @@ mod whole_job;
 
 const NO_EVENT_TIME_HELP: &str = "join by an interval, in windows, or with FOR SYSTEM_TIME AS OF";
 
-type PlanResult = Result<Stream, SettingsError>;
+type PlanResult = SqlResult<Stream>;
 
 /// The output of a planned operator.
 #[derive(Clone, Debug)]
@@ -125,14 +125,14 @@ impl Stream {
     }
 
     /// Refuses the stream as an input that needs event time. `subject` names that input.
-    fn check_event_time(&self, subject: &str, location: &TextRange) -> Result<(), SettingsError> {
+    fn check_event_time(&self, subject: &str, location: &TextRange) -> SqlResult {
         if self.changes.follows_watermark {
             return Ok(());
         }
         let message = format!(
             "{subject} has no event time after a ranking or a join without a limit of time"
         );
-        fail_at(location, &message, NO_EVENT_TIME_HELP)
+        fail_at(location, message, NO_EVENT_TIME_HELP)
     }
 }
 
@@ -167,15 +167,19 @@ impl<'a> PhysicalPlanner<'a> {
         if self.is_probe || self.stateful_bolts.iter().any(|known| known.name == bolt) {
             return;
         }
-        let input =
-            relation.inputs.first().and_then(|input| traits_of(self.job, self.insert, input));
+        let retracts = relation.inputs.first().is_some_and(|input| self.has_updates(input));
         self.stateful_bolts.push(StatefulBolt {
             name: bolt.into(),
             offset: self.insert.location.start,
             relation: Some(relation.clone()),
             interval,
-            retracts: input.is_some_and(|traits| traits.has_updates),
+            retracts,
         });
+    }
+
+    /// Whether a part of the current insert's query updates or deletes rows.
+    fn has_updates(&self, part: &Relation) -> bool {
+        traits_of(self.job, self.insert, part).is_some_and(|traits| traits.has_updates)
     }
 
     fn upsert_keys(&self) -> UpsertKeys<'a> {
@@ -185,11 +189,8 @@ impl<'a> PhysicalPlanner<'a> {
     /// Records a caveat of the current insert. Its place is the statement, unless one is given.
     fn add_caveat(&mut self, kind: CaveatKind, location: Option<&TextRange>) {
         let location = location.filter(|range| !range.is_empty()).unwrap_or(&self.insert.location);
-        self.caveats.push(Caveat {
-            kind,
-            sink: self.insert.sink.clone(),
-            location: location.clone(),
-        });
+        let sink = self.insert.sink.clone();
+        self.caveats.push(Caveat { kind, sink, location: location.clone() });
     }
 
     fn add_note(&mut self, kind: ScriptNoteKind, text: String) {
@@ -206,10 +207,7 @@ impl<'a> PhysicalPlanner<'a> {
         compared: &ColumnSet,
         is_replay: bool,
     ) -> Vec<UnstableValue> {
-        let is_repeated = &|part: &Relation| {
-            is_replay
-                || traits_of(self.job, self.insert, part).is_some_and(|traits| traits.has_updates)
-        };
+        let is_repeated = &|part: &Relation| is_replay || self.has_updates(part);
         let (tables, settings) = (self.tables, &self.insert.settings);
         let mut check =
             DeterminismCheck { tables, settings, is_repeated, is_replay, found: Vec::new() };
@@ -290,7 +288,7 @@ impl<'a> PhysicalPlanner<'a> {
     }
 
     /// Refuses or notes windows that are assigned to the rows of a join without event time.
-    fn check_window_after_join(&mut self, windows: &Relation) -> Result<(), SettingsError> {
+    fn check_window_after_join(&mut self, windows: &Relation) -> SqlResult {
         if !is_behind_join(windows) {
             return Ok(());
         }
@@ -343,10 +341,6 @@ impl<'a> PhysicalPlanner<'a> {
 
 fn prepend(step: &Step, steps: &[Step]) -> Vec<Step> {
     [std::slice::from_ref(step), steps].concat()
-}
-
-fn fail_at<T>(location: &TextRange, message: &str, help: &str) -> Result<T, SettingsError> {
-    Err(SettingsError::new(location.clone(), message, help))
 }
 
 /// Whether only stateless steps lie between a join and this relation.

@@ -9,13 +9,12 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_syntax::{
-    Expr, ExprKind, Ident, Select, SortKey, TextRange, error_at, parse_query,
+    Expr, Ident, Select, SortKey, SqlResult, TextRange, fail_at, parse_query,
 };
 
 use crate::binder::{Binder, Scope};
@@ -92,27 +91,22 @@ impl Subquery {
 }
 
 /// Rejects an expression that reads a column of the outer query.
-fn check_uncorrelated(expression: &Expression, location: &TextRange) -> Result<(), SettingsError> {
+fn check_uncorrelated(expression: &Expression, location: &TextRange) -> SqlResult {
     if !expression.is_correlated() {
         return Ok(());
     }
     let message = "a column of the query around is not supported here";
-    Err(error_at(location, message, "it can stand in a comparison in WHERE; or use a join"))
+    fail_at(location, message, "it can stand in a comparison in WHERE; or use a join")
 }
 
 /// Rejects comparing whole rows if they have a processing-time column.
-fn check_comparable(relation: &Relation, location: &TextRange) -> Result<(), SettingsError> {
+fn check_comparable(relation: &Relation, location: &TextRange) -> SqlResult {
     let Some(proctime) = relation.columns.iter().find(|column| column.role == Role::Proctime)
     else {
         return Ok(());
     };
     let message = format!("rows cannot be compared by the processing time `{}`", proctime.name);
-    Err(error_at(location, message, "select the other columns"))
-}
-
-fn is_proctime_call(expr: &Expr) -> bool {
-    matches!(&expr.kind, ExprKind::Call(call)
-        if call.name.name.eq_ignore_ascii_case("PROCTIME") && call.args.is_empty())
+    fail_at(location, message, "select the other columns")
 }
 
 fn to_order(relation: &Relation, column: usize, by: &SortKey) -> Order {
@@ -121,13 +115,10 @@ fn to_order(relation: &Relation, column: usize, by: &SortKey) -> Order {
 }
 
 /// Renames the leading columns.
-pub(crate) fn rename_columns(
-    mut relation: Relation,
-    names: &[Ident],
-) -> Result<Relation, SettingsError> {
+pub(crate) fn rename_columns(mut relation: Relation, names: &[Ident]) -> SqlResult<Relation> {
     if let Some(surplus) = names.get(relation.width()) {
         let message = format!("there are only {} columns", relation.width());
-        return Err(error_at(&surplus.location, message, "remove this name"));
+        return fail_at(&surplus.location, message, "remove this name");
     }
     for (column, name) in relation.columns.iter_mut().zip(names) {
         column.name.clone_from(&name.name);
@@ -139,7 +130,7 @@ pub(crate) fn rename_columns(
 ///
 /// # Errors
 /// The first error, with its location in the query.
-pub fn plan_static_query(tables: &[Table], text: &str) -> Result<Relation, SettingsError> {
+pub fn plan_static_query(tables: &[Table], text: &str) -> SqlResult<Relation> {
     let scan = |(at, table): (usize, &Table)| (table.name.clone(), Relation::scan(table, at));
     let views = &tables.iter().enumerate().map(scan).collect();
     let planner = Planner { tables, views, is_bounded: true, session: &Session::default() };
@@ -154,6 +145,6 @@ fn index_or_push<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
 }
 
 /// Whether the expression is `PROCTIME()` or a column that stands for it.
-fn is_proctime(expr: &Expr, binder: &Binder<'_>) -> Result<bool, SettingsError> {
-    Ok(is_proctime_call(expr) || binder.role(&binder.bind_expr(expr)?) == Role::Proctime)
+fn is_proctime(expr: &Expr, binder: &Binder<'_>) -> SqlResult<bool> {
+    Ok(expr.is_call_of("PROCTIME") || binder.role(&binder.bind_expr(expr)?) == Role::Proctime)
 }

@@ -102,6 +102,13 @@ pub enum Operator {
     },
 }
 
+impl Operator {
+    /// Returns a top-N of which all columns are read.
+    pub(crate) fn top_n(partition: Vec<usize>, order: Vec<Order>, from: i64, to: i64) -> Operator {
+        Operator::Rank { partition, order, from, to, needs_row_number: true, unread: Vec::new() }
+    }
+}
+
 /// An operator with its inputs and output columns.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Relation {
@@ -180,8 +187,7 @@ impl Relation {
         let role = |at| {
             self.inputs.iter().flat_map(|input| &input.columns).nth(at).map(|column| column.role)
         };
-        condition
-            .any_leaf(&|node| matches!(node, Node::Column(at) if role(*at) == Some(Role::Proctime)))
+        condition.reads_column(&|at| role(at) == Some(Role::Proctime))
     }
 
     /// Returns one row without columns, the input of a query without `FROM`.
@@ -217,10 +223,7 @@ impl Relation {
             return self;
         }
         let columns: Vec<Column> = self.columns[..count].to_vec();
-        let exprs =
-            columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty));
-        let project = Step::Project(exprs.collect());
-        self.step(project, columns)
+        self.step(Step::Project(Expression::columns(&columns)), columns)
     }
 
     /// Returns the relation and the column index of each key, appending columns for computed keys.
@@ -256,24 +259,12 @@ pub fn as_equi_join(
         },
         _ => return None,
     };
-    let side = |expr: &Expression| {
-        let uses = |side: usize| {
-            expr.any_leaf(
-                &|node| matches!(node, Node::Column(at) if usize::from(*at >= left_width) == side),
-            )
-        };
-        match (uses(0), uses(1)) {
-            (true, false) => Some(0),
-            (false, true) => Some(1),
-            _ => None,
-        }
-    };
-    let right = |expr: &Expression| expr.remap_columns(&|at| at - left_width);
-    match (side(&args[0])?, side(&args[1])?) {
-        (0, 1) => Some((args[0].clone(), right(&args[1]), null_safe)),
-        (1, 0) => Some((args[1].clone(), right(&args[0]), null_safe)),
-        _ => None,
-    }
+    let reads_left = |expr: &Expression| expr.reads_column(&|at| at < left_width);
+    let reads_right = |expr: &Expression| expr.reads_column(&|at| at >= left_width);
+    let (left, right) =
+        if reads_left(&args[0]) { (&args[0], &args[1]) } else { (&args[1], &args[0]) };
+    let is_key = reads_left(left) && !reads_right(left) && reads_right(right) && !reads_left(right);
+    is_key.then(|| (left.clone(), right.remap_columns(&|at| at - left_width), null_safe))
 }
 
 /// Whether a query reads a table as a stream, and not only by look-ups.

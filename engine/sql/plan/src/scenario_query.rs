@@ -1,6 +1,7 @@
 //! The query of a scenario.
 
 use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sql_syntax::SqlResult;
 
 use crate::job::Job;
 use crate::physical::facts::PlannedJob;
@@ -17,7 +18,7 @@ impl SqlPlan {
     ///
     /// # Errors
     /// The first error, with its location in the script.
-    pub fn read(script: &str) -> Result<SqlPlan, SettingsError> {
+    pub fn read(script: &str) -> SqlResult<SqlPlan> {
         SqlPlan::read_with(script, &|_| None, &ScriptOptions::default())
     }
 
@@ -31,24 +32,22 @@ impl SqlPlan {
         script: &str,
         formats: &dyn Fn(&str) -> Option<&'static str>,
         options: &ScriptOptions,
-    ) -> Result<SqlPlan, SettingsError> {
+    ) -> SqlResult<SqlPlan> {
         let (Script { mut job, .. }, errors) = Script::read(script, options, Some(formats));
         let refuse = |message, help| Err(SettingsError::new(0..script.len(), message, help));
-        match (errors.into_iter().next(), job.inserts.len()) {
-            (Some(first), _) => return Err(first.error),
-            (None, 0) => return refuse("there is no query", "end with SELECT ... FROM ..."),
-            (None, 1) => {}
-            _ => {
-                return refuse(
-                    "there are several queries",
-                    "use UNION ALL, or one scenario for each",
-                );
-            }
+        if let Some(first) = errors.into_iter().next() {
+            return Err(first.error);
         }
-        job.inserts[0].sink = "publish".into();
-        let target = job.inserts[0]
-            .target
-            .filter(|at| !job.inserts[0].relation.scanned_tables().contains(at));
+        let insert = match &mut job.inserts[..] {
+            [] => return refuse("there is no query", "end with SELECT ... FROM ..."),
+            [insert] => insert,
+            _ => {
+                let help = "use UNION ALL, or one scenario for each";
+                return refuse("there are several queries", help);
+            }
+        };
+        insert.sink = "publish".into();
+        let target = insert.target.filter(|at| !insert.relation.scanned_tables().contains(at));
         let tables = &mut job.tables;
         if let Some(at) = target {
             tables[at].topic = Some(tables[at].name.clone());
@@ -66,7 +65,7 @@ impl SqlPlan {
     ///
     /// # Errors
     /// The first unknown topic, with the location of its option.
-    pub fn check_topics(&self, known: &[&str]) -> Result<(), SettingsError> {
+    pub fn check_topics(&self, known: &[&str]) -> SqlResult {
         for (at, table) in self.job.tables.iter().enumerate() {
             if let Some(topic) = table.topic.as_deref()
                 && !known.contains(&topic)
@@ -74,8 +73,7 @@ impl SqlPlan {
             {
                 let message = format!("the scenario has no topic `{topic}` for `{}`", table.name);
                 let help = suggest(topic, known.iter().copied(), "topics");
-                let location = table.description.location_of("topic").clone();
-                return Err(SettingsError::new(location, message, help));
+                return Err(table.description.error_at("topic", &message, &help));
             }
         }
         Ok(())
@@ -99,7 +97,7 @@ impl SqlPlan {
     ///
     /// # Errors
     /// If an operator does not support its inputs.
-    pub fn plan(&self, name: &str) -> Result<PlannedJob, SettingsError> {
+    pub fn plan(&self, name: &str) -> SqlResult<PlannedJob> {
         self.job.plan(name)
     }
 
@@ -110,7 +108,7 @@ impl SqlPlan {
     ///
     /// # Errors
     /// As [`SqlPlan::plan`].
-    pub fn plan_upserts(&self, name: &str) -> Result<PlannedJob, SettingsError> {
+    pub fn plan_upserts(&self, name: &str) -> SqlResult<PlannedJob> {
         let mut job = self.job.clone();
         job.inserts[0].is_keyed = true;
         job.plan(name)

@@ -9,7 +9,7 @@ use stormglass_sql_formats::table::{Table, TableCodec};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::user_function::UserFunction;
-use stormglass_sql_syntax::{OnConflict, error_at};
+use stormglass_sql_syntax::{OnConflict, SqlResult, fail_at};
 
 use self::reader::{Refusal, ScriptReader};
 pub use self::secrets::redact_secrets;
@@ -129,11 +129,8 @@ impl Script {
         let (mut reader, mut errors) = (ScriptReader::new(options, scenario), Vec::new());
         let is_lenient = reader.session.is_lenient;
         let is_user_function = is_lenient.then_some(functions::is_user_function as fn(&str) -> _);
-        for parsed in stormglass_sql_syntax::parse(
-            &redact_secrets(text),
-            is_user_function,
-            &options.functions,
-        ) {
+        let text = redact_secrets(text);
+        for parsed in stormglass_sql_syntax::parse(&text, is_user_function, &options.functions) {
             if let Err(Refusal::Mistake(error)) = reader.read(&parsed) {
                 let refused = &parsed.findings.refused_by_flink;
                 let is_syntax = parsed.statement.is_err()
@@ -155,16 +152,8 @@ impl Script {
         }
         explanations.sort_by_key(|explanation| explanation.statement);
         let job = Job::new(&tables, inserts, version);
-        (
-            Script {
-                job,
-                reader: options.reader.clone(),
-                functions: session.functions,
-                notes,
-                explanations,
-            },
-            errors,
-        )
+        let reader = options.reader.clone();
+        (Script { job, reader, functions: session.functions, notes, explanations }, errors)
     }
 
     /// The settings at the last `INSERT` or query.
@@ -255,17 +244,17 @@ impl Script {
     ///
     /// # Errors
     /// If the script has no insert and no query.
-    pub fn plan(&self, name: &str) -> Result<PlannedJob, SettingsError> {
+    pub fn plan(&self, name: &str) -> SqlResult<PlannedJob> {
         if self.job.inserts.is_empty() {
             let help = "end with INSERT INTO ... or SELECT ... FROM ...";
-            return Err(error_at(&(0..0), "there is no query", help));
+            return fail_at(&(0..0), "there is no query", help);
         }
         self.job.plan(name)
     }
 }
 
 impl Job {
-    pub fn plan(&self, name: &str) -> Result<PlannedJob, SettingsError> {
+    pub fn plan(&self, name: &str) -> SqlResult<PlannedJob> {
         physical::build_job(name, self)
     }
 
@@ -280,12 +269,11 @@ impl Job {
             let job = Job { inserts: vec![insert.clone()], ..self.clone() };
             Some(ScriptError::of_plan(insert.statement, job.plan("job").err()?))
         };
-        let errors: Vec<ScriptError> = self.inserts.iter().filter_map(alone).collect();
-        Err(if errors.is_empty() {
-            vec![ScriptError::of_plan(last.statement, error)]
-        } else {
-            errors
-        })
+        let mut errors: Vec<ScriptError> = self.inserts.iter().filter_map(alone).collect();
+        if errors.is_empty() {
+            errors.push(ScriptError::of_plan(last.statement, error));
+        }
+        Err(errors)
     }
 
     /// Returns notes on the tables that the job both writes and reads.
@@ -300,11 +288,8 @@ impl Job {
                 table.declared_name
             ),
         };
-        self.sources()
-            .into_iter()
-            .filter(|table| written.contains(&&table.storage))
-            .map(note)
-            .collect()
+        let sources = self.sources().into_iter();
+        sources.filter(|table| written.contains(&&table.storage)).map(note).collect()
     }
 
     /// Returns the mistakes in the options of the `datagen` and `faker` tables that are read.

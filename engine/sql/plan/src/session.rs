@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
-use stormglass_sql_syntax::Ident;
+use stormglass_sql_syntax::{Ident, SqlResult};
 
 use crate::relation::Relation;
 use crate::settings::{FlinkVersion, ScriptSettings};
@@ -20,7 +19,7 @@ pub struct Session {
     pub functions: BTreeMap<String, String>,
     /// For each name of a table in the current statement, by its offset: whether it is qualified,
     /// and the table or view that it refers to.
-    pub resolved: BTreeMap<usize, (bool, Result<Arc<Relation>, SettingsError>)>,
+    pub resolved: BTreeMap<usize, (bool, SqlResult<Arc<Relation>>)>,
     /// The hints `STATE_TTL` of the current statement, by the offset of their `SELECT`.
     pub state_ttl: BTreeMap<usize, Vec<(Ident, Span)>>,
 }

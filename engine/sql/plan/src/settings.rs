@@ -10,6 +10,7 @@ use stormglass_sim::units::Text as _;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableOption};
 use stormglass_sql_operators::step::constraints::LengthEnforcer;
+use stormglass_sql_syntax::SqlResult;
 
 /// Time since 1970 at which the clocks of a script's job start: 2026-01-01.
 pub const SCRIPT_EPOCH: Span = Span::secs(20_454 * 86_400);
@@ -27,7 +28,7 @@ pub enum FlinkVersion {
 impl FlinkVersion {
     /// Handles a mistake that does not keep the job from running: it is only a note, unless a
     /// release is chosen.
-    pub fn tolerate(self, error: SettingsError) -> Result<ScriptNote, SettingsError> {
+    pub fn tolerate(self, error: SettingsError) -> SqlResult<ScriptNote> {
         if self != FlinkVersion::Any {
             return Err(error);
         }
@@ -46,6 +47,12 @@ pub enum ScriptNoteKind {
     Cut,
     /// A release of Flink refuses this.
     Version,
+}
+
+impl ScriptNoteKind {
+    pub(crate) fn at(self, location: &Range<usize>, text: String) -> ScriptNote {
+        ScriptNote { kind: self, location: location.clone(), text }
+    }
 }
 
 /// A difference between the script and the job that runs.
@@ -70,16 +77,12 @@ pub enum UpsertMaterialize {
 pub trait OptionReader: std::fmt::Debug + Send + Sync {
     /// # Errors
     /// If the value is invalid.
-    fn check_set(&self, set: &TableOption) -> Result<SetEffect, SettingsError>;
+    fn check_set(&self, set: &TableOption) -> SqlResult<SetEffect>;
     /// Returns the settings after these statements, which have been checked.
     fn settings(&self, sets: &[TableOption]) -> ScriptSettings;
     /// # Errors
     /// If the settings do not fit together for the query at `location`.
-    fn check_query(
-        &self,
-        settings: &ScriptSettings,
-        location: &Range<usize>,
-    ) -> Result<(), SettingsError>;
+    fn check_query(&self, settings: &ScriptSettings, location: &Range<usize>) -> SqlResult;
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,10 +1,9 @@
 //! Parser for data types.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::types::SqlType;
 
-use crate::error_at;
 use crate::tokens::{Parser, Token};
+use crate::{SqlResult, error_at, fail_at};
 
 const TYPES_HELP: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, \
                      DECIMAL(10, 2), CHAR(5), VARCHAR(5), STRING, BYTES, DATE, TIME, TIMESTAMP(3), \
@@ -12,7 +11,7 @@ const TYPES_HELP: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLO
 
 impl Parser<'_> {
     /// Parses a type, such as `DECIMAL(10, 2)` or `ARRAY<ROW<a INT>>`.
-    pub(super) fn data_type(&mut self) -> Result<SqlType, SettingsError> {
+    pub(super) fn data_type(&mut self) -> SqlResult<SqlType> {
         let mut ty = if self.eat_keyword("ROW") {
             self.row_type()?
         } else if self.eat_keyword("ARRAY") {
@@ -32,13 +31,13 @@ impl Parser<'_> {
     }
 
     /// Parses the type of an element or field. Its nullability is not enforced.
-    fn inner_type(&mut self) -> Result<SqlType, SettingsError> {
+    fn inner_type(&mut self) -> SqlResult<SqlType> {
         let ty = self.nested(Self::data_type)?;
         let _ = self.eat_keyword("NOT NULL") || self.eat_keyword("NULL");
         Ok(ty)
     }
 
-    fn type_parameters<const N: usize>(&mut self) -> Result<[SqlType; N], SettingsError> {
+    fn type_parameters<const N: usize>(&mut self) -> SqlResult<[SqlType; N]> {
         let mut types = [SqlType::Null; N];
         for (at, ty) in types.iter_mut().enumerate() {
             self.expect_symbol(if at == 0 { "<" } else { "," })?;
@@ -48,7 +47,7 @@ impl Parser<'_> {
         Ok(types)
     }
 
-    fn row_type(&mut self) -> Result<SqlType, SettingsError> {
+    fn row_type(&mut self) -> SqlResult<SqlType> {
         let end = if self.eat_symbol("(") { ")" } else { self.expect_symbol("<").map(|()| ">")? };
         let fields = self.list(|parser| {
             let field = (parser.expect_ident()?, parser.inner_type()?);
@@ -66,7 +65,7 @@ impl Parser<'_> {
         Ok(SqlType::row(fields.into_iter().map(|(name, ty)| (name.name, ty))))
     }
 
-    fn scalar_type(&mut self) -> Result<SqlType, SettingsError> {
+    fn scalar_type(&mut self) -> SqlResult<SqlType> {
         let start = self.location().start;
         let Token::Word(word) = self.peek() else { return self.expected("a type") };
         let mut type_text = word.to_ascii_uppercase();
@@ -83,7 +82,7 @@ impl Parser<'_> {
         if self.eat_symbol("(") {
             let numbers = self.list(|parser| match parser.next() {
                 (Token::Number(number), _) => Ok(number),
-                (_, place) => Err(error_at(&place, "expected a number", TYPES_HELP)),
+                (_, place) => fail_at(&place, "expected a number", TYPES_HELP),
             })?;
             self.expect_symbol(")")?;
             type_text += &format!("({})", numbers.join(","));

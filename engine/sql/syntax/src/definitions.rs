@@ -1,13 +1,10 @@
 //! Parser for `CREATE` and `ALTER TABLE`.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::description::TableOption;
 
 use crate::statements::{Definition, Modifiers, ObjectKind, ObjectName, Statement};
 use crate::tokens::{Parser, Token};
-use crate::{ColumnDef, CreateTable, Ident, error_at};
-
-type ParseResult<T> = Result<T, SettingsError>;
+use crate::{ColumnDef, CreateTable, Ident, SqlResult, error_at, fail_at};
 
 /// The parts of a table that `LIKE` copies.
 const FEATURES: [&str; 7] =
@@ -21,7 +18,7 @@ const RESERVED_BY_FLINK: &str = "AVG CLOSE COMMENT CONDITION COUNT CURRENT DATE 
 
 impl Parser<'_> {
     /// Parses the kind of object after `CREATE` or `DROP`.
-    pub(super) fn object_kind(&mut self) -> ParseResult<(ObjectKind, Modifiers)> {
+    pub(super) fn object_kind(&mut self) -> SqlResult<(ObjectKind, Modifiers)> {
         let replaces = self.eat_keyword("OR REPLACE") || self.eat_keyword("REPLACE");
         let is_temporary = self.eat_keyword("TEMPORARY");
         self.eat_keyword("SYSTEM");
@@ -40,7 +37,7 @@ impl Parser<'_> {
         }
     }
 
-    pub(super) fn create(&mut self) -> ParseResult<Statement> {
+    pub(super) fn create(&mut self) -> SqlResult<Statement> {
         let (kind, mut modifiers) = self.object_kind()?;
         modifiers.is_conditional = self.eat_keyword("IF NOT EXISTS");
         let name = self.object_name()?;
@@ -50,8 +47,7 @@ impl Parser<'_> {
         let definition = match kind {
             ObjectKind::Table => self.create_table(&name.name)?,
             ObjectKind::View => {
-                let columns = self.at_symbol("(").then(|| self.paren_list(Self::expect_ident));
-                let columns = columns.transpose()?.unwrap_or_default();
+                let columns = self.column_list()?;
                 self.comment()?;
                 self.expect_keyword("AS")?;
                 Definition::View(columns, Box::new(self.query()?))
@@ -62,15 +58,11 @@ impl Parser<'_> {
                 self.functions.push(name.name.name.clone());
                 let code = class.rsplit('.').next().and_then(|last| self.given_function(last));
                 self.given.extend(code.map(|code| (name.name.name.clone(), code)));
-                if self.eat_keyword("LANGUAGE") {
-                    self.expect_ident()?;
-                }
-                if self.eat_keyword("USING") {
-                    self.list(|parser| parser.expect_ident().and_then(|_| parser.expect_text()))?;
-                }
-                if self.eat_keyword("WITH") {
-                    self.options()?;
-                }
+                self.clause("LANGUAGE", Self::expect_ident)?;
+                self.list_after("USING", |parser| {
+                    parser.expect_ident().and_then(|_| parser.expect_text())
+                })?;
+                self.clause("WITH", Self::options)?;
                 Definition::Function(class)
             }
             ObjectKind::Database | ObjectKind::Catalog => {
@@ -85,7 +77,7 @@ impl Parser<'_> {
         Ok(Statement::Create(name, modifiers, definition))
     }
 
-    pub(super) fn alter_table(&mut self) -> ParseResult<Statement> {
+    pub(super) fn alter_table(&mut self) -> SqlResult<Statement> {
         let is_conditional = self.eat_keyword("IF EXISTS");
         let name = self.object_name()?;
         let mut change = CreateTable::named(name.name.clone());
@@ -105,7 +97,7 @@ impl Parser<'_> {
         Ok(Statement::Alter(name, modifiers, Box::new(change)))
     }
 
-    fn create_table(&mut self, name: &Ident) -> ParseResult<Definition> {
+    fn create_table(&mut self, name: &Ident) -> SqlResult<Definition> {
         let mut table = Box::new(CreateTable::named(name.clone()));
         if self.at_symbol("(") {
             self.table_elements(&mut table)?;
@@ -125,19 +117,17 @@ impl Parser<'_> {
         if self.eat_keyword("PARTITIONED BY") {
             table.partitioned_by = self.paren_list(Self::expect_ident)?;
         }
-        if self.eat_keyword("WITH") {
-            table.options = self.options()?;
-        }
-        let like = if self.eat_keyword("LIKE") { Some(self.like()?) } else { None };
+        table.options = self.clause("WITH", Self::options)?.unwrap_or_default();
+        let like = self.clause("LIKE", Self::like)?;
         let query = if self.eat_keyword("AS") { Some(Box::new(self.query()?)) } else { None };
         if table.columns.is_empty() && like.is_none() && query.is_none() {
             let message = format!("`{}` has no columns", name.name);
-            return Err(error_at(&name.location, message, "declare them, or use LIKE or AS"));
+            return fail_at(&name.location, message, "declare them, or use LIKE or AS");
         }
         Ok(Definition::Table { table, like, query })
     }
 
-    fn like(&mut self) -> ParseResult<(ObjectName, Vec<&'static str>)> {
+    fn like(&mut self) -> SqlResult<(ObjectName, Vec<&'static str>)> {
         let (name, mut excluded) = (self.object_name()?, Vec::new());
         let has_options = self.eat_symbol("(");
         while has_options && !self.eat_symbol(")") {
@@ -157,7 +147,7 @@ impl Parser<'_> {
         Ok((name, excluded))
     }
 
-    fn table_elements(&mut self, table: &mut CreateTable) -> ParseResult<()> {
+    fn table_elements(&mut self, table: &mut CreateTable) -> SqlResult {
         self.expect_symbol("(")?;
         self.table_element(table)?;
         while self.eat_symbol(",") {
@@ -167,7 +157,7 @@ impl Parser<'_> {
     }
 
     /// Parses a column, a primary key or a watermark.
-    fn table_element(&mut self, table: &mut CreateTable) -> ParseResult<()> {
+    fn table_element(&mut self, table: &mut CreateTable) -> SqlResult {
         let location = self.location();
         if self.eat_keyword("WATERMARK FOR") {
             Self::reject_duplicate(table.watermark.is_some(), &location, "WATERMARK")?;
@@ -198,7 +188,7 @@ impl Parser<'_> {
         if let ColumnDef::Type(ty) = column_def
             && self.eat_keyword("METADATA")
         {
-            let key = self.eat_keyword("FROM").then(|| self.expect_text()).transpose()?;
+            let key = self.clause("FROM", Self::expect_text)?;
             let key = key.unwrap_or_else(|| column.name.clone());
             column_def = ColumnDef::Metadata { ty, key, is_virtual: self.eat_keyword("VIRTUAL") };
         }
@@ -209,11 +199,7 @@ impl Parser<'_> {
     }
 
     /// Parses the primary key of a table or behind a column, if one is next.
-    fn primary_key(
-        &mut self,
-        table: &mut CreateTable,
-        column: Option<&Ident>,
-    ) -> ParseResult<bool> {
+    fn primary_key(&mut self, table: &mut CreateTable, column: Option<&Ident>) -> SqlResult<bool> {
         let is_named = self.eat_keyword("CONSTRAINT");
         if is_named {
             self.expect_ident()?;
@@ -233,12 +219,12 @@ impl Parser<'_> {
         Ok(true)
     }
 
-    fn comment(&mut self) -> ParseResult<()> {
-        self.eat_keyword("COMMENT").then(|| self.expect_text()).transpose().map(drop)
+    fn comment(&mut self) -> SqlResult {
+        self.clause("COMMENT", Self::expect_text).map(drop)
     }
 
     /// Parses `('key' = 'value', ...)`.
-    pub(super) fn options(&mut self) -> ParseResult<Vec<TableOption>> {
+    pub(super) fn options(&mut self) -> SqlResult<Vec<TableOption>> {
         if self.at_symbol("(") && *self.peek_second() == Token::Symbol(")") {
             self.next();
             self.next();
@@ -254,7 +240,7 @@ impl Parser<'_> {
                 Some((key, value)) => Ok(TableOption { key, value, location }),
                 None => {
                     let help = "write 'topic' = 'prices'";
-                    Err(error_at(&location, "an option and its value are texts", help))
+                    fail_at(&location, "an option and its value are texts", help)
                 }
             }
         })?;

@@ -1,18 +1,17 @@
 //! Parser for expressions.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 
 use crate::tokens::{Parser, Token};
-use crate::{Expr, ExprKind, FunctionCall, Ident, Over, SortKey, TextRange, error_at};
-
-type ParseResult<T> = Result<T, SettingsError>;
+use crate::{
+    Expr, ExprKind, FunctionCall, Ident, Over, SortKey, SqlResult, TextRange, error_at, fail_at,
+};
 
 /// Function names that are also reserved words.
 const RESERVED_FUNCTIONS: [&str; 3] = ["LEFT", "RIGHT", "CAST"];
 
 pub(super) fn plain_call(name: &str, location: &TextRange, args: Vec<Expr>) -> ExprKind {
-    let name = Ident { name: name.to_string(), location: location.clone() };
+    let name = Ident::new(name, location);
     ExprKind::Call(Box::new(FunctionCall { name, args, distinct: false, filter: None, over: None }))
 }
 
@@ -39,7 +38,7 @@ impl Parser<'_> {
         Expr { kind, location: self.range_from(start) }
     }
 
-    pub(super) fn expr(&mut self) -> ParseResult<Expr> {
+    pub(super) fn expr(&mut self) -> SqlResult<Expr> {
         self.nested(|parser| {
             let start = parser.location().start;
             let mut left = parser.and_expr()?;
@@ -52,7 +51,7 @@ impl Parser<'_> {
         })
     }
 
-    fn and_expr(&mut self) -> ParseResult<Expr> {
+    fn and_expr(&mut self) -> SqlResult<Expr> {
         let start = self.location().start;
         let mut left = self.not_expr()?;
         while self.eat_keyword("AND") {
@@ -63,7 +62,7 @@ impl Parser<'_> {
         Ok(left)
     }
 
-    fn not_expr(&mut self) -> ParseResult<Expr> {
+    fn not_expr(&mut self) -> SqlResult<Expr> {
         let start = self.location().start;
         if self.eat_keyword("NOT") {
             let operand = self.nested(Self::not_expr)?;
@@ -81,7 +80,7 @@ impl Parser<'_> {
     }
 
     /// Parses the comparison or predicate that follows `left`, if there is one.
-    fn comparison(&mut self, left: &Expr) -> ParseResult<Option<ExprKind>> {
+    fn comparison(&mut self, left: &Expr) -> SqlResult<Option<ExprKind>> {
         let operators = [
             ("=", [false, true, false]),
             ("<>", [true, false, true]),
@@ -120,10 +119,8 @@ impl Parser<'_> {
             };
             return Ok(Some(negated(kind, not)));
         }
-        let not = ["BETWEEN", "IN", "LIKE", "SIMILAR"].iter().any(|keyword| {
-            let negated = format!("NOT {keyword}");
-            self.at_keyword(&negated)
-        }) && self.eat_keyword("NOT");
+        let negations = ["NOT BETWEEN", "NOT IN", "NOT LIKE", "NOT SIMILAR"];
+        let not = negations.iter().any(|words| self.at_keyword(words)) && self.eat_keyword("NOT");
         let kind = if self.eat_keyword("BETWEEN") {
             let _ = self.eat_keyword("ASYMMETRIC");
             let low = self.sum()?;
@@ -131,13 +128,13 @@ impl Parser<'_> {
             ExprKind::Between(Box::new([left.clone(), low, self.sum()?]))
         } else if self.eat_keyword("IN") {
             self.expect_symbol("(")?;
-            let what = if self.at_query() {
+            let kind = if self.at_query() {
                 ExprKind::InQuery(Box::new(left.clone()), Box::new(self.query()?))
             } else {
                 ExprKind::In(Box::new(left.clone()), self.list(Self::expr)?)
             };
             self.expect_symbol(")")?;
-            what
+            kind
         } else if self.eat_keyword("LIKE") {
             ExprKind::Like(self.pattern_operands(left)?)
         } else if self.eat_keyword("SIMILAR") {
@@ -150,7 +147,7 @@ impl Parser<'_> {
     }
 
     /// Returns `text`, followed by a pattern and its optional escape character.
-    fn pattern_operands(&mut self, text: &Expr) -> ParseResult<Vec<Expr>> {
+    fn pattern_operands(&mut self, text: &Expr) -> SqlResult<Vec<Expr>> {
         let mut operands = vec![text.clone(), self.sum()?];
         if self.eat_keyword("ESCAPE") {
             operands.push(self.sum()?);
@@ -158,7 +155,7 @@ impl Parser<'_> {
         Ok(operands)
     }
 
-    fn sum(&mut self) -> ParseResult<Expr> {
+    fn sum(&mut self) -> SqlResult<Expr> {
         let start = self.location().start;
         let mut left = self.product()?;
         loop {
@@ -177,7 +174,7 @@ impl Parser<'_> {
         }
     }
 
-    fn product(&mut self) -> ParseResult<Expr> {
+    fn product(&mut self) -> SqlResult<Expr> {
         let start = self.location().start;
         let mut left = self.unary()?;
         loop {
@@ -196,7 +193,7 @@ impl Parser<'_> {
         }
     }
 
-    fn unary(&mut self) -> ParseResult<Expr> {
+    fn unary(&mut self) -> SqlResult<Expr> {
         let start = self.location().start;
         if self.eat_symbol("-") {
             let operand = self.nested(Self::unary)?;
@@ -208,7 +205,7 @@ impl Parser<'_> {
     }
 
     /// Parses any `[index]` and `.field` after an operand.
-    fn accessors(&mut self, operand: Expr) -> ParseResult<Expr> {
+    fn accessors(&mut self, operand: Expr) -> SqlResult<Expr> {
         let location = operand.location.clone();
         let kind = if self.eat_symbol("[") {
             let index = self.expr()?;
@@ -223,7 +220,7 @@ impl Parser<'_> {
         self.nested(|parser| parser.accessors(accessed))
     }
 
-    fn primary(&mut self) -> ParseResult<Expr> {
+    fn primary(&mut self) -> SqlResult<Expr> {
         let location = self.location();
         let kind = match self.peek().clone() {
             Token::Number(number) => {
@@ -236,7 +233,7 @@ impl Parser<'_> {
             }
             Token::Symbol("(") => {
                 self.next();
-                let what = match self.at_query() {
+                let kind = match self.at_query() {
                     true => ExprKind::Query(Box::new(self.query()?)),
                     false => match self.list(Self::expr)? {
                         mut values if values.len() == 1 => values.remove(0).kind,
@@ -244,7 +241,7 @@ impl Parser<'_> {
                     },
                 };
                 self.expect_symbol(")")?;
-                what
+                kind
             }
             Token::Word(_) | Token::Quoted(_) => self.keyword_or_name()?,
             _ => return self.expected("an expression"),
@@ -253,7 +250,7 @@ impl Parser<'_> {
     }
 
     /// Parses a primary expression that begins with a keyword or identifier.
-    fn keyword_or_name(&mut self) -> ParseResult<ExprKind> {
+    fn keyword_or_name(&mut self) -> SqlResult<ExprKind> {
         if self.eat_keyword("NULL") {
             return Ok(ExprKind::Null);
         }
@@ -277,12 +274,8 @@ impl Parser<'_> {
             self.expect_symbol("]")?;
             return Ok(plain_call(name, &location, values));
         }
-        if self.at_keyword("EXISTS") {
-            self.next();
-            self.expect_symbol("(")?;
-            let query = self.query()?;
-            self.expect_symbol(")")?;
-            return Ok(ExprKind::Exists(Box::new(query)));
+        if self.eat_keyword("EXISTS") {
+            return Ok(ExprKind::Exists(Box::new(self.in_parens(Self::query)?)));
         }
         if let Token::Text(text) = self.peek_second().clone() {
             let digits = text.trim().split_once('.').map_or(0, |(_, rest)| rest.len().min(9) as u8);
@@ -321,7 +314,7 @@ impl Parser<'_> {
         Ok(ExprKind::Name(parts))
     }
 
-    fn interval(&mut self) -> ParseResult<ExprKind> {
+    fn interval(&mut self) -> SqlResult<ExprKind> {
         let (token, location) = self.next();
         let (Token::Text(number) | Token::Number(number)) = &token else {
             return self.expected("a number");
@@ -345,13 +338,13 @@ impl Parser<'_> {
             None => {
                 let message = format!("'{number}' is no {} TO {}", unit.name, last.name);
                 let help = "write, for example, '1 02:30:00' DAY TO SECOND or '1-6' YEAR TO MONTH";
-                Err(error_at(&location, message, help))
+                fail_at(&location, message, help)
             }
         }
     }
 
     /// Parses a unit and its optional number of digits.
-    fn interval_unit(&mut self) -> ParseResult<(Ident, Option<usize>)> {
+    fn interval_unit(&mut self) -> SqlResult<(Ident, Option<usize>)> {
         let unit = self.expect_ident()?;
         if !self.at_symbol("(") {
             return Ok((unit, None));
@@ -366,7 +359,7 @@ impl Parser<'_> {
         Ok((unit, digits[0]))
     }
 
-    fn case(&mut self) -> ParseResult<ExprKind> {
+    fn case(&mut self) -> SqlResult<ExprKind> {
         let operand = if self.at_keyword("WHEN") { None } else { Some(Box::new(self.expr()?)) };
         let mut when = Vec::new();
         while self.eat_keyword("WHEN") {
@@ -383,7 +376,7 @@ impl Parser<'_> {
     }
 
     /// Parses the rest of a call after its `(`.
-    fn call(&mut self, name: Ident, location: TextRange) -> ParseResult<ExprKind> {
+    fn call(&mut self, name: Ident, location: TextRange) -> SqlResult<ExprKind> {
         if !self.is_user_call(&name) {
             return self.built_in_call(name, location);
         }
@@ -403,57 +396,52 @@ impl Parser<'_> {
         Ok(ExprKind::UserCall(name, args, code))
     }
 
-    fn built_in_call(&mut self, name: Ident, location: TextRange) -> ParseResult<ExprKind> {
+    fn built_in_call(&mut self, name: Ident, location: TextRange) -> SqlResult<ExprKind> {
         let upper = name.name.to_ascii_uppercase();
         if let Some(call) = self.json_call(&upper, &location)? {
             return Ok(call);
         }
-        match upper.as_str() {
+        let kind = match upper.as_str() {
             "CAST" | "TRY_CAST" => {
                 let operand = Box::new(self.expr()?);
                 self.expect_keyword("AS")?;
-                let to = self.data_type()?;
-                self.expect_symbol(")")?;
-                return Ok(ExprKind::Cast { operand, to, is_try: upper == "TRY_CAST" });
+                ExprKind::Cast { operand, to: self.data_type()?, is_try: upper == "TRY_CAST" }
             }
             "EXTRACT" => {
                 let unit = self.expect_ident()?;
                 self.expect_keyword("FROM")?;
-                let operand = self.expr()?;
-                self.expect_symbol(")")?;
                 let function = match unit.name.to_ascii_uppercase().as_str() {
                     "DAY" => "DAYOFMONTH".to_string(),
                     "DOY" => "DAYOFYEAR".to_string(),
                     "DOW" => "DAYOFWEEK".to_string(),
                     other => other.to_string(),
                 };
-                return Ok(plain_call(&function, &unit.location, vec![operand]));
+                plain_call(&function, &unit.location, vec![self.expr()?])
             }
             "POSITION" => {
                 let needle = self.sum()?;
                 self.expect_keyword("IN")?;
-                let haystack = self.expr()?;
-                self.expect_symbol(")")?;
-                return Ok(plain_call(&upper, &location, vec![needle, haystack]));
+                plain_call(&upper, &location, vec![needle, self.expr()?])
             }
             "TRIM" => {
                 let sides = [("LEADING", "LTRIM"), ("TRAILING", "RTRIM"), ("BOTH", "BTRIM")];
                 let side = sides.iter().find(|(side, _)| self.eat_keyword(side));
                 let name = side.map_or("BTRIM", |(_, name)| name);
-                let mut args = Vec::new();
-                if !self.eat_keyword("FROM") {
-                    args.push(self.expr()?);
-                    if self.eat_keyword("FROM") {
-                        args.insert(0, self.expr()?);
-                    }
-                } else {
-                    args.push(self.expr()?);
+                let has_only_text = self.eat_keyword("FROM");
+                let mut args = vec![self.expr()?];
+                if !has_only_text && self.eat_keyword("FROM") {
+                    args.insert(0, self.expr()?);
                 }
-                self.expect_symbol(")")?;
-                return Ok(plain_call(name, &location, args));
+                plain_call(name, &location, args)
             }
-            _ => {}
-        }
+            _ => return self.ordinary_call(name, location),
+        };
+        self.expect_symbol(")").map(|()| kind)
+    }
+
+    /// Parses a list of arguments, and the clauses of aggregates.
+    fn ordinary_call(&mut self, name: Ident, location: TextRange) -> SqlResult<ExprKind> {
+        let upper = name.name.to_ascii_uppercase();
         let mut function =
             FunctionCall { name, args: Vec::new(), distinct: false, filter: None, over: None };
         if upper == "COUNT" && self.eat_symbol("*") {
@@ -482,13 +470,13 @@ impl Parser<'_> {
             }
             if self.at_keyword("ORDER") || self.at_keyword("ON") {
                 let message = format!("{upper} takes only values");
-                return Err(error_at(&self.location(), message, "remove what follows them"));
+                return fail_at(&self.location(), message, "remove what follows them");
             }
             self.expect_symbol(")")?;
         }
         if self.at_keyword("WITHIN GROUP") {
             let help = "sort in a query below it";
-            return Err(error_at(&self.location(), "WITHIN GROUP is not supported", help));
+            return fail_at(&self.location(), "WITHIN GROUP is not supported", help);
         }
         if self.at_keyword("FILTER") && matches!(self.peek_second(), Token::Symbol("(")) {
             self.next();
@@ -503,13 +491,11 @@ impl Parser<'_> {
             });
             self.expect_symbol(")")?;
         }
-        if self.eat_keyword("OVER") {
-            function.over = Some(self.over()?);
-        }
+        function.over = self.clause("OVER", Self::over)?;
         Ok(ExprKind::Call(Box::new(function)))
     }
 
-    pub(super) fn over(&mut self) -> ParseResult<Over> {
+    pub(super) fn over(&mut self) -> SqlResult<Over> {
         let mut over = Over { base: None, partition: Vec::new(), order: Vec::new(), frame: None };
         if !self.eat_symbol("(") {
             return Ok(Over { base: Some(self.expect_ident()?), ..over });
@@ -517,34 +503,23 @@ impl Parser<'_> {
         if !["PARTITION BY", "ROWS", "RANGE"].iter().any(|word| self.at_keyword(word)) {
             over.base = self.eat_ident();
         }
-        if self.eat_keyword("PARTITION BY") {
-            over.partition = self.list(Self::expr)?;
-        }
-        if self.eat_keyword("ORDER BY") {
-            over.order = self.list(Self::sort_key)?;
-        }
+        over.partition = self.list_after("PARTITION BY", Self::expr)?;
+        over.order = self.list_after("ORDER BY", Self::sort_key)?;
         let rows = self.eat_keyword("ROWS");
         if rows || self.eat_keyword("RANGE") {
             let between = self.eat_keyword("BETWEEN");
             let preceding = if self.eat_keyword("UNBOUNDED PRECEDING") {
                 None
             } else if self.eat_keyword("CURRENT ROW") {
-                Some(Expr {
-                    kind: ExprKind::Null,
-                    location: self.range_from(self.location().start),
-                })
+                Some(self.finish_expr(self.location().start, ExprKind::Null))
             } else {
                 let bound = self.sum()?;
-                if !self.eat_keyword("PRECEDING") {
-                    return self.expected("PRECEDING");
-                }
+                self.expect_keyword("PRECEDING")?;
                 Some(bound)
             };
             if between {
                 self.expect_keyword("AND")?;
-                if !self.eat_keyword("CURRENT ROW") {
-                    return self.expected("CURRENT ROW");
-                }
+                self.expect_keyword("CURRENT ROW")?;
             }
             over.frame = Some((rows, preceding));
         }
@@ -552,18 +527,13 @@ impl Parser<'_> {
         Ok(over)
     }
 
-    pub(super) fn sort_key(&mut self) -> ParseResult<SortKey> {
+    pub(super) fn sort_key(&mut self) -> SqlResult<SortKey> {
         let by = self.expr()?;
         let descending = self.eat_keyword("DESC");
         let _ = !descending && self.eat_keyword("ASC");
-        let nulls_first = if self.eat_keyword("NULLS FIRST") {
-            true
-        } else if self.eat_keyword("NULLS LAST") {
-            false
-        } else {
-            // Null is the smallest value.
-            !descending
-        };
+        // By default, null is the smallest value.
+        let nulls_first =
+            self.eat_keyword("NULLS FIRST") || !self.eat_keyword("NULLS LAST") && !descending;
         Ok(SortKey { expr: by, descending, nulls_first })
     }
 }

@@ -1,9 +1,7 @@
 //! Parser for `GROUP BY`, with `GROUPING SETS`, `ROLLUP` and `CUBE`.
 
-use stormglass_sim::settings::SettingsError;
-
 use crate::tokens::{Parser, Token};
-use crate::{Expr, TextRange, error_at};
+use crate::{Expr, SqlResult, TextRange, fail_at};
 
 /// Grouping sets, as indices into the list of all keys.
 type Sets = Vec<Vec<usize>>;
@@ -12,17 +10,17 @@ type Sets = Vec<Vec<usize>>;
 const MAX_SETS: usize = 4_096;
 
 /// Returns the union of each set of `left` with each set of `right`.
-fn product(left: &Sets, right: &Sets, location: &TextRange) -> Result<Sets, SettingsError> {
+fn product(left: &Sets, right: &Sets, location: &TextRange) -> SqlResult<Sets> {
     if left.len() * right.len() > MAX_SETS {
         let message = format!("GROUP BY has more than {MAX_SETS} grouping sets");
-        return Err(error_at(location, message, "list the needed ones in GROUPING SETS"));
+        return fail_at(location, message, "list the needed ones in GROUPING SETS");
     }
     Ok(left.iter().flat_map(|a| right.iter().map(move |b| [&a[..], b].concat())).collect())
 }
 
 impl Parser<'_> {
     /// Returns the keys, and the grouping sets if there are several.
-    pub(super) fn group_by(&mut self) -> Result<(Vec<Expr>, Option<Sets>), SettingsError> {
+    pub(super) fn group_by(&mut self) -> SqlResult<(Vec<Expr>, Option<Sets>)> {
         let (mut keys, mut sets) = (Vec::new(), vec![Vec::new()]);
         loop {
             let location = self.location();
@@ -33,7 +31,7 @@ impl Parser<'_> {
         }
     }
 
-    fn grouping_element(&mut self, keys: &mut Vec<Expr>) -> Result<Sets, SettingsError> {
+    fn grouping_element(&mut self, keys: &mut Vec<Expr>) -> SqlResult<Sets> {
         let (location, is_call) = (self.location(), *self.peek_second() == Token::Symbol("("));
         let is_cube = is_call && self.eat_keyword("CUBE");
         let is_rollup = !is_cube && is_call && self.eat_keyword("ROLLUP");
@@ -58,7 +56,7 @@ impl Parser<'_> {
     }
 
     /// Parses a key, or any number of keys in parentheses.
-    fn grouping_set(&mut self, keys: &mut Vec<Expr>) -> Result<Vec<usize>, SettingsError> {
+    fn grouping_set(&mut self, keys: &mut Vec<Expr>) -> SqlResult<Vec<usize>> {
         let several = self.attempt(|parser| {
             if parser.at_symbol("(") && *parser.peek_second() == Token::Symbol(")") {
                 parser.next();

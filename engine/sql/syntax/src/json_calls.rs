@@ -1,13 +1,10 @@
 //! Parser for the JSON functions. Their clauses become plain arguments and calls.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::expressions::plain_call;
 use crate::tokens::Parser;
-use crate::{Expr, ExprKind, TextRange, error_at};
-
-type ParseResult<T> = Result<T, SettingsError>;
+use crate::{Expr, ExprKind, SqlResult, TextRange, fail_at};
 
 fn call(name: &str, location: &TextRange, args: Vec<Expr>) -> Expr {
     Expr { kind: plain_call(name, location, args), location: location.clone() }
@@ -34,7 +31,7 @@ impl Parser<'_> {
         &mut self,
         name: &str,
         location: &TextRange,
-    ) -> ParseResult<Option<ExprKind>> {
+    ) -> SqlResult<Option<ExprKind>> {
         let kind = match name {
             "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" => self.json_path_call(name, location)?,
             "JSON_OBJECT" | "JSON_OBJECTAGG" => {
@@ -61,11 +58,11 @@ impl Parser<'_> {
     }
 
     /// Parses a list that may be empty.
-    fn list_before_end<T>(&mut self, item: fn(&mut Self) -> ParseResult<T>) -> ParseResult<Vec<T>> {
+    fn list_before_end<T>(&mut self, item: fn(&mut Self) -> SqlResult<T>) -> SqlResult<Vec<T>> {
         if self.at_symbol(")") { Ok(Vec::new()) } else { self.list(item) }
     }
 
-    fn json_member(&mut self) -> ParseResult<(Expr, Expr)> {
+    fn json_member(&mut self) -> SqlResult<(Expr, Expr)> {
         self.eat_keyword("KEY");
         let key = self.expr()?;
         if !self.eat_symbol(",") {
@@ -80,7 +77,7 @@ impl Parser<'_> {
         (keeps || self.eat_keyword("ABSENT ON NULL")).then_some(keeps)
     }
 
-    fn json_path_call(&mut self, name: &str, location: &TextRange) -> ParseResult<ExprKind> {
+    fn json_path_call(&mut self, name: &str, location: &TextRange) -> SqlResult<ExprKind> {
         let expr = |kind| Expr { kind, location: location.clone() };
         let text = |text: &str| ExprKind::Text(text.into());
         let cast = |operand, to| ExprKind::Cast { operand: Box::new(operand), to, is_try: false };
@@ -88,10 +85,10 @@ impl Parser<'_> {
         self.expect_symbol(",")?;
         args.push(self.expr()?);
         let default = if name == "JSON_EXISTS" { ExprKind::Bool(false) } else { ExprKind::Null };
-        for _ in ["ON EMPTY", "ON ERROR"] {
-            args.extend([expr(default.clone()), expr(ExprKind::Bool(false))]);
-        }
-        let returned = self.eat_keyword("RETURNING").then(|| self.data_type()).transpose()?;
+        // Each case has two arguments: its result, and whether it fails instead.
+        let mut on_empty = [default, ExprKind::Bool(false)];
+        let mut on_error = on_empty.clone();
+        let returned = self.clause("RETURNING", Self::data_type)?;
         if name == "JSON_QUERY" {
             let forms = ["WITH CONDITIONAL", "WITH UNCONDITIONAL", "WITHOUT", "WITH"];
             let form = forms.into_iter().find(|form| self.eat_keyword(form));
@@ -124,13 +121,13 @@ impl Parser<'_> {
                     }
                     None => return self.expected("`)`"),
                 };
-            let at = if self.eat_keyword("ON EMPTY") {
-                2
-            } else {
-                self.expect_keyword("ON ERROR").map(|()| 4)?
+            let case = match self.eat_keyword("ON EMPTY") {
+                true => &mut on_empty,
+                false => self.expect_keyword("ON ERROR").map(|()| &mut on_error)?,
             };
-            (args[at], args[at + 1]) = (expr(result), expr(ExprKind::Bool(fails)));
+            *case = [result, ExprKind::Bool(fails)];
         }
+        args.splice(2..2, on_empty.into_iter().chain(on_error).map(expr));
         let found = call(name, location, args);
         match (name, returned) {
             (_, None | Some(SqlType::STRING)) => Ok(found.kind),
@@ -140,7 +137,7 @@ impl Parser<'_> {
             }
             (_, Some(ty)) => {
                 let help = "JSON_QUERY returns STRING or ARRAY<STRING>";
-                Err(error_at(location, format!("{name} cannot return {ty}"), help))
+                fail_at(location, format!("{name} cannot return {ty}"), help)
             }
         }
     }

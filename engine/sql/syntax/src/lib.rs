@@ -32,7 +32,7 @@ mod tokens;
 /// Byte range in the SQL text.
 pub type TextRange = Range<usize>;
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Ident {
     pub name: String,
     pub location: TextRange,
@@ -262,7 +262,7 @@ pub enum OnConflict {
     Error,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct CreateTable {
     /// Catalog and database, once they are resolved.
     pub database: String,
@@ -294,11 +294,25 @@ pub enum ColumnDef {
 pub struct Hint {
     /// Name in upper case.
     pub name: String,
-    pub options: Result<Vec<TableOption>, SettingsError>,
+    pub options: SqlResult<Vec<TableOption>>,
     pub location: TextRange,
     /// Location of the token before the hint.
     pub anchor: TextRange,
     pub follows_select: bool,
+}
+
+impl Ident {
+    pub fn new(name: &str, location: &TextRange) -> Ident {
+        Ident { name: name.to_string(), location: location.clone() }
+    }
+}
+
+impl Expr {
+    /// Whether this is a call of the function without arguments.
+    pub fn is_call_of(&self, function: &str) -> bool {
+        let ExprKind::Call(call) = &self.kind else { return false };
+        call.name.name.eq_ignore_ascii_case(function) && call.args.is_empty()
+    }
 }
 
 impl CreateTable {
@@ -342,16 +356,7 @@ impl CreateTable {
     }
 
     pub fn named(name: Ident) -> CreateTable {
-        CreateTable {
-            database: String::new(),
-            name,
-            columns: Vec::new(),
-            watermark: None,
-            key: Vec::new(),
-            not_null: Vec::new(),
-            partitioned_by: Vec::new(),
-            options: Vec::new(),
-        }
+        CreateTable { name, ..CreateTable::default() }
     }
 }
 
@@ -373,24 +378,34 @@ pub fn parse(
 ///
 /// # Errors
 /// If the text does not begin with a type.
-pub fn parse_type(text: &str) -> Result<SqlType, SettingsError> {
+pub fn parse_type(text: &str) -> SqlResult<SqlType> {
     tokens::Parser::new(text).data_type()
 }
 
 /// Parses one query over tables that are in no database.
-pub fn parse_query(text: &str) -> Result<Query, SettingsError> {
+pub fn parse_query(text: &str) -> SqlResult<Query> {
     let mut statements = Vec::new();
     for parsed in parse(text, None, &[]) {
         statements.push(parsed.statement?);
         if let Some(part) = parsed.findings.read.iter().find_map(|name| name.qualifiers.first()) {
             let message = format!("unknown catalog or database `{}`", part.name);
-            return Err(error_at(&part.location, message, "write the name of the table alone"));
+            return fail_at(&part.location, message, "write the name of the table alone");
         }
     }
     match <[Statement; 1]>::try_from(statements) {
         Ok([Statement::Query(query)]) => Ok(*query),
-        _ => Err(error_at(&(0..text.len()), "expected one query", "write SELECT ... FROM ...")),
+        _ => fail_at(&(0..text.len()), "expected one query", "write SELECT ... FROM ..."),
     }
+}
+
+pub type SqlResult<T = ()> = Result<T, SettingsError>;
+
+pub fn fail_at<T>(
+    at: &TextRange,
+    message: impl Into<String>,
+    help: impl Into<String>,
+) -> SqlResult<T> {
+    Err(SettingsError::new(at.clone(), message, help))
 }
 
 /// Builds an error at a location in the SQL text.

@@ -1,14 +1,11 @@
 //! Parser for queries.
 
-use stormglass_sim::settings::SettingsError;
-
 use crate::tokens::{Parser, Token};
 use crate::{
     Expr, ExprKind, Ident, JoinClause, MatchRecognize, Query, QueryBody, Select, SelectItem,
-    SetOperator, SkipTo, TableRef, TableRefKind, Variable, WindowCall, error_at,
+    SetOperator, SkipTo, SqlResult, TableRef, TableRefKind, Variable, WindowCall, error_at,
+    fail_at,
 };
-
-type ParseResult<T> = Result<T, SettingsError>;
 
 impl Parser<'_> {
     /// Whether the next token begins a query.
@@ -16,26 +13,17 @@ impl Parser<'_> {
         self.at_keyword("SELECT") || self.at_keyword("WITH") || self.at_keyword("VALUES")
     }
 
-    pub(super) fn query(&mut self) -> ParseResult<Query> {
+    pub(super) fn query(&mut self) -> SqlResult<Query> {
         self.nested(|parser| {
             let start = parser.location().start;
-            let mut with = Vec::new();
-            if parser.eat_keyword("WITH") {
-                with = parser.list(|parser| {
-                    let name = parser.expect_ident()?;
-                    let columns = parser.column_list()?;
-                    parser.expect_keyword("AS")?;
-                    parser.expect_symbol("(")?;
-                    let query = parser.query()?;
-                    parser.expect_symbol(")")?;
-                    Ok((name, columns, query))
-                })?;
-            }
+            let with = parser.list_after("WITH", |parser| {
+                let name = parser.expect_ident()?;
+                let columns = parser.column_list()?;
+                parser.expect_keyword("AS")?;
+                Ok((name, columns, parser.in_parens(Self::query)?))
+            })?;
             let body = parser.union()?;
-            let order = match parser.eat_keyword("ORDER BY") {
-                true => parser.list(Self::sort_key)?,
-                false => Vec::new(),
-            };
+            let order = parser.list_after("ORDER BY", Self::sort_key)?;
             let (mut limit, mut offset) = (None, None);
             loop {
                 let location = parser.location();
@@ -61,21 +49,17 @@ impl Parser<'_> {
         })
     }
 
-    fn count(&mut self) -> ParseResult<u32> {
-        let found = match self.peek() {
-            Token::Number(number) => number.parse().ok(),
-            _ => None,
-        };
-        match found {
-            Some(count) => {
-                self.next();
-                Ok(count)
-            }
-            None => self.expected("a number of rows"),
+    fn count(&mut self) -> SqlResult<u32> {
+        if let Token::Number(number) = self.peek()
+            && let Ok(count) = number.parse()
+        {
+            self.next();
+            return Ok(count);
         }
+        self.expected("a number of rows")
     }
 
-    fn union(&mut self) -> ParseResult<QueryBody> {
+    fn union(&mut self) -> SqlResult<QueryBody> {
         let start = self.location().start;
         let mut left = self.intersection()?;
         loop {
@@ -93,7 +77,7 @@ impl Parser<'_> {
         }
     }
 
-    fn intersection(&mut self) -> ParseResult<QueryBody> {
+    fn intersection(&mut self) -> SqlResult<QueryBody> {
         let start = self.location().start;
         let mut left = self.body()?;
         while self.eat_keyword("INTERSECT") {
@@ -112,11 +96,9 @@ impl Parser<'_> {
         all
     }
 
-    fn body(&mut self) -> ParseResult<QueryBody> {
-        if self.eat_symbol("(") {
-            let query = self.query()?;
-            self.expect_symbol(")")?;
-            return Ok(QueryBody::Query(Box::new(query)));
+    fn body(&mut self) -> SqlResult<QueryBody> {
+        if self.at_symbol("(") {
+            return Ok(QueryBody::Query(Box::new(self.in_parens(Self::query)?)));
         }
         if self.eat_keyword("VALUES") {
             let rows = self.list(|parser| match parser.at_symbol("(") {
@@ -126,26 +108,22 @@ impl Parser<'_> {
             })?;
             return Ok(QueryBody::Values(rows));
         }
-        if !self.at_keyword("SELECT") {
-            return self.expected("SELECT");
-        }
         let start = self.location().start;
-        self.next();
+        self.expect_keyword("SELECT")?;
         let distinct = self.eat_keyword("DISTINCT");
         let _ = !distinct && self.eat_keyword("ALL");
         let items = self.list(Self::select_item)?;
         let from = if self.eat_keyword("FROM") { self.join_clauses()? } else { Vec::new() };
-        let filter = if self.eat_keyword("WHERE") { Some(self.expr()?) } else { None };
-        let (group, grouping_sets) =
-            if self.eat_keyword("GROUP BY") { self.group_by()? } else { (Vec::new(), None) };
-        let having = if self.eat_keyword("HAVING") { Some(self.expr()?) } else { None };
+        let filter = self.clause("WHERE", Self::expr)?;
+        let (group, grouping_sets) = self.clause("GROUP BY", Self::group_by)?.unwrap_or_default();
+        let having = self.clause("HAVING", Self::expr)?;
         let window = |parser: &mut Self| {
             let name = parser.expect_ident()?;
             parser.expect_keyword("AS")?;
             Ok((name, parser.over()?))
         };
-        let windows = if self.eat_keyword("WINDOW") { self.list(window)? } else { Vec::new() };
-        let qualify = if self.eat_keyword("QUALIFY") { Some(self.expr()?) } else { None };
+        let windows = self.list_after("WINDOW", window)?;
+        let qualify = self.clause("QUALIFY", Self::expr)?;
         let location = self.range_from(start);
         Ok(QueryBody::Select(Box::new(Select {
             distinct,
@@ -162,7 +140,7 @@ impl Parser<'_> {
         })))
     }
 
-    fn select_item(&mut self) -> ParseResult<SelectItem> {
+    fn select_item(&mut self) -> SqlResult<SelectItem> {
         let start = self.location().start;
         if self.eat_symbol("*") {
             return Ok(SelectItem::Wildcard(None, self.range_from(start)));
@@ -176,14 +154,15 @@ impl Parser<'_> {
             self.next();
             return Ok(SelectItem::Wildcard(Some(table), self.range_from(start)));
         }
-        let expr = self.expr()?;
-        let name =
-            if self.eat_keyword("AS") { Some(self.expect_ident()?) } else { self.eat_ident() };
-        Ok(SelectItem::Expr(expr, name))
+        Ok(SelectItem::Expr(self.expr()?, self.alias_name()?))
+    }
+
+    fn alias_name(&mut self) -> SqlResult<Option<Ident>> {
+        Ok(self.clause("AS", Self::expect_ident)?.or_else(|| self.eat_ident()))
     }
 
     /// Parses an optional list of column names in parentheses.
-    fn column_list(&mut self) -> ParseResult<Vec<Ident>> {
+    pub(super) fn column_list(&mut self) -> SqlResult<Vec<Ident>> {
         if self.at_symbol("(") { self.paren_list(Self::expect_ident) } else { Ok(Vec::new()) }
     }
 
@@ -201,7 +180,7 @@ impl Parser<'_> {
         (false, false)
     }
 
-    fn join_clauses(&mut self) -> ParseResult<Vec<JoinClause>> {
+    fn join_clauses(&mut self) -> SqlResult<Vec<JoinClause>> {
         let cross_join = |source| JoinClause {
             source,
             keeps_left: false,
@@ -233,7 +212,7 @@ impl Parser<'_> {
             // Databases disagree on whether the comma or the join comes first.
             if has_comma && keeps_right {
                 let message = "RIGHT JOIN and FULL JOIN are not supported after a comma";
-                return Err(error_at(&start, message, "write CROSS JOIN, or join in a subquery"));
+                return fail_at(&start, message, "write CROSS JOIN, or join in a subquery");
             }
             let source = self.table_ref()?;
             let using = match !is_natural && !cross && self.eat_keyword("USING") {
@@ -254,35 +233,23 @@ impl Parser<'_> {
         }
     }
 
-    fn table_ref(&mut self) -> ParseResult<TableRef> {
+    fn table_ref(&mut self) -> SqlResult<TableRef> {
         let start = self.location().start;
-        let mut source = self.nested(Self::table_primary)?;
-        self.alias(&mut source, start)?;
-        if self.eat_keyword("MATCH_RECOGNIZE") {
-            let matches = self.match_recognize()?;
-            let rows = TableRefKind::Matches(Box::new(source), Box::new(matches));
-            source = TableRef {
-                kind: rows,
-                alias: None,
-                columns: Vec::new(),
-                location: self.range_from(start),
-            };
-            self.alias(&mut source, start)?;
-        }
-        Ok(source)
+        let kind = self.nested(Self::table_primary)?.kind;
+        let source = self.with_alias(kind, start)?;
+        let Some(matches) = self.clause("MATCH_RECOGNIZE", Self::match_recognize)? else {
+            return Ok(source);
+        };
+        self.with_alias(TableRefKind::Matches(Box::new(source), Box::new(matches)), start)
     }
 
-    fn alias(&mut self, source: &mut TableRef, start: usize) -> ParseResult<()> {
-        source.alias =
-            if self.eat_keyword("AS") { Some(self.expect_ident()?) } else { self.eat_ident() };
-        if source.alias.is_some() {
-            source.columns = self.column_list()?;
-        }
-        source.location = self.range_from(start);
-        Ok(())
+    fn with_alias(&mut self, kind: TableRefKind, start: usize) -> SqlResult<TableRef> {
+        let alias = self.alias_name()?;
+        let columns = if alias.is_some() { self.column_list()? } else { Vec::new() };
+        Ok(TableRef { kind, alias, columns, location: self.range_from(start) })
     }
 
-    fn table_primary(&mut self) -> ParseResult<TableRef> {
+    fn table_primary(&mut self) -> SqlResult<TableRef> {
         let start = self.location().start;
         let lateral = self.eat_keyword("LATERAL");
         let kind = if self.eat_symbol("(") {
@@ -294,25 +261,15 @@ impl Parser<'_> {
             rows
         } else if self.at_keyword("TABLE") && matches!(self.peek_second(), Token::Symbol("(")) {
             self.next();
-            self.next();
-            let windows = self.window_function()?;
-            self.expect_symbol(")")?;
-            windows
-        } else if self.at_keyword("UNNEST") {
-            self.next();
-            self.expect_symbol("(")?;
-            let collection = self.expr()?;
-            self.expect_symbol(")")?;
+            self.in_parens(Self::window_function)?
+        } else if self.eat_keyword("UNNEST") {
+            let collection = self.in_parens(Self::expr)?;
             TableRefKind::Unnest { collection, has_ordinality: self.eat_keyword("WITH ORDINALITY") }
         } else if self.at_window_function() && matches!(self.peek_second(), Token::Symbol("(")) {
             self.window_function()?
         } else {
             let name = self.table_name()?;
-            let as_of = match self.eat_keyword("FOR SYSTEM_TIME AS OF") {
-                true => Some(self.expr()?),
-                false => None,
-            };
-            TableRefKind::Table(name, as_of)
+            TableRefKind::Table(name, self.clause("FOR SYSTEM_TIME AS OF", Self::expr)?)
         };
         Ok(TableRef { kind, alias: None, columns: Vec::new(), location: self.range_from(start) })
     }
@@ -322,24 +279,26 @@ impl Parser<'_> {
     }
 
     /// Parses a window function such as `TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND)`.
-    fn window_function(&mut self) -> ParseResult<TableRefKind> {
+    fn window_function(&mut self) -> SqlResult<TableRefKind> {
         let is_window = self.at_window_function();
         let name = self.expect_ident()?;
         if !is_window && self.is_user_call(&name) {
             let location = name.location.clone();
             let code = self.given_function(&name.name);
             let kind = ExprKind::UserCall(name, self.paren_list(Self::expr)?, code);
-            return Ok(TableRefKind::Unnest {
-                collection: Expr { kind, location },
-                has_ordinality: false,
-            });
+            let collection = Expr { kind, location };
+            return Ok(TableRefKind::Unnest { collection, has_ordinality: false });
         }
         if !is_window {
             let message = format!("the table function {} is not supported", name.name);
             let help = "the functions are TUMBLE, HOP, CUMULATE and SESSION; to make several rows \
                         of one, write CROSS JOIN UNNEST(array)";
-            return Err(error_at(&name.location, message, help));
+            return fail_at(&name.location, message, help);
         }
+        self.window_arguments(name)
+    }
+
+    fn window_arguments(&mut self, name: Ident) -> SqlResult<TableRefKind> {
         let (mut table, mut time, mut partition) = (None, None, Vec::new());
         let mut lengths = Vec::new();
         self.expect_symbol("(")?;
@@ -354,7 +313,7 @@ impl Parser<'_> {
             let expect = |wanted: &str| match &label {
                 Some(label) if !label.name.eq_ignore_ascii_case(wanted) => {
                     let message = format!("this argument is called {wanted}, not {}", label.name);
-                    Err(error_at(&label.location, message, format!("write {wanted} =>")))
+                    fail_at(&label.location, message, format!("write {wanted} =>"))
                 }
                 _ => Ok(()),
             };
@@ -362,9 +321,7 @@ impl Parser<'_> {
                 expect("TIMECOL")?;
                 Self::reject_duplicate(time.is_some(), &self.location(), "DESCRIPTOR")?;
                 self.next();
-                self.expect_symbol("(")?;
-                time = Some(self.expr()?);
-                self.expect_symbol(")")?;
+                time = Some(self.in_parens(Self::expr)?);
             } else if table.is_none() {
                 expect("DATA")?;
                 let _ = self.eat_keyword("TABLE");
@@ -386,30 +343,25 @@ impl Parser<'_> {
         let (Some(table), Some(time)) = (table, time) else {
             let message = format!("{} takes a table and its event time", name.name);
             let help = "write TABLE(TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND))";
-            return Err(error_at(&name.location, message, help));
+            return fail_at(&name.location, message, help);
         };
         Ok(TableRefKind::Windows(Box::new(table), WindowCall { name, partition, time, lengths }))
     }
 
-    fn match_recognize(&mut self) -> ParseResult<MatchRecognize> {
+    fn match_recognize(&mut self) -> SqlResult<MatchRecognize> {
         self.expect_symbol("(")?;
-        let partition = match self.eat_keyword("PARTITION BY") {
-            true => self.list(Self::expr)?,
-            false => Vec::new(),
-        };
-        let order = match self.eat_keyword("ORDER BY") {
-            true => self.list(Self::sort_key)?,
-            false => return self.expected("ORDER BY"),
-        };
+        let partition = self.list_after("PARTITION BY", Self::expr)?;
+        self.expect_keyword("ORDER BY")?;
+        let order = self.list(Self::sort_key)?;
         let measure = |parser: &mut Self| {
             let expr = parser.expr()?;
             parser.expect_keyword("AS")?;
             Ok((expr, parser.expect_ident()?))
         };
-        let measures = if self.eat_keyword("MEASURES") { self.list(measure)? } else { Vec::new() };
+        let measures = self.list_after("MEASURES", measure)?;
         if self.at_keyword("ALL ROWS PER MATCH") {
             let help = "write ONE ROW PER MATCH";
-            return Err(error_at(&self.location(), "ALL ROWS PER MATCH is not supported", help));
+            return fail_at(&self.location(), "ALL ROWS PER MATCH is not supported", help);
         }
         let _ = self.eat_keyword("ONE ROW PER MATCH");
         let skip = match self.eat_keyword("AFTER MATCH") {
@@ -427,7 +379,7 @@ impl Parser<'_> {
         while pattern.is_empty() || !self.eat_symbol(")") {
             pattern.push(self.variable()?);
         }
-        let within = if self.eat_keyword("WITHIN") { Some(self.expr()?) } else { None };
+        let within = self.clause("WITHIN", Self::expr)?;
         self.expect_keyword("DEFINE")?;
         let define: Vec<(Ident, Expr)> = self.list(|parser| {
             let name = parser.expect_ident()?;
@@ -436,24 +388,21 @@ impl Parser<'_> {
         })?;
         for (at, (name, _)) in define.iter().enumerate() {
             let is_given = define[..at].iter().any(|(other, _)| other.name == name.name);
-            Self::reject_duplicate(
-                is_given,
-                &name.location,
-                &format!("the condition of `{}`", name.name),
-            )?;
+            let clause = format!("the condition of `{}`", name.name);
+            Self::reject_duplicate(is_given, &name.location, &clause)?;
         }
         self.expect_symbol(")")?;
         Ok(MatchRecognize { partition, order, measures, skip, pattern, within, define })
     }
 
-    fn variable(&mut self) -> ParseResult<Variable> {
+    fn variable(&mut self) -> SqlResult<Variable> {
         for (symbol, construct) in
             [("(", "groups are"), ("|", "alternatives are"), ("{-", "`{-` is")]
         {
             if self.at_symbol(symbol) {
                 let help = "use one query for each pattern";
                 let message = format!("{construct} not supported in a pattern");
-                return Err(error_at(&self.location(), message, help));
+                return fail_at(&self.location(), message, help);
             }
         }
         let name = self.expect_ident()?;

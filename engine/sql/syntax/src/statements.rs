@@ -4,7 +4,7 @@ use stormglass_sim::settings::{SettingsError, nearest};
 use stormglass_sql_formats::table::description::TableOption;
 
 use crate::tokens::{Parser, Token};
-use crate::{CreateTable, Expr, Hint, Ident, OnConflict, Query, TextRange, error_at};
+use crate::{CreateTable, Expr, Hint, Ident, OnConflict, Query, SqlResult, TextRange, fail_at};
 
 /// A name with its catalog and database, as far as these are written.
 #[derive(Clone, Debug)]
@@ -84,7 +84,7 @@ pub struct ParsedStatement {
     /// Number from 1. The inserts of `EXECUTE STATEMENT SET` share one.
     pub number: usize,
     pub location: TextRange,
-    pub statement: Result<Statement, SettingsError>,
+    pub statement: SqlResult<Statement>,
     pub is_explained: bool,
     pub hints: Vec<Hint>,
     pub findings: ParserFindings,
@@ -136,7 +136,7 @@ impl Parser<'_> {
                 {
                     let help = "write `END;` after its last INSERT";
                     first.statement =
-                        Err(error_at(&first.location, "this statement set has no END", help));
+                        fail_at(&first.location, "this statement set has no END", help);
                 }
                 return statements;
             }
@@ -190,7 +190,7 @@ impl Parser<'_> {
 
     /// Reports unexpected tokens after a statement. The cause may be a misspelled keyword that was
     /// parsed as an alias.
-    fn trailing_tokens_error<T>(&self) -> Result<T, SettingsError> {
+    fn trailing_tokens_error<T>(&self) -> SqlResult<T> {
         const CLAUSES: [&str; 8] =
             ["FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "JOIN", "UNION"];
         let location = self.last_location();
@@ -198,17 +198,17 @@ impl Parser<'_> {
         match nearest(&previous, CLAUSES).filter(|_| !CLAUSES.contains(&previous.as_str())) {
             _ if ["CREATE", "INSERT", "DROP"].iter().any(|word| self.at_keyword(word)) => {
                 let help = "end the statement before it with `;`";
-                Err(error_at(&self.location(), "another statement begins here", help))
+                fail_at(&self.location(), "another statement begins here", help)
             }
             Some(near) => {
                 let message = format!("unexpected `{}`", &self.text[location.clone()]);
-                Err(error_at(&location, message, format!("did you mean `{near}`?")))
+                fail_at(&location, message, format!("did you mean `{near}`?"))
             }
             None => self.expected("`;` or the end"),
         }
     }
 
-    fn statement(&mut self) -> Result<Statement, SettingsError> {
+    fn statement(&mut self) -> SqlResult<Statement> {
         if self.at_query() || self.at_symbol("(") {
             Ok(Statement::Query(Box::new(self.query()?)))
         } else if self.eat_keyword("INSERT") {
@@ -251,7 +251,7 @@ impl Parser<'_> {
             match others.iter().find(|word| self.at_keyword(word)) {
                 Some(word) => {
                     let help = "a script declares tables and views, and runs INSERT and SELECT";
-                    Err(error_at(&self.location(), format!("{word} is not supported"), help))
+                    fail_at(&self.location(), format!("{word} is not supported"), help)
                 }
                 None => self.expected("CREATE, INSERT, SELECT or SET"),
             }
@@ -259,7 +259,7 @@ impl Parser<'_> {
     }
 
     /// Parses the rest of `SET 'key' = 'value'`. Older releases take both without quotes.
-    fn set(&mut self) -> Result<Statement, SettingsError> {
+    fn set(&mut self) -> SqlResult<Statement> {
         if self.at_statement_end() {
             return Ok(Statement::PassedOver("SET"));
         }
@@ -277,7 +277,7 @@ impl Parser<'_> {
         Ok(Statement::Set(TableOption { key, value, location }))
     }
 
-    fn insert(&mut self) -> Result<Statement, SettingsError> {
+    fn insert(&mut self) -> SqlResult<Statement> {
         if self.eat_keyword("OVERWRITE") {
             let text = "OVERWRITE: the table begins empty, and keeps the rows of each INSERT";
             self.findings.passed_over.push((self.last_location(), text.into()));
@@ -309,16 +309,10 @@ impl Parser<'_> {
     }
 
     /// Parses a list of columns, unless the parenthesis begins the query.
-    fn insert_columns(&mut self) -> Result<Vec<Ident>, SettingsError> {
-        let begins_query = match self.peek_second() {
-            Token::Word(word) => ["SELECT", "WITH", "VALUES"]
-                .iter()
-                .any(|keyword| keyword.eq_ignore_ascii_case(word)),
-            other => *other == Token::Symbol("("),
-        };
-        match self.at_symbol("(") && !begins_query {
-            true => self.paren_list(Self::expect_ident),
-            false => Ok(Vec::new()),
-        }
+    fn insert_columns(&mut self) -> SqlResult<Vec<Ident>> {
+        let second = self.peek_second();
+        let begins_query = *second == Token::Symbol("(")
+            || ["SELECT", "WITH", "VALUES"].iter().any(|word| second.is_word(word));
+        if begins_query { Ok(Vec::new()) } else { self.column_list() }
     }
 }

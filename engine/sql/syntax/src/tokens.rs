@@ -6,7 +6,7 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::user_function::UserFunction;
 
 use crate::statements::{ObjectName, ParserFindings};
-use crate::{Hint, Ident, TextRange, error_at};
+use crate::{Hint, Ident, SqlResult, TextRange, error_at, fail_at};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Token {
@@ -20,6 +20,12 @@ pub(super) enum Token {
     /// Text that is no token. The parser has its error.
     Invalid,
     End,
+}
+
+impl Token {
+    pub(super) fn is_word(&self, word: &str) -> bool {
+        matches!(self, Token::Word(found) if found.eq_ignore_ascii_case(word))
+    }
 }
 
 /// Operators and punctuation, longest first.
@@ -88,6 +94,9 @@ const MAX_DEPTH: usize = 60;
 /// Maximum number of binary operators above any operand, as in `a OR b OR c`.
 const MAX_HEIGHT: usize = 200;
 
+/// A method of the parser `P` that reads a `T`.
+type Rule<P, T> = fn(&mut P) -> SqlResult<T>;
+
 /// Recursive-descent SQL parser.
 #[derive(Debug, Default)]
 pub(super) struct Parser<'a> {
@@ -126,7 +135,7 @@ fn lex_quoted(text: &str, quote: char) -> Option<(String, usize)> {
 
 /// Lexes the token at the start of `text`, and returns it with its length. `offset` locates `text`
 /// in the script, for errors.
-fn lex_token(text: &str, offset: usize) -> Result<(Token, usize), SettingsError> {
+fn lex_token(text: &str, offset: usize) -> SqlResult<(Token, usize)> {
     let first = text.chars().next().unwrap_or(' ');
     if (text.starts_with("U&'") || text.starts_with("u&'"))
         && let Some((escaped, length)) = lex_quoted(&text[2..], '\'')
@@ -146,13 +155,12 @@ fn lex_token(text: &str, offset: usize) -> Result<(Token, usize), SettingsError>
     let second = text[first.len_utf8()..].chars().next().unwrap_or(' ');
     if first.is_ascii_digit() || first == '.' && second.is_ascii_digit() {
         let mut length = prefix_len(&|letter| letter.is_ascii_digit() || letter == '.');
-        let exponent = text[length..].strip_prefix(['e', 'E']).map(|rest| (rest, 1));
-        let signed = exponent.map(|(rest, _)| rest.strip_prefix(['+', '-']).map(|rest| (rest, 2)));
-        if let Some((digits, before)) = signed.flatten().or(exponent)
-            && digits.starts_with(|letter: char| letter.is_ascii_digit())
-        {
-            let end = digits.find(|letter: char| !letter.is_ascii_digit());
-            length += before + end.unwrap_or(digits.len());
+        if let Some(exponent) = text[length..].strip_prefix(['e', 'E']) {
+            let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+            let rest = digits.trim_start_matches(|letter: char| letter.is_ascii_digit());
+            if rest.len() < digits.len() {
+                length = text.len() - rest.len();
+            }
         }
         return Ok((Token::Number(text[..length].to_string()), length));
     }
@@ -162,7 +170,7 @@ fn lex_token(text: &str, offset: usize) -> Result<(Token, usize), SettingsError>
             Some((found, length)) => Ok((Token::Text(found), length)),
             None => {
                 let message = format!("this {first} has no partner");
-                Err(error_at(&(offset..offset + 1), message, format!("add a second {first}")))
+                fail_at(&(offset..offset + 1), message, format!("add a second {first}"))
             }
         };
     }
@@ -174,7 +182,7 @@ fn lex_token(text: &str, offset: usize) -> Result<(Token, usize), SettingsError>
                 _ => "remove it",
             };
             let location = offset..offset + first.len_utf8();
-            Err(error_at(&location, format!("`{first}` has no meaning here"), help))
+            fail_at(&location, format!("`{first}` has no meaning here"), help)
         }
     }
 }
@@ -196,7 +204,7 @@ fn unescape_unicode(mut rest: &str) -> Option<String> {
 }
 
 /// Returns the length of the comment at the start of `text`, if there is one.
-fn comment_length(text: &str, before: &str) -> Result<Option<usize>, SettingsError> {
+fn comment_length(text: &str, before: &str) -> SqlResult<Option<usize>> {
     // An address without quotes, after `SET`, has two slashes too.
     if text.starts_with("--") || text.starts_with("//") && !before.ends_with([':', '/']) {
         return Ok(Some(text.find('\n').unwrap_or(text.len())));
@@ -251,8 +259,7 @@ impl<'a> Parser<'a> {
     /// Parses the hints in a comment behind the last token.
     fn read_hints(&mut self, comment: TextRange) {
         let (before, anchor) = self.tokens.last().cloned().unwrap_or((Token::End, 0..0));
-        let follows_select =
-            matches!(before, Token::Word(word) if word.eq_ignore_ascii_case("SELECT"));
+        let follows_select = before.is_word("SELECT");
         let mut inner = Parser::starting_at(&self.text[..comment.end - 2], comment.start + 3);
         while let (Token::Word(name), _) = inner.next() {
             let start = inner.position;
@@ -291,7 +298,7 @@ impl<'a> Parser<'a> {
         self.next();
         Some(text)
     }
-    pub(super) fn expect_text(&mut self) -> Result<String, SettingsError> {
+    pub(super) fn expect_text(&mut self) -> SqlResult<String> {
         self.eat_text().map_or_else(|| self.expected("a text in single quotes"), Ok)
     }
 
@@ -317,9 +324,7 @@ impl<'a> Parser<'a> {
     pub(super) fn has_read(&self, word: &str, start: usize) -> bool {
         let mut read =
             self.tokens[..self.position].iter().rev().take_while(|(_, at)| at.start >= start);
-        read.any(
-            |(token, _)| matches!(token, Token::Word(found) if found.eq_ignore_ascii_case(word)),
-        )
+        read.any(|(token, _)| token.is_word(word))
     }
     /// Runs `parse`. If that returns `None`, no token is consumed.
     pub(super) fn attempt<T>(&mut self, parse: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
@@ -341,14 +346,8 @@ impl<'a> Parser<'a> {
     }
     /// Whether the next tokens are these space-separated keywords, ignoring case.
     pub(super) fn at_keyword(&self, words: &str) -> bool {
-        let found = self.tokens[self.position..].iter().map(|(token, _)| match token {
-            Token::Word(word) => word.as_str(),
-            _ => "",
-        });
-        let mut found = found.chain(std::iter::repeat(""));
-        words
-            .split(' ')
-            .all(|word| found.next().is_some_and(|found| found.eq_ignore_ascii_case(word)))
+        let mut next = self.tokens[self.position..].iter().map(|(token, _)| token);
+        words.split(' ').all(|word| next.next().is_some_and(|token| token.is_word(word)))
     }
     pub(super) fn eat_symbol(&mut self, sign: &str) -> bool {
         let found = self.at_symbol(sign);
@@ -365,7 +364,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Returns an error of the form "expected ..., found ..." for the next token.
-    pub(super) fn expected<T>(&self, expectation: &str) -> Result<T, SettingsError> {
+    pub(super) fn expected<T>(&self, expectation: &str) -> SqlResult<T> {
         let location = self.location();
         let found = match self.peek() {
             Token::End => "the end".to_string(),
@@ -377,12 +376,12 @@ impl<'a> Parser<'a> {
             }
             _ => format!("write {expectation} here"),
         };
-        Err(error_at(&location, format!("expected {expectation}, found {found}"), help))
+        fail_at(&location, format!("expected {expectation}, found {found}"), help)
     }
-    pub(super) fn expect_symbol(&mut self, symbol: &str) -> Result<(), SettingsError> {
+    pub(super) fn expect_symbol(&mut self, symbol: &str) -> SqlResult {
         if self.eat_symbol(symbol) { Ok(()) } else { self.expected(&format!("`{symbol}`")) }
     }
-    pub(super) fn expect_keyword(&mut self, words: &str) -> Result<(), SettingsError> {
+    pub(super) fn expect_keyword(&mut self, words: &str) -> SqlResult {
         if self.eat_keyword(words) { Ok(()) } else { self.expected(words) }
     }
 
@@ -402,15 +401,12 @@ impl<'a> Parser<'a> {
         };
         Some(Ident { name, location: self.next().1 })
     }
-    pub(super) fn expect_ident(&mut self) -> Result<Ident, SettingsError> {
-        match self.eat_ident() {
-            Some(name) => Ok(name),
-            None => self.expected("a name"),
-        }
+    pub(super) fn expect_ident(&mut self) -> SqlResult<Ident> {
+        self.eat_ident().map_or_else(|| self.expected("a name"), Ok)
     }
 
     /// Parses a name, optionally qualified by a catalog and a database.
-    pub(super) fn object_name(&mut self) -> Result<ObjectName, SettingsError> {
+    pub(super) fn object_name(&mut self) -> SqlResult<ObjectName> {
         let (mut qualifiers, mut name) = (Vec::new(), self.expect_ident()?);
         while self.eat_symbol(".") {
             qualifiers.push(std::mem::replace(&mut name, self.expect_ident()?));
@@ -419,19 +415,19 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses the name of a table or view that a query reads, and returns its last part.
-    pub(super) fn table_name(&mut self) -> Result<Ident, SettingsError> {
+    pub(super) fn table_name(&mut self) -> SqlResult<Ident> {
         let name = self.object_name()?;
         self.findings.read.push(name.clone());
         Ok(name.name)
     }
 
     /// Counts a binary operator, which makes the tree on its left deeper.
-    pub(super) fn chain(&mut self) -> Result<(), SettingsError> {
+    pub(super) fn chain(&mut self) -> SqlResult {
         self.height += 1;
         if self.height > MAX_HEIGHT {
             let message = format!("more than {MAX_HEIGHT} operators are chained here");
             let help = "group them in parentheses, or use IN, CONCAT or a view";
-            return Err(error_at(&self.last_location(), message, help));
+            return fail_at(&self.last_location(), message, help);
         }
         Ok(())
     }
@@ -441,29 +437,37 @@ impl<'a> Parser<'a> {
         is_given: bool,
         location: &TextRange,
         clause: &str,
-    ) -> Result<(), SettingsError> {
+    ) -> SqlResult {
         match is_given {
-            true => {
-                Err(error_at(location, format!("{clause} is given twice"), "remove one of them"))
-            }
+            true => fail_at(location, format!("{clause} is given twice"), "remove one of them"),
             false => Ok(()),
         }
     }
 
-    pub(super) fn list<T>(
-        &mut self,
-        item: impl Fn(&mut Self) -> Result<T, SettingsError>,
-    ) -> Result<Vec<T>, SettingsError> {
+    /// Parses the rest of an optional clause, if its keywords are next.
+    pub(super) fn clause<T>(&mut self, words: &str, rest: Rule<Self, T>) -> SqlResult<Option<T>> {
+        self.eat_keyword(words).then(|| rest(self)).transpose()
+    }
+
+    /// Parses the list of an optional clause; empty unless its keywords are next.
+    pub(super) fn list_after<T>(&mut self, words: &str, item: Rule<Self, T>) -> SqlResult<Vec<T>> {
+        if self.eat_keyword(words) { self.list(item) } else { Ok(Vec::new()) }
+    }
+
+    pub(super) fn in_parens<T>(&mut self, inner: Rule<Self, T>) -> SqlResult<T> {
+        self.expect_symbol("(")?;
+        let parsed = inner(self)?;
+        self.expect_symbol(")").map(|()| parsed)
+    }
+
+    pub(super) fn list<T>(&mut self, item: Rule<Self, T>) -> SqlResult<Vec<T>> {
         let mut items = vec![item(self)?];
         while self.eat_symbol(",") {
             items.push(item(self)?);
         }
         Ok(items)
     }
-    pub(super) fn paren_list<T>(
-        &mut self,
-        item: impl Fn(&mut Self) -> Result<T, SettingsError>,
-    ) -> Result<Vec<T>, SettingsError> {
+    pub(super) fn paren_list<T>(&mut self, item: Rule<Self, T>) -> SqlResult<Vec<T>> {
         self.expect_symbol("(")?;
         let items = self.list(item)?;
         self.expect_symbol(")")?;
@@ -473,11 +477,11 @@ impl<'a> Parser<'a> {
     /// Runs `parse` one nesting level deeper. Fails beyond [`MAX_DEPTH`].
     pub(super) fn nested<T>(
         &mut self,
-        parse: impl FnOnce(&mut Self) -> Result<T, SettingsError>,
-    ) -> Result<T, SettingsError> {
+        parse: impl FnOnce(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<T> {
         if self.depth == MAX_DEPTH {
             let message = format!("more than {MAX_DEPTH} expressions are nested here");
-            return Err(error_at(&self.location(), message, "name a part of it in a WITH clause"));
+            return fail_at(&self.location(), message, "name a part of it in a WITH clause");
         }
         let outer = std::mem::take(&mut self.height);
         self.depth += 1;
@@ -486,14 +490,10 @@ impl<'a> Parser<'a> {
         self.height = if self.depth == 0 { 0 } else { self.height.max(outer) };
         result
     }
-}
 
-impl Parser<'_> {
     pub(super) fn given_function(&self, name: &str) -> Option<Arc<UserFunction>> {
-        self.given
-            .iter()
-            .rfind(|(known, _)| known.eq_ignore_ascii_case(name))
-            .map(|(_, function)| Arc::clone(function))
+        let found = self.given.iter().rfind(|(known, _)| known.eq_ignore_ascii_case(name));
+        found.map(|(_, function)| Arc::clone(function))
     }
 
     /// Whether a call is that of a user-defined function. One without a declaration is recorded.

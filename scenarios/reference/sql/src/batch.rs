@@ -14,7 +14,6 @@ use stormglass_api::value::{Value, push_row};
 use stormglass_sql::relation::slicing::find_slicing;
 use stormglass_sql::relation::upsert_keys::ColumnSet;
 use stormglass_sql::relation::{AsOf, Operator, Relation};
-use stormglass_sql_functions::cast;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_functions::expression::Expression;
@@ -649,12 +648,12 @@ fn emit_step(step: &Step, row: &[Value], output: &mut Row, emit: Emit<'_>) -> Ba
             let columns = |(position, element): (i64, &Value)| {
                 let part = |at| match unnest.flattens {
                     _ if unnest.has_ordinality && at + 1 == unnest.width => position.into(),
-                    true => cast::items(element).get(at).cloned().unwrap_or(Value::Null),
+                    true => element.items().get(at).cloned().unwrap_or(Value::Null),
                     false => element.clone(),
                 };
                 (0..unnest.width).map(part).collect()
             };
-            let elements: Vec<Row> = (1..).zip(cast::items(&collection)).map(columns).collect();
+            let elements: Vec<Row> = (1..).zip(collection.items()).map(columns).collect();
             let join_type = JoinType::keeping(unnest.is_outer, false);
             join(&elements, join_type, &unnest.on, unnest.width)
         }

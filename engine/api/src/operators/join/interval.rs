@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Span;
 
-use super::{InputReader, Join, drain_while, insert_sorted, list_items};
+use super::{InputReader, Join, drain_while, insert_sorted};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::bugs;
 use crate::operators::window::LATE;
@@ -80,7 +80,7 @@ impl Bolt for IntervalJoin {
             let interval = input.time.saturating_add(from)..=input.time.saturating_add(to);
             let in_interval =
                 |entry: &[Value]| entry[0].as_int().is_some_and(|time| interval.contains(&time));
-            let others = cx.cell(&BUFFERS[1 - side]).map_or(&[][..], list_items).chunks(3);
+            let others = cx.cell(&BUFFERS[1 - side]).map_or(&[][..], Value::items).chunks(3);
             let partners: Vec<[Value; 2]> = others
                 .filter(|entry| in_interval(entry))
                 .map(|entry| [entry[0].clone(), entry[1].clone()])

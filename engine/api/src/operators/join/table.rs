@@ -4,7 +4,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{InputReader, Join, JoinKind, list_items};
+use super::{InputReader, Join, JoinKind};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::state::ValueState;
 use crate::topology::stream::Declarer;
@@ -53,18 +53,18 @@ impl Bolt for TableJoin {
             let input = self.reader.read(tuple, side)?;
             let mut rows = ROWS.map(|cell| cx.get(cell).cloned());
             let was_joined = self.is_joined(&rows);
-            let has_values = list_items(&input.fields).iter().any(|field| *field != Value::Null);
+            let has_values = input.fields.items().iter().any(|field| *field != Value::Null);
             let is_table = self.is_table_table || side == 1;
             let row = Value::List(Arc::new([Value::Int(input.time), input.fields].into()));
             rows[side] = Some(row).filter(|_| has_values || !is_table);
             if is_table {
                 cx.put(ROWS[side], rows[side].clone().unwrap_or(Value::Null));
             }
-            let times = rows.iter().flatten().filter_map(|row| list_items(row)[0].as_int());
+            let times = rows.iter().flatten().filter_map(|row| row.items()[0].as_int());
             let time =
                 if self.is_table_table { times.fold(input.time, i64::max) } else { input.time };
             if self.is_joined(&rows) && (self.is_table_table || side == 0) {
-                let sides = rows.each_ref().map(|row| row.as_ref().map(|row| &list_items(row)[1]));
+                let sides = rows.each_ref().map(|row| row.as_ref().map(|row| &row.items()[1]));
                 cx.emit(&self.reader.join.output_row(&input.key, &[time], sides));
             } else if was_joined && self.is_table_table {
                 cx.emit(&self.reader.join.output_row(&input.key, &[time], [None, None]));

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use super::table::reject_join_kind;
-use super::{InputReader, Join, drain_while, insert_sorted, list_items};
+use super::{InputReader, Join, drain_while, insert_sorted};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::bugs;
 use crate::operators::window::LATE;
@@ -64,13 +64,14 @@ impl Bolt for VersionJoin {
         cx.update(&BUFFERS[0], &mut |cell| due = drain_while::<2>(cell, is_due));
         let use_newest = cx.bug(bugs::NEWEST_VERSION_JOINED);
         cx.update(&BUFFERS[1], &mut |cell| {
-            let last = list_items(cell)
+            let last = cell
+                .items()
                 .chunks(2)
                 .rfind(|entry| use_newest || is_due(entry))
                 .map(<[Value]>::to_vec);
             let Some(last) = last else { return };
             // A deleted row needs no version.
-            let has_values = list_items(&last[1]).iter().any(|field| *field != Value::Null);
+            let has_values = last[1].items().iter().any(|field| *field != Value::Null);
             drain_while::<2>(cell, |entry| is_due(entry) && (entry[..] != last[..] || !has_values));
             version = Some(last).filter(|_| has_values);
         });

@@ -4,7 +4,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{InputReader, Join, list_items};
+use super::{InputReader, Join};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::window::{COLLECT, Window, WindowOperator};
 use crate::time::{LateKind, Timer};
@@ -33,15 +33,16 @@ impl WindowJoin {
     fn emit(&self, prefix: &[Value], tuples: &Value, cx: &mut dyn BoltContext) {
         let join = &self.reader.join;
         let side = |side: i64| {
-            let of_side = list_items(tuples)
+            let of_side = tuples
+                .items()
                 .iter()
-                .map(list_items)
+                .map(Value::items)
                 .filter(move |entry| entry[0] == Value::Int(side));
             of_side.map(|entry| &entry[1]).collect::<Vec<&Value>>()
         };
         let (left, right) = (side(0), side(1));
         if self.is_co_group {
-            let unwrap_single = |fields: &&Value| match list_items(fields) {
+            let unwrap_single = |fields: &&Value| match fields.items() {
                 [field] => field.clone(),
                 _ => (*fields).clone(),
             };

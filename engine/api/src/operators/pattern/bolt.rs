@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
-use super::matcher::{MatchResult, Matcher, list_items};
+use super::matcher::{MatchResult, Matcher};
 use super::{CompiledPattern, Contiguity, TIMED_OUT};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::bugs;
@@ -68,7 +68,7 @@ impl PatternBolt {
 
     fn emit(&self, matches: Vec<MatchResult>, time: i64, key: &[Value], cx: &mut dyn BoltContext) {
         for matched in matches {
-            let event = |row: &Value| match list_items(row) {
+            let event = |row: &Value| match row.items() {
                 [field] => field.clone(),
                 _ => row.clone(),
             };

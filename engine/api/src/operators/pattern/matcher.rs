@@ -44,7 +44,7 @@ impl PartialMatch {
         Value::List(Arc::new(all.map(Value::Int).collect()))
     }
     fn from_value(value: &Value) -> PartialMatch {
-        let numbers: Vec<i64> = list_items(value).iter().filter_map(Value::as_int).collect();
+        let numbers: Vec<i64> = value.items().iter().filter_map(Value::as_int).collect();
         let Some((state, path)) = numbers.split_first() else { return PartialMatch::default() };
         let pair = |pair: &[i64]| Taken { stage: pair[0] as usize, event: pair[1] };
         PartialMatch { state: *state as usize, path: path.chunks_exact(2).map(pair).collect() }
@@ -143,19 +143,18 @@ impl Matcher {
     }
 
     pub(super) fn from_value(value: &Value, automaton: &Automaton) -> Matcher {
-        let [events, partial, complete] = list_items(value) else { return Matcher::new(automaton) };
+        let [events, partial, complete] = value.items() else { return Matcher::new(automaton) };
         let event = |fields: &[Value]| BufferedEvent {
             number: fields[0].as_int().unwrap_or(0),
             time: fields[1].as_int().unwrap_or(0),
             row: fields[2].clone(),
         };
-        let matches = |value: &Value| {
-            MatchHeap(list_items(value).iter().map(PartialMatch::from_value).collect())
-        };
+        let matches =
+            |value: &Value| MatchHeap(value.items().iter().map(PartialMatch::from_value).collect());
         Matcher {
             partial: matches(partial),
             complete: matches(complete),
-            events: list_items(events).chunks_exact(3).map(event).collect(),
+            events: events.items().chunks_exact(3).map(event).collect(),
         }
     }
 
@@ -177,7 +176,7 @@ impl Matcher {
         let (mut partial, mut complete, mut started) =
             (MatchHeap::default(), MatchHeap::default(), false);
         for current in &self.partial.0 {
-            let (path, events, row) = (&current.path[..], &self.events[..], list_items(row));
+            let (path, events, row) = (&current.path[..], &self.events[..], row.items());
             let candidate = Candidate { plan, time, row, path, events, error: &error };
             let holds = |stage: usize, is_until: bool| {
                 let stage = &plan.stages[stage];
@@ -284,13 +283,5 @@ impl Matcher {
         let mut kept = referenced.into_iter();
         self.events.retain(|_| kept.next() == Some(true));
         results
-    }
-}
-
-/// Returns the items of a list; empty for any other value.
-pub(super) fn list_items(value: &Value) -> &[Value] {
-    match value {
-        Value::List(all) => all,
-        _ => &[],
     }
 }

@@ -39,6 +39,10 @@ pub enum TableConnector {
 }
 
 impl TableConnector {
+    pub fn is_kafka(self) -> bool {
+        matches!(self, TableConnector::Kafka | TableConnector::UpsertKafka)
+    }
+
     /// Whether `FOR SYSTEM_TIME AS OF` a processing time can look rows up in such a table.
     pub fn supports_lookup(self) -> bool {
         use TableConnector::*;
@@ -156,9 +160,7 @@ impl TableDescription {
 
     pub fn transaction_timeout(&self) -> Option<Span> {
         let millis: u32 = self.option(TRANSACTION_TIMEOUT)?.trim().parse().ok()?;
-        let is_kafka =
-            matches!(self.connector, TableConnector::Kafka | TableConnector::UpsertKafka);
-        (is_kafka && self.is_transactional()).then(|| Span::millis(millis.into()))
+        (self.connector.is_kafka() && self.is_transactional()).then(|| Span::millis(millis.into()))
     }
 
     pub fn option(&self, key: &str) -> Option<&str> {
@@ -187,9 +189,14 @@ impl TableDescription {
         option.map_or(&self.location, |option| &option.location)
     }
 
+    /// Returns an error at an option, or else at the table's name.
+    pub fn error_at(&self, key: &str, message: &str, help: &str) -> SettingsError {
+        SettingsError::new(self.location_of(key).clone(), message, help)
+    }
+
     pub fn invalid(&self, key: &str, help: impl Into<String>) -> SettingsError {
         let message = format!("`{key}` cannot be '{}'", self.option(key).unwrap_or_default());
-        SettingsError::new(self.location_of(key).clone(), message, help.into())
+        self.error_at(key, &message, &help.into())
     }
 
     /// Whether the table, as a sink, asks for `'sink.delivery-guarantee' = 'exactly-once'`, or

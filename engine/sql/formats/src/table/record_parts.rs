@@ -53,9 +53,7 @@ impl Table {
             (Some("EXCEPT_KEY"), Some(key)) => &key.positions[..],
             (None | Some("ALL" | "EXCEPT_KEY"), _) => &[],
             _ => {
-                return Err(self
-                    .description
-                    .invalid("value.fields-include", "write ALL or EXCEPT_KEY"));
+                return Err(table.invalid("value.fields-include", "write ALL or EXCEPT_KEY"));
             }
         };
         let is_in_value = |at: &usize| is_physical(at) && !left_out.contains(at);
@@ -82,9 +80,7 @@ impl Table {
         let named = keys.iter().find_map(|key| Some((*key, table.option(key)?)));
         // A format that stands in for another one takes all types.
         let (key, name) = named.unwrap_or_default();
-        check_columns(name, columns).map_err(|(message, help)| {
-            SettingsError::new(table.location_of(key).clone(), message, help)
-        })
+        check_columns(name, columns).map_err(|(message, help)| table.error_at(key, &message, help))
     }
 
     fn key_part(&self, format: &TableFormat, physical: &[usize]) -> Result<KeyPart, SettingsError> {
@@ -93,7 +89,7 @@ impl Table {
         let position = |name: &str| {
             physical.iter().copied().find(|at| name_of(at) == name.trim()).ok_or_else(|| {
                 let help = suggest(name, physical.iter().map(name_of), "physical columns");
-                self.description.invalid("key.fields", help)
+                table.invalid("key.fields", help)
             })
         };
         let positions = match (table.connector, table.option("key.fields")) {
@@ -102,24 +98,20 @@ impl Table {
             (_, None) => {
                 let message = "`key.format` is given without `key.fields`";
                 let help = "list the columns of the key: 'key.fields' = 'a;b'";
-                return Err(SettingsError::new(
-                    table.location_of("key.format").clone(),
-                    message,
-                    help,
-                ));
+                return Err(table.error_at("key.format", message, help));
             }
         };
         let prefix = table.option("key.fields-prefix").unwrap_or_default();
         let include = table.option("value.fields-include").unwrap_or_default();
         if !prefix.is_empty() && !include.eq_ignore_ascii_case("EXCEPT_KEY") {
             let help = "a prefix needs 'value.fields-include' = 'EXCEPT_KEY'";
-            return Err(self.description.invalid("key.fields-prefix", help));
+            return Err(table.invalid("key.fields-prefix", help));
         }
         let column = |at: &usize| match name_of(at).strip_prefix(prefix) {
             Some(name) => Ok(FormatColumn::new(name, self.columns[*at].ty)),
             None => {
                 let help = format!("the key's column `{}` must begin with it", name_of(at));
-                Err(self.description.invalid("key.fields-prefix", help))
+                Err(table.invalid("key.fields-prefix", help))
             }
         };
         let columns = positions.iter().map(column).collect::<Result<Vec<_>, _>>()?;

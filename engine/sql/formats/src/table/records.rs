@@ -15,10 +15,10 @@ use super::description::{ChangelogMode, ColumnOrigin, TableConnector};
 use super::metadata::MetadataColumn;
 use super::record_parts::KIND_COLUMN;
 use crate::json::{JsonFormat, find_fields};
-use crate::{DecodedRows, FormatColumn, RowFormat, print};
+use crate::{DecodedRows, FormatColumn, RowFormat, error, print};
 
 /// Returns the kind of change with a name such as `+I`.
-fn kind_named(name: &Value) -> Result<RowKind, ComponentError> {
+fn kind_named(name: &Value) -> Outcome<RowKind> {
     let name = name.as_str().unwrap_or_default();
     RowKind::named(name)
         .ok_or_else(|| ComponentError(format!("`{name}` is none of +I, -U, +U, -D")))
@@ -38,11 +38,8 @@ impl Table {
         rows: &mut DecodedRows,
     ) -> Outcome {
         rows.clear();
-        if self
-            .parts
-            .range
-            .as_ref()
-            .is_some_and(|range| !range.contains(position, record.timestamp()))
+        if let Some(range) = &self.parts.range
+            && !range.contains(position, record.timestamp())
         {
             return Ok(());
         }
@@ -94,7 +91,7 @@ impl Table {
     ) -> impl Iterator<Item = (&'a MetadataColumn, &'a str)> {
         self.parts.metadata.iter().filter_map(move |column| {
             let name = self.columns[column.at].name.as_str();
-            let field = find_fields(line, [name].into_iter()).ok()?.pop()??;
+            let field = find_fields(line, [name]).ok()?[0]?;
             (field != "null").then_some((column, field))
         })
     }
@@ -161,9 +158,7 @@ impl Table {
         if let Some(at) = self.required_time().filter(|at| row[*at] == Value::Null) {
             if !is_tombstone {
                 let name = &self.columns[at].name;
-                return Err(ComponentError(format!(
-                    "`{name}` is its event time, but has no value"
-                )));
+                return error(format!("`{name}` is its event time, but has no value"));
             }
             // A time before all others moves no watermark, and ends no version of the row.
             row[at] = Value::Int(0);
@@ -179,7 +174,7 @@ impl Table {
         let mut required = key.map(|at| (at, "in the PRIMARY KEY")).chain(declared);
         if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
             let name = &self.columns[*at].name;
-            return Err(ComponentError(format!("`{name}` is {rule}, but has no value")));
+            return error(format!("`{name}` is {rule}, but has no value"));
         }
         Ok(())
     }
@@ -197,7 +192,7 @@ impl Table {
 
     /// Returns the record that [`Table::decode`] turns into this change. `row` has all declared
     /// columns.
-    pub fn encode(&self, kind: RowKind, row: &[Value]) -> Result<Record, ComponentError> {
+    pub fn encode(&self, kind: RowKind, row: &[Value]) -> Outcome<Record> {
         let mut stored = pick(row, &self.parts.in_value);
         if self.has_kind_column() {
             stored.insert(0, kind.name().into());
@@ -211,11 +206,7 @@ impl Table {
     }
 
     /// Returns the records that a producer writes for an update, with or without the old row.
-    pub fn encode_update(
-        &self,
-        old: Option<&[Value]>,
-        new: &[Value],
-    ) -> Result<Vec<Record>, ComponentError> {
+    pub fn encode_update(&self, old: Option<&[Value]>, new: &[Value]) -> Outcome<Vec<Record>> {
         let stored = |row| pick(row, &self.parts.in_value);
         if let Some(event) =
             self.format.encode_update(&self.stored, old.map(stored).as_deref(), &stored(new))?
@@ -234,7 +225,7 @@ impl Table {
         mut value: Option<Vec<u8>>,
         kind: RowKind,
         row: &[Value],
-    ) -> Result<Record, ComponentError> {
+    ) -> Outcome<Record> {
         let (metadata, mut fields) = (&self.parts.metadata, serde_json::Value::Null);
         metadata.iter().for_each(|column| column.write_to_event(&row[column.at], &mut fields));
         if let Some(event) = value.as_mut().filter(|_| fields.is_object()) {
@@ -253,11 +244,9 @@ impl Table {
         }
         Ok(metadata.iter().fold(record, |record, column| column.write(&row[column.at], record)))
     }
-}
 
-impl Table {
     /// Returns the record that a sink writes for a change of the written columns.
-    pub fn write(&self, kind: RowKind, values: &[Value]) -> Result<Record, ComponentError> {
+    pub fn write(&self, kind: RowKind, values: &[Value]) -> Outcome<Record> {
         let written = self.written_columns();
         if self.description.connector == TableConnector::Print {
             let types = written.iter().map(|at| self.columns[*at].ty);
@@ -281,7 +270,7 @@ fn from_published(value: &Value, ty: SqlType) -> Option<Value> {
         (Value::List(items), _) => {
             let item = |(at, item)| match ty {
                 SqlType::Map((key, value)) => {
-                    let pair = cast::items(item).iter().zip([*key, *value]);
+                    let pair = item.items().iter().zip([*key, *value]);
                     let pair = pair.map(|(part, ty)| from_published(part, ty));
                     pair.collect::<Option<Vec<_>>>().map(cast::list)
                 }
@@ -303,7 +292,7 @@ impl TableCodec<'_> {
     ///
     /// # Errors
     /// If the tuple is not one of this sink, or the format cannot represent a value.
-    pub fn write(&self, tuple: &[Value]) -> Result<Record, ComponentError> {
+    pub fn write(&self, tuple: &[Value]) -> Outcome<Record> {
         let (table, written) = (self.0, self.0.written_columns());
         let kind = kind_named(tuple.first().unwrap_or(&Value::Null))?;
         let mut values = Vec::new();
@@ -351,7 +340,7 @@ impl TableCodec<'_> {
     ///
     /// # Errors
     /// If the line does not fit the columns of a table with a key format.
-    pub fn read_line(&self, arrival: Instant, line: &str) -> Result<Record, ComponentError> {
+    pub fn read_line(&self, arrival: Instant, line: &str) -> Outcome<Record> {
         let table = self.0;
         if !table.has_record_keys() || table.format.has_changes() {
             return Ok(self.read_value(arrival, line));
@@ -360,9 +349,7 @@ impl TableCodec<'_> {
             table.given_metadata(line).find(|(metadata, _)| !metadata.is_writable())
         {
             let name = &table.columns[column.at].name;
-            return Err(ComponentError(format!(
-                "`{name}` is metadata that the broker sets: remove the field"
-            )));
+            return error(format!("`{name}` is metadata that the broker sets: remove the field"));
         }
         let columns = table.description.columns.iter().map(|column| FormatColumn {
             is_read: column.origin != ColumnOrigin::Computed,
@@ -375,7 +362,7 @@ impl TableCodec<'_> {
         let format = JsonFormat { has_iso_timestamps, ..JsonFormat::default() };
         format.decode(&columns, Some(line.as_bytes()), &mut rows)?;
         let [(_, row)] = &mut rows[..] else {
-            return Err(ComponentError("it is not one JSON object".into()));
+            return error("it is not one JSON object");
         };
         let name = row.pop().filter(|name| *name != Value::Null);
         let kind = name.map_or(Ok(RowKind::Insert), |name| kind_named(&name))?;

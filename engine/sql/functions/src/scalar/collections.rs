@@ -31,7 +31,7 @@ const ELEMENT: TypeRule = |types| element_type(types[0]);
 
 /// Returns the elements of the first argument.
 fn elements(args: &[Argument]) -> impl DoubleEndedIterator<Item = Value> {
-    items(&args[0].0).iter().cloned()
+    args[0].0.items().iter().cloned()
 }
 
 fn unless_null(args: &[Argument], function: impl FnOnce() -> Value) -> Result<Value, String> {
@@ -57,13 +57,13 @@ fn sort(args: &[Argument]) -> Value {
     if !ascending {
         values.reverse();
     }
-    let nulls = vec![Value::Null; items(&args[0].0).len() - values.len()];
+    let nulls = vec![Value::Null; args[0].0.items().len() - values.len()];
     list(if flag(2).unwrap_or(ascending) { [nulls, values] } else { [values, nulls] }.concat())
 }
 
 /// `ARRAY_SLICE`: both ends are included. Positions count from 1, or from the end if negative.
 fn slice(args: &[Argument]) -> Value {
-    let length = items(&args[0].0).len() as i64;
+    let length = args[0].0.items().len() as i64;
     let position = |at: usize| match int_arg(args, at) {
         position @ ..0 => position.saturating_add(length + 1),
         position => position.max(1),
@@ -84,7 +84,7 @@ pub const ITEM: ScalarFunction = strict(
             }
             _ => usize::try_from(int_arg(a, 1).saturating_sub(1))
                 .ok()
-                .and_then(|at| items(&a[0].0).get(at)),
+                .and_then(|at| a[0].0.items().get(at)),
         };
         Ok(found.cloned().unwrap_or(Value::Null))
     },
@@ -110,7 +110,7 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         "MAP_FROM_ARRAYS",
         (2, 2),
         |t| Some(SqlType::map(element_type(t[0])?, element_type(t[1])?)),
-        |a, _| match (items(&a[0].0).len(), items(&a[1].0).len()) {
+        |a, _| match (a[0].0.items().len(), a[1].0.items().len()) {
             (keys, values) if keys == values => Ok(map_of(elements(a).zip(elements(&a[1..])))),
             (keys, values) => Err(format!("a map cannot have {keys} keys and {values} values")),
         },
@@ -119,9 +119,9 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         "CARDINALITY",
         (1, 1),
         |t| matches!(t[0], SqlType::Array(_) | SqlType::Map(_)).then_some(SqlType::Int),
-        |a, _| Ok((items(&a[0].0).len() as i64).into()),
+        |a, _| Ok((a[0].0.items().len() as i64).into()),
     ),
-    strict("ELEMENT", (1, 1), ELEMENT, |a, _| match items(&a[0].0) {
+    strict("ELEMENT", (1, 1), ELEMENT, |a, _| match a[0].0.items() {
         [] => Ok(Value::Null),
         [only] => Ok(only.clone()),
         all => Err(format!("ELEMENT takes an array of at most one element, not {}", all.len())),
@@ -130,7 +130,7 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         "ARRAY_CONTAINS",
         (2, 2),
         |t| element_type(t[0]).map(|_| SqlType::Boolean),
-        |a, _| unless_null(a, || items(&a[0].0).contains(&a[1].0).into()),
+        |a, _| unless_null(a, || a[0].0.items().contains(&a[1].0).into()),
     ),
     strict(
         "ARRAY_POSITION",
@@ -185,13 +185,13 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     ScalarFunction {
         coerces_args: true,
         ..strict("ARRAY_EXCEPT", (2, 2), SAME_ARRAY, |a, _| {
-            Ok(distinct(elements(a).filter(|value| !items(&a[1].0).contains(value))))
+            Ok(distinct(elements(a).filter(|value| !a[1].0.items().contains(value))))
         })
     },
     ScalarFunction {
         coerces_args: true,
         ..strict("ARRAY_INTERSECT", (2, 2), SAME_ARRAY, |a, _| {
-            Ok(distinct(elements(a).filter(|value| items(&a[1].0).contains(value))))
+            Ok(distinct(elements(a).filter(|value| a[1].0.items().contains(value))))
         })
     },
     strict(
@@ -200,7 +200,7 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         |t| (element_type(t[0])?.is_text() && texts_then_ints(2, &t[1..])).then_some(STRING),
         |a, _| {
             let for_null = a.get(2).and_then(|(text, _)| text.as_str());
-            let parts = items(&a[0].0).iter().filter_map(|value| value.as_str().or(for_null));
+            let parts = a[0].0.items().iter().filter_map(|value| value.as_str().or(for_null));
             text_result(parts.collect::<Vec<_>>().join(string_arg(a, 1)))
         },
     ),

@@ -199,7 +199,7 @@ fn to_json(value: &Value, ty: SqlType) -> String {
         (Value::Bool(flag), _) => flag.to_string(),
         (Value::Bytes(bytes), _) => quote(&super::text::to_base64(bytes)),
         (_, SqlType::Array(element)) => {
-            let all = items(value).iter().map(|item| to_json(item, *element));
+            let all = value.items().iter().map(|item| to_json(item, *element));
             format!("[{}]", all.collect::<Vec<_>>().join(","))
         }
         (_, SqlType::Map(types)) => {
@@ -207,7 +207,7 @@ fn to_json(value: &Value, ty: SqlType) -> String {
             of_members(entries(value).map(member).collect())
         }
         (_, SqlType::Row(row)) => {
-            let fields = row.fields.iter().zip(items(value));
+            let fields = row.fields.iter().zip(value.items());
             of_members(
                 fields.map(|((name, ty), field)| (name.clone(), to_json(field, *ty))).collect(),
             )

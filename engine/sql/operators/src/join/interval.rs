@@ -1,6 +1,6 @@
 //! Interval join.
 
-use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::time::{END, LateKind};
@@ -8,7 +8,7 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::{Value, push_row};
 
 use super::{JoinSpec, JoinType};
-use crate::bolt::{OperatorContext, StreamOperator};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator};
 use crate::late::LateRow;
 
 /// Buffered rows of each side, in one list: for each its time, whether it has matched, and its
@@ -66,8 +66,8 @@ impl IntervalJoin {
         side: usize,
         expired: i64,
         cx: &mut OperatorContext<'_>,
-        mut visit: impl FnMut(i64, &[Value], &mut Vec<Value>) -> Result<bool, ComponentError>,
-    ) -> Result<Option<i64>, ComponentError> {
+        mut visit: impl FnMut(i64, &[Value], &mut Vec<Value>) -> Outcome<bool>,
+    ) -> Outcome<Option<i64>> {
         if cx.bolt.cell(&ROWS[side]).is_none() {
             return Ok(None);
         }
@@ -110,29 +110,24 @@ impl StreamOperator for IntervalJoin {
         };
     }
 
-    fn on_row(
-        &self,
-        side: usize,
-        _: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { side, row, .. } = input;
         let (spec, other, watermark) = (&self.spec, 1 - side, self.watermark(cx));
         let time =
-            self.times.map_or_else(|| Some(watermark + 1), |times| input[times[side]].as_int());
+            self.times.map_or_else(|| Some(watermark + 1), |times| row[times[side]].as_int());
         let Some(time) = time else { return Ok(()) };
         let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
-        let (mut has_match, can_match) = (false, spec.can_match(side, input));
+        let (mut has_match, can_match) = (false, spec.can_match(side, row));
         // Matches that are also behind the watermark. Similar rows may have expired already.
         let mut old_matches = Vec::new();
         let expired = self.expired_until(other, watermark);
         self.sweep(other, expired, cx, |at, candidate, output| {
             let matches =
-                can_match && (from..=to).contains(&at) && spec.matches(side, input, candidate)?;
+                can_match && (from..=to).contains(&at) && spec.matches(side, row, candidate)?;
             if matches {
                 has_match = true;
                 old_matches.extend((time.max(at) <= watermark).then(|| candidate.to_vec()));
-                spec.push_both(side, input, Some(candidate), output);
+                spec.push_both(side, row, Some(candidate), output);
             }
             Ok(matches)
         })?;
@@ -142,21 +137,21 @@ impl StreamOperator for IntervalJoin {
             // With such bounds, a row can expire before the watermark has reached it.
             let matches =
                 Some(old_matches).filter(|_| self.upper_bounds[other] >= 0 || watermark >= to);
-            let late = LateRow::new(kind, side, RowKind::Insert, input);
+            let late = LateRow::new(kind, side, RowKind::Insert, row);
             LateRow { matches, other_time_column: times[other], ..late }.report(time, cx);
         }
         if watermark < to {
             let is_first = cx.update_list(&ROWS[side], |buffered| {
-                buffered.reserve(PREFIX + input.len());
+                buffered.reserve(PREFIX + row.len());
                 buffered.extend([time.into(), has_match.into()]);
-                push_row(buffered, input);
-                buffered.len() == PREFIX + input.len()
+                push_row(buffered, row);
+                buffered.len() == PREFIX + row.len()
             });
             if is_first {
                 self.schedule_cleanup(side, time, cx);
             }
         } else if self.join_type.keeps(side) && !has_match {
-            cx.emit(RowKind::Insert, &spec.concat(side, input, None))?;
+            cx.emit(RowKind::Insert, &spec.concat(side, row, None))?;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::stream::Declarer;
@@ -17,7 +17,7 @@ use stormglass_sim::sorted::ColdSort;
 use stormglass_sql_functions::environment::TaskEnvironment;
 use stormglass_sql_functions::expression::Expression;
 
-use crate::bolt::{OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 
 /// `[look-up key, row]` lists, sorted by key.
 const TABLE: ValueState = ValueState::new(0, "table");
@@ -55,18 +55,24 @@ pub struct LookupJoin {
     pub is_static: bool,
 }
 
+// Positions in the entries of these states.
+const KEY: usize = 0;
+const VALUE: usize = 1;
+const WRITTEN_AT: usize = 2;
+const READ_AT: usize = 3;
+
 fn part(entry: &Value, at: usize) -> &Value {
     &unpack_row(entry)[at]
 }
 
 /// Returns the positions of the rows with a look-up key.
 fn range_of(table: &[Value], key: &Value) -> std::ops::Range<usize> {
-    let start = table.partition_point(|entry| part(entry, 0) < key);
-    start..table.partition_point(|entry| part(entry, 0) <= key)
+    let start = table.partition_point(|entry| part(entry, KEY) < key);
+    start..table.partition_point(|entry| part(entry, KEY) <= key)
 }
 
 impl LookupJoin {
-    fn key(&self, side: usize, row: &[Value]) -> Result<Value, ComponentError> {
+    fn key(&self, side: usize, row: &[Value]) -> Outcome<Value> {
         let key = self.keys[side].iter().map(|key| key.eval(row));
         Ok(pack_row(&key.collect::<Result<Vec<_>, _>>()?))
     }
@@ -75,7 +81,7 @@ impl LookupJoin {
     pub fn with_rows(self, rows: &[Vec<Value>]) -> LookupJoin {
         let entry = |row: &Vec<Value>| Some(pack_row(&[self.key(1, row).ok()?, pack_row(row)]));
         let mut entries: Vec<Value> = rows.iter().filter_map(entry).collect();
-        entries.cold_sort_by(|a, b| part(a, 0).cmp(part(b, 0)));
+        entries.cold_sort_by(|a, b| part(a, KEY).cmp(part(b, KEY)));
         LookupJoin { initial: entries.into(), ..self }
     }
 
@@ -104,7 +110,7 @@ impl LookupJoin {
 
     fn change_table(&self, change: RowKind, row: &[Value], table: &mut Vec<Value>) -> Outcome {
         let is_replaced = |entry: &Value| {
-            let old = unpack_row(part(entry, 1));
+            let old = unpack_row(part(entry, VALUE));
             match self.primary_key.is_empty() {
                 true => old == row,
                 false => self.primary_key.iter().all(|at| old[*at] == row[*at]),
@@ -133,19 +139,19 @@ impl LookupJoin {
     fn look_up(&self, key: Value, cx: &mut OperatorContext<'_>) -> Value {
         let table = if cx.list(&CHANGES).is_empty() { &self.initial[..] } else { cx.list(&TABLE) };
         let found = table[range_of(table, &key)].iter();
-        let mut rows = pack_row(&found.map(|entry| part(entry, 1).clone()).collect::<Vec<_>>());
+        let mut rows = pack_row(&found.map(|entry| part(entry, VALUE).clone()).collect::<Vec<_>>());
         let Some(cache) = self.cache else { return rows };
         let now = cx.processing_time();
         cx.update_list(&CACHE, |entries| {
             let age = |entry: &Value, at| now - part(entry, at).as_int().unwrap_or(0);
             entries.retain(|entry| {
-                age(entry, 2) < cache.expire_after_write
-                    && age(entry, 3) < cache.expire_after_access
+                age(entry, WRITTEN_AT) < cache.expire_after_write
+                    && age(entry, READ_AT) < cache.expire_after_access
             });
             let mut written = Value::Int(now);
-            if let Some(at) = entries.iter().position(|entry| *part(entry, 0) == key) {
+            if let Some(at) = entries.iter().position(|entry| *part(entry, KEY) == key) {
                 let entry = entries.remove(at);
-                (rows, written) = (part(&entry, 1).clone(), part(&entry, 2).clone());
+                (rows, written) = (part(&entry, VALUE).clone(), part(&entry, WRITTEN_AT).clone());
             }
             if cache.keeps_missing_keys || !unpack_row(&rows).is_empty() {
                 entries.push(pack_row(&[key, rows.clone(), written, now.into()]));
@@ -161,21 +167,16 @@ impl StreamOperator for LookupJoin {
         declarer.state(TABLE).state(CACHE).state(ANSWERS).state(CHANGES);
     }
 
-    fn on_row(
-        &self,
-        side: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
-        let row = &input[..self.widths[side]];
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { side, change, .. } = input;
+        let row = &input.row[..self.widths[side]];
         if side == 1 {
             return self.on_change(change, row, cx);
         }
         let remembered = (self.remembers_answers && !change.adds()).then(|| {
             cx.update_list(&ANSWERS, |answers| {
-                let at = answers.iter().position(|entry| unpack_row(part(entry, 0)) == row)?;
-                Some(part(&answers.remove(at), 1).clone())
+                let at = answers.iter().position(|entry| unpack_row(part(entry, KEY)) == row)?;
+                Some(part(&answers.remove(at), VALUE).clone())
             })
         });
         let answer = match remembered.flatten() {

@@ -9,7 +9,7 @@ use stormglass_api::value::Value;
 
 use super::JoinSpec;
 use crate::bolt::{
-    OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+    InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::late::LateRow;
 
@@ -33,8 +33,10 @@ pub struct TemporalJoin {
     pub times: [usize; 2],
 }
 
-fn entry_time(entry: &[Value]) -> i64 {
-    entry[0].as_int().unwrap_or(0)
+/// Returns the first versions, up to one whose time is not wanted.
+fn versions_while(versions: &[Value], is_wanted: impl Fn(i64) -> bool) -> &[[Value; 3]] {
+    let (versions, _) = versions.as_chunks();
+    &versions[..versions.partition_point(|[time, ..]| is_wanted(time.as_int().unwrap_or(0)))]
 }
 
 impl StreamOperator for TemporalJoin {
@@ -42,21 +44,16 @@ impl StreamOperator for TemporalJoin {
         declarer.state(ROWS[0]).state(ROWS[1]).state(TIMER).timers();
     }
 
-    fn on_row(
-        &self,
-        side: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { side, change, row } = input;
         // Ignore `-U`: it carries the time of the old version, which stays valid until the next.
         if side == 1 && change == RowKind::UpdateBefore {
             return Ok(());
         }
-        let Some(at) = input[self.times[side]].as_int() else { return Ok(()) };
-        let mut entry = [at.into(), encode_kind(change), pack_row(input)];
+        let Some(at) = row[self.times[side]].as_int() else { return Ok(()) };
+        let mut entry = [at.into(), encode_kind(change), pack_row(row)];
         if at <= cx.watermark() {
-            LateRow::new(LateKind::Processed, side, change, input).report(at, cx);
+            LateRow::new(LateKind::Processed, side, change, row).report(at, cx);
             if side == 0 {
                 entry[1] = Value::Int(change as i64 + LATE_OFFSET);
             }
@@ -65,12 +62,10 @@ impl StreamOperator for TemporalJoin {
         if side == 0 {
             entries.extend(entry);
         } else {
-            let earlier =
-                entries.chunks_exact(3).take_while(|version| entry_time(version) < at).count();
-            let is_known =
-                entries.chunks_exact(3).nth(earlier).is_some_and(|entry| entry_time(entry) == at);
-            let index = 3 * earlier;
-            entries.splice(index..index + if is_known { 3 } else { 0 }, entry);
+            // The new version replaces one with the same time.
+            let start = versions_while(&entries, |time| time < at).as_flattened().len();
+            let end = versions_while(&entries, |time| time <= at).as_flattened().len();
+            entries.splice(start..end, entry);
         }
         cx.put_list(&ROWS[side], entries);
         // One timer, for the earliest row, is enough.
@@ -87,25 +82,25 @@ impl StreamOperator for TemporalJoin {
         let watermark = cx.watermark();
         let (waiting, mut versions) = (cx.take_list(&ROWS[0]), cx.take_list(&ROWS[1]));
         let (mut kept, mut next) = (Vec::new(), None);
-        for entry in waiting.chunks_exact(3) {
-            let (at, left_row) = (entry_time(entry), unpack_row(&entry[2]));
+        for entry @ [time, kind, row] in waiting.as_chunks().0 {
+            let (at, left_row) = (time.as_int().unwrap_or(0), unpack_row(row));
             if at > watermark {
                 next = Some(next.map_or(at, |next: i64| next.min(at)));
                 kept.extend_from_slice(entry);
                 continue;
             }
-            let valid =
-                versions.chunks_exact(3).take_while(|version| entry_time(version) <= at).last();
-            let valid = valid.filter(|version| decode_kind(&version[1]).adds());
-            let code = entry[1].as_int().unwrap_or(0);
+            let valid = match versions_while(&versions, |time| time <= at) {
+                [.., [_, kind, version]] if decode_kind(kind).adds() => Some(unpack_row(version)),
+                _ => None,
+            };
+            let code = kind.as_int().unwrap_or(0);
             let (change, spec) = (decode_kind(&Value::Int(code % LATE_OFFSET)), &self.spec);
             if code >= LATE_OFFSET {
-                let matches =
-                    Some(valid.iter().map(|entry| unpack_row(&entry[2]).to_vec()).collect());
+                let matches = Some(valid.iter().map(|version| version.to_vec()).collect());
                 LateRow { matches, ..LateRow::new(LateKind::Note, 0, change, left_row) }
                     .report(at, cx);
             }
-            match valid.map(|version| unpack_row(&version[2])) {
+            match valid {
                 Some(version)
                     if spec.can_match(0, left_row) && spec.matches(0, left_row, version)? =>
                 {
@@ -116,8 +111,7 @@ impl StreamOperator for TemporalJoin {
             }
         }
         // Keep the version that is valid at the watermark, and drop older ones.
-        let old =
-            versions.chunks_exact(3).take_while(|version| entry_time(version) <= watermark).count();
+        let old = versions_while(&versions, |time| time <= watermark).len();
         versions.drain(..3 * old.saturating_sub(1));
         cx.put_list(&ROWS[0], kept);
         cx.put_list(&ROWS[1], versions);

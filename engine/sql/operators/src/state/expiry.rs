@@ -6,14 +6,13 @@
 use std::sync::Arc;
 
 use stormglass_api::component::Outcome;
-use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::{MapState, ValueState};
 use stormglass_api::time::LateKind;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use crate::bolt::{OperatorContext, StreamOperator, next_slot};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator, next_slot};
 
 /// The rows that restart the time to live of their key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -81,15 +80,9 @@ impl StreamOperator for Expiring {
         declarer.state(self.deadline);
     }
 
-    fn on_row(
-        &self,
-        side: usize,
-        change: RowKind,
-        row: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
         self.expire(cx);
-        self.operator.on_row(side, change, row, cx)?;
+        self.operator.on_row(input, cx)?;
         let earliest = deadline_after(self.ttl, cx);
         let deadline = match (self.renewal, cx.bolt.get(self.deadline).and_then(Value::as_int)) {
             (Renewal::FirstRow, Some(_)) => return Ok(()),

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use smol_str::SmolStr;
-use stormglass_api::component::{Collector, ComponentError, Outcome};
+use stormglass_api::component::{Collector, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, push_row};
 use stormglass_sql_functions::environment::{Environment, TaskEnvironment};
@@ -105,7 +105,7 @@ pub fn apply_steps(
     steps: &[Step],
     row: &[Value],
     environment: &dyn Environment,
-) -> Result<Vec<Vec<Value>>, ComponentError> {
+) -> Outcome<Vec<Vec<Value>>> {
     let (mut rows, mut buffers) = (Vec::new(), vec![Vec::new(); steps.len() + 1]);
     let emit = &mut |tuple: &[Value]| rows.push(tuple[1..].to_vec());
     ChainPass { change: RowKind::Insert, environment, emit }.apply(steps, row, &mut buffers)?;

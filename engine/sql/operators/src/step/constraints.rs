@@ -1,6 +1,6 @@
 //! The constraints of a sink's columns, as Flink's `ConstraintEnforcer` checks them.
 
-use stormglass_api::component::ComponentError;
+use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::value::Value;
 use stormglass_sql_formats::table::description::{ColumnDescription, TableDescription};
 use stormglass_sql_functions::types::{STRING, SqlType};
@@ -41,7 +41,7 @@ impl SinkConstraints {
     }
 
     /// Checks a row, and trims or pads its strings. Returns false if the row is to be dropped.
-    pub fn enforce(&self, row: &mut [Value]) -> Result<bool, ComponentError> {
+    pub fn enforce(&self, row: &mut [Value]) -> Outcome<bool> {
         let table = &self.table;
         let is_missing = |(at, column): &&(usize, ColumnDescription)| {
             column.is_not_null && row[*at] == Value::Null

@@ -27,9 +27,8 @@ impl Unnest {
         collection: &Value,
         emit: &mut dyn FnMut(Vec<Value>) -> Outcome,
     ) -> Outcome {
-        let elements = if let Value::List(elements) = collection { &elements[..] } else { &[] };
         let (width, mut has_match) = (row.len() + self.width, false);
-        for (position, element) in (1..).zip(elements) {
+        for (position, element) in (1..).zip(collection.items()) {
             let mut joined = row.clone();
             match element {
                 Value::List(parts) if self.flattens => joined.extend_from_slice(parts),

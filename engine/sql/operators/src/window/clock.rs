@@ -13,7 +13,7 @@ use stormglass_sql_functions::environment::TaskEnvironment;
 
 use super::WindowAssigner;
 use crate::bolt::{
-    OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+    InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::step::Step;
 use crate::step::chain::apply_steps;
@@ -63,16 +63,11 @@ impl StreamOperator for ClockAggregate {
         declarer.state(ROWS).processing_timers().clears_by_timer();
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
         let now = cx.processing_time();
-        let entry = [now.into(), encode_kind(change), pack_row(&input[..self.width])];
-        let first_end = self.windows(&entry, 0).iter().map(|window| window[2]).min();
+        let entry = [now.into(), encode_kind(change), pack_row(&row[..self.width])];
+        let first_end = self.windows(&entry, 0).iter().map(|&[.., closes]| closes).min();
         let Some(first_end) = first_end else { return Ok(()) };
         if let ClockShape::Sessions(gap) = self.shape
             && let Some(last) = cx.list(&ROWS).chunks_exact(3).next_back().map(time_of)
@@ -88,25 +83,27 @@ impl StreamOperator for ClockAggregate {
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let (entries, mut kept, mut next) = (cx.take_list(&ROWS), Vec::new(), i64::MAX);
         let mut groups = BTreeMap::<Vec<Value>, (i64, Vec<Value>)>::new();
-        for (index, entry) in entries.chunks_exact(3).enumerate() {
+        for (index, entry @ [_, kind, row]) in entries.as_chunks().0.iter().enumerate() {
             let windows = self.windows(&entries, index);
-            if let Some(end) = windows.iter().map(|window| window[2]).filter(|end| *end > at).min()
-            {
+            let closings = windows.iter().map(|&[.., closes]| closes);
+            if let Some(end) = closings.filter(|end| *end > at).min() {
                 next = next.min(end);
                 kept.extend_from_slice(entry);
             }
-            let Some([start, end, _]) = windows.into_iter().find(|window| window[2] == at) else {
+            let Some([start, end, _]) = windows.into_iter().find(|&[.., closes]| closes == at)
+            else {
                 continue;
             };
             let added = [time_of(entry), start, end, at - 1].map(Value::Int);
-            let row = [unpack_row(&entry[2]), &added].concat();
+            let row = [unpack_row(row), &added].concat();
             let rows = apply_steps(&self.steps, &row, &TaskEnvironment::new(cx.bolt))?;
-            let adds = decode_kind(&entry[1]).adds();
+            let adds = decode_kind(kind).adds();
             for row in rows {
                 let key = self.keys.iter().map(|at| row[*at].clone()).collect();
-                let group = groups.entry(key).or_insert_with(|| (0, self.calls.initial_states()));
-                group.0 += if adds { 1 } else { -1 };
-                self.calls.update(&mut group.1, &row, adds)?;
+                let (count, states) =
+                    groups.entry(key).or_insert_with(|| (0, self.calls.initial_states()));
+                *count += if adds { 1 } else { -1 };
+                self.calls.update(states, &row, adds)?;
             }
         }
         if !kept.is_empty() {

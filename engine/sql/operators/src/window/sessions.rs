@@ -1,14 +1,13 @@
 //! Session windows in event time.
 
 use stormglass_api::component::Outcome;
-use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
 use stormglass_api::time::LateKind;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 
 use crate::bolt::{
-    OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+    InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::late::LateRow;
 
@@ -28,23 +27,18 @@ impl StreamOperator for SessionWindows {
         declarer.state(OPEN_SESSIONS).timers().clears_by_timer();
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        input: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
-        let Some(time) = input[self.time].as_int() else { return Ok(()) };
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
+        let Some(time) = row[self.time].as_int() else { return Ok(()) };
         let (mut start, mut end, mut rows) = (time, time + self.gap, Vec::new());
         let (sessions, mut open) = (cx.take_list(&OPEN_SESSIONS), Vec::new());
         let mut stale_timers = Vec::new();
-        for session in sessions.chunks_exact(3) {
-            let (from, to) = (session[0].as_int().unwrap_or(0), session[1].as_int().unwrap_or(0));
+        for session @ [from, to, changes] in sessions.as_chunks().0 {
+            let (from, to) = (from.as_int().unwrap_or(0), to.as_int().unwrap_or(0));
             // Merge sessions that overlap or touch.
             if from <= time + self.gap && to >= time {
                 (start, end) = (start.min(from), end.max(to));
-                rows.extend_from_slice(unpack_row(&session[2]));
+                rows.extend_from_slice(unpack_row(changes));
                 stale_timers.push(to - 1);
             } else {
                 open.extend_from_slice(session);
@@ -52,14 +46,14 @@ impl StreamOperator for SessionWindows {
         }
         if end - 1 <= cx.watermark() {
             cx.put_list(&OPEN_SESSIONS, sessions);
-            cx.drop_late(0, change, input, time);
+            cx.drop_late(0, change, row, time);
             return Ok(());
         }
         if time <= cx.watermark() {
             // The row is kept, but cannot merge with sessions that have closed.
-            LateRow::new(LateKind::Note, 0, change, input).report(time, cx);
+            LateRow::new(LateKind::Note, 0, change, row).report(time, cx);
         }
-        rows.extend([encode_kind(change), pack_row(input)]);
+        rows.extend([encode_kind(change), pack_row(row)]);
         open.extend([start.into(), end.into(), pack_row(&rows)]);
         cx.put_list(&OPEN_SESSIONS, open);
         stale_timers.into_iter().for_each(|timer| cx.delete_timer(timer));
@@ -70,16 +64,16 @@ impl StreamOperator for SessionWindows {
 
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let mut open = Vec::new();
-        for session in cx.take_list(&OPEN_SESSIONS).chunks_exact(3) {
-            if session[1] > Value::Int(at + 1) {
+        for session @ [start, end, changes] in cx.take_list(&OPEN_SESSIONS).as_chunks().0 {
+            if *end > Value::Int(at + 1) {
                 open.extend_from_slice(session);
                 continue;
             }
-            let end = session[1].as_int().unwrap_or(0);
-            for entry in unpack_row(&session[2]).chunks_exact(2) {
-                let mut output = unpack_row(&entry[1]).to_vec();
-                output.extend([session[0].clone(), end.into(), (end - 1).into()]);
-                cx.emit(decode_kind(&entry[0]), &output)?;
+            let end = end.as_int().unwrap_or(0);
+            for [kind, row] in unpack_row(changes).as_chunks().0 {
+                let mut output = unpack_row(row).to_vec();
+                output.extend([start.clone(), end.into(), (end - 1).into()]);
+                cx.emit(decode_kind(kind), &output)?;
             }
         }
         cx.put_list(&OPEN_SESSIONS, open);

@@ -12,7 +12,7 @@ use stormglass_api::value::{Value, push_row};
 use stormglass_sql_functions::aggregate::Accumulators;
 
 use super::slicing::Slicing;
-use crate::bolt::{OperatorContext, StreamOperator};
+use crate::bolt::{InputChange, OperatorContext, StreamOperator};
 use crate::bugs;
 use crate::state::paged_rows::partition_point;
 
@@ -152,13 +152,8 @@ impl StreamOperator for SliceAggregate {
         declarer.state(SLICES).state(NEXT_END).state(MERGED).timers().clears_by_timer();
     }
 
-    fn on_row(
-        &self,
-        _: usize,
-        change: RowKind,
-        row: &[Value],
-        cx: &mut OperatorContext<'_>,
-    ) -> Outcome {
+    fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
+        let InputChange { change, row, .. } = input;
         if !change.adds() && cx.bolt.bug(bugs::RETRACTION_IGNORED) {
             return Ok(());
         }

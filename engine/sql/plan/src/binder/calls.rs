@@ -1,33 +1,24 @@
 //! Binds calls of built-in functions.
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sim::settings::suggest;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::datetime::{DAY, Unit};
 use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
 use stormglass_sql_functions::scalar::{self, ScalarFunction};
 use stormglass_sql_functions::types::{Arithmetic, MAX_PRECISION, SqlType};
-use stormglass_sql_syntax::{Expr, ExprKind, FunctionCall, TextRange, error_at};
+use stormglass_sql_syntax::{Expr, ExprKind, FunctionCall, SqlResult, TextRange, fail_at};
 
 use super::{Binder, CAST_HELP, UNITS_HELP, fold_constants};
 
 /// Returns the error for a call that has the wrong form. `message` follows the function's name.
-fn refuse<T>(
-    name: &str,
-    location: &TextRange,
-    message: &str,
-    help: &str,
-) -> Result<T, SettingsError> {
-    Err(error_at(location, format!("{name} {message}"), help))
+fn refuse<T>(name: &str, location: &TextRange, message: &str, help: &str) -> SqlResult<T> {
+    fail_at(location, format!("{name} {message}"), help)
 }
 
 /// Refuses aggregates, which a hook binds where they can stand, and their clauses.
-fn check_scalar(
-    name: &str,
-    call: &FunctionCall,
-    location: &TextRange,
-) -> Result<(), SettingsError> {
+fn check_scalar(name: &str, call: &FunctionCall, location: &TextRange) -> SqlResult {
     let (message, help) = match Aggregate::find(name) {
         Some(_) if call.over.is_some() => {
             ("with OVER cannot stand here", "select it in a query below, and use its column")
@@ -58,7 +49,7 @@ impl Binder<'_> {
         &self,
         call: &FunctionCall,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         let name = &call.name.name.to_ascii_uppercase();
         check_scalar(name, call, location)?;
         let unit = |expr, message| {
@@ -86,35 +77,30 @@ impl Binder<'_> {
                 Ok(round_time(self.bind_time(name, time)?, unit, name != "FLOOR"))
             }
             ("IF", [condition, yes, no]) => {
-                let args = vec![
-                    self.bind_condition(condition)?,
-                    self.bind_expr(yes)?,
-                    self.bind_expr(no)?,
-                ];
-                self.build_case(args, location)
+                let condition = self.bind_condition(condition)?;
+                self.build_case(
+                    vec![condition, self.bind_expr(yes)?, self.bind_expr(no)?],
+                    location,
+                )
             }
             (_, args) => self.build_call(name, self.bind_all(args)?, location),
         }
     }
 
-    fn bind_current_watermark(
-        &self,
-        args: &[Expr],
-        location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    fn bind_current_watermark(&self, args: &[Expr], location: &TextRange) -> SqlResult<Expression> {
         let at = self.scope.0.iter().rposition(|(_, column)| column.role == Role::Watermark);
         if let ([time], Some(at)) = (&self.bind_all(args)?[..], at)
             && self.role(time) == Role::Rowtime
         {
-            return Ok(Expression::column(at, self.scope.0[at].1.ty));
+            return Ok(self.scope.column(at));
         }
         let message = "CURRENT_WATERMARK takes one column: an event time with watermarks";
         let help = "declare WATERMARK FOR it, and call the function in SELECT or WHERE";
-        Err(error_at(location, message, help))
+        fail_at(location, message, help)
     }
 
     /// Binds an argument of the function `name` that must be a timestamp or a date.
-    fn bind_time(&self, name: &str, expr: &Expr) -> Result<Expression, SettingsError> {
+    fn bind_time(&self, name: &str, expr: &Expr) -> SqlResult<Expression> {
         let bound = self.bind_expr(expr)?;
         if bound.ty.is_timestamp() || bound.ty == SqlType::Date {
             return Ok(bound);
@@ -129,7 +115,7 @@ impl Binder<'_> {
         name: &str,
         args: Vec<Expression>,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         let count = format!("has {} arguments", args.len());
         match (name, &args[..]) {
             ("MOD", [a, b]) => {
@@ -137,11 +123,9 @@ impl Binder<'_> {
             }
             ("NULLIF", [value, _]) => {
                 let both = self.coerce_with(SqlType::comparison_type, args.clone(), location)?;
-                let null = Expression::literal(Value::Null, SqlType::Null);
-                self.build_case(
-                    vec![Expression::predicate(EQUAL, both), null, value.clone()],
-                    location,
-                )
+                let null = Expression::null(SqlType::Null);
+                let is_equal = Expression::predicate(EQUAL, both);
+                self.build_case(vec![is_equal, null, value.clone()], location)
             }
             ("COALESCE", [_, ..]) | ("IFNULL", [_, _]) => {
                 let all = self.coerce(args, location)?;
@@ -163,7 +147,7 @@ impl Binder<'_> {
         name: &str,
         args: Vec<Expression>,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         let Some(function) = scalar::find(name) else {
             let help = match name {
                 "TUMBLE" | "HOP" | "SESSION" | "CUMULATE" => {
@@ -175,7 +159,7 @@ impl Binder<'_> {
                     format!("{known} (a user-defined function needs CREATE FUNCTION)")
                 }
             };
-            return Err(error_at(location, format!("the function {name} is not supported"), help));
+            return fail_at(location, format!("the function {name} is not supported"), help);
         };
         self.build_function(function, args, location)
     }
@@ -186,7 +170,7 @@ impl Binder<'_> {
         function: &'static ScalarFunction,
         args: Vec<Expression>,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         let (name, (min, max)) = (function.name, function.arity);
         if !(min..=max).contains(&args.len()) {
             let message = format!("{name} has {} arguments", args.len());
@@ -194,14 +178,14 @@ impl Binder<'_> {
                 true => format!("it takes {min}"),
                 false => format!("it takes {min} to {max}"),
             };
-            return Err(error_at(location, message, help));
+            return fail_at(location, message, help);
         }
         let all = if function.coerces_args { self.coerce(args, location)? } else { args };
         let types: Vec<SqlType> = all.iter().map(|arg| arg.ty).collect();
         let Some((taken, mut ty)) = function.signature(&types) else {
             let types: Vec<String> = types.iter().map(ToString::to_string).collect();
             let message = format!("{name} cannot take ({})", types.join(", "));
-            return Err(error_at(location, message, CAST_HELP));
+            return fail_at(location, message, CAST_HELP);
         };
         let typed = all.into_iter().zip(taken).map(|(arg, ty)| arg.typed_if_null(ty));
         let mut all: Vec<Expression> = typed.collect();
@@ -256,7 +240,7 @@ fn timestamp_add(
     count: Expression,
     mut time: Expression,
     location: &TextRange,
-) -> Result<Expression, SettingsError> {
+) -> SqlResult<Expression> {
     let plus = Operation::Arithmetic(Arithmetic::Plus);
     let (operation, length, ty) = match (unit.length(), time.ty) {
         (None, _) => (Operation::AddMonths, unit.months().unwrap_or(1), SqlType::Months),

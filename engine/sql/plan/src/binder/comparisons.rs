@@ -1,10 +1,9 @@
 //! Binds comparisons, and tests of texts against patterns.
 
-use stormglass_sim::settings::SettingsError;
-use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
+use stormglass_sql_functions::expression::{AT_LEAST, AT_MOST, EQUAL, Expression, Operation};
 use stormglass_sql_functions::scalar;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_syntax::{Expr, TextRange, error_at};
+use stormglass_sql_syntax::{Expr, SqlResult, TextRange, error_at, fail_at};
 
 use super::{Binder, CAST_HELP, fold_constants, special_calls};
 
@@ -15,15 +14,12 @@ impl Binder<'_> {
         a: &Expr,
         b: &Expr,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
-        let is_equality = orders[0] == orders[2];
+    ) -> SqlResult<Expression> {
+        let [if_less, if_equal, if_greater] = orders;
+        let is_equality = if_less == if_greater;
         if let Some(equal) = special_calls::equal_fields(a, b).filter(|_| is_equality) {
             let equal = self.bind_expr(&equal)?;
-            return Ok(if orders[1] {
-                equal
-            } else {
-                Expression::predicate(Operation::Not, vec![equal])
-            });
+            return Ok(if if_equal { equal } else { equal.negated() });
         }
         let mut both = vec![self.bind_expr(a)?, self.bind_expr(b)?];
         for (at, other) in [(0, both[1].ty), (1, both[0].ty)] {
@@ -32,12 +28,9 @@ impl Binder<'_> {
                 continue;
             } else if is_equality && other.is_number() {
                 let message = format!("{other} and {} cannot be equal", both[at].ty);
-                let mistake = Box::new(error_at(location, message, "use CAST(... AS ...)"));
-                both[at] = Expression::call(
-                    Operation::TextAsNumber(mistake),
-                    vec![both[at].clone()],
-                    other,
-                );
+                let mistake = Box::new(error_at(location, message, CAST_HELP));
+                let text = vec![both[at].clone()];
+                both[at] = Expression::call(Operation::TextAsNumber(mistake), text, other);
                 continue;
             }
             let converts = other.is_number() || other.is_timestamp() || other == SqlType::Date;
@@ -56,23 +49,19 @@ impl Binder<'_> {
         a: &Expr,
         b: &Expr,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         let both = vec![self.bind_expr(a)?, self.bind_expr(b)?];
-        Ok(Expression::predicate(
-            operation,
-            self.coerce_with(SqlType::comparison_type, both, location)?,
-        ))
+        let both = self.coerce_with(SqlType::comparison_type, both, location)?;
+        Ok(Expression::predicate(operation, both))
     }
 
     pub(super) fn bind_between(
         &self,
         [value, low, high]: &[Expr; 3],
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
-        let at_least =
-            self.compare(Operation::Compare([false, true, true]), value, low, location)?;
-        let at_most =
-            self.compare(Operation::Compare([true, true, false]), value, high, location)?;
+    ) -> SqlResult<Expression> {
+        let at_least = self.compare(AT_LEAST, value, low, location)?;
+        let at_most = self.compare(AT_MOST, value, high, location)?;
         Ok(Expression::predicate(Operation::And, vec![at_least, at_most]))
     }
 
@@ -81,7 +70,7 @@ impl Binder<'_> {
         operand: &Expr,
         list: &[Expr],
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         let equals = |other: &Expr| match special_calls::equal_fields(operand, other) {
             Some(equal) => self.bind_expr(&equal),
             None => self.compare(EQUAL, operand, other, location),
@@ -89,25 +78,17 @@ impl Binder<'_> {
         Ok(Expression::predicate(Operation::Or, list.iter().map(equals).collect::<Result<_, _>>()?))
     }
 
-    pub(super) fn bind_like(
-        &self,
-        all: &[Expr],
-        location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    pub(super) fn bind_like(&self, all: &[Expr], location: &TextRange) -> SqlResult<Expression> {
         let args = self.bind_all(all)?;
         if let Some(arg) = args.iter().find(|arg| !arg.ty.is_text() && arg.ty != SqlType::Null) {
-            return Err(error_at(location, format!("LIKE cannot take {}", arg.ty), CAST_HELP));
+            return fail_at(location, format!("LIKE cannot take {}", arg.ty), CAST_HELP);
         }
         let typed = args.into_iter().map(|arg| arg.typed_if_null(SqlType::STRING));
         Ok(Expression::predicate(Operation::Like, typed.collect()))
     }
 
     /// Binds `SIMILAR TO` as `REGEXP` with a translated pattern.
-    pub(super) fn bind_similar(
-        &self,
-        all: &[Expr],
-        location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    pub(super) fn bind_similar(&self, all: &[Expr], location: &TextRange) -> SqlResult<Expression> {
         let mut args = self.bind_all(all)?;
         let regex = self.build_function(&scalar::SIMILAR_PATTERN, args.split_off(1), location)?;
         args.push(fold_constants(regex, location)?);

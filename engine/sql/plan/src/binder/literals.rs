@@ -1,13 +1,12 @@
 //! Binds literals.
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::datetime::{DAY, Unit};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::scalar::text::from_hex;
 use stormglass_sql_functions::types::{MAX_PRECISION, SqlType};
 use stormglass_sql_functions::{cast, decimal};
-use stormglass_sql_syntax::{Ident, TextRange, error_at};
+use stormglass_sql_syntax::{Ident, SqlResult, TextRange, error_at, fail_at};
 
 use super::UNITS_HELP;
 
@@ -19,7 +18,7 @@ pub(super) fn typed_literal(
     ty: SqlType,
     text: &str,
     location: &TextRange,
-) -> Result<Expression, SettingsError> {
+) -> SqlResult<Expression> {
     let (value, help) = match ty {
         SqlType::Bytes => {
             let bytes = from_hex(text).map(|bytes| Value::Bytes(bytes.into()));
@@ -32,11 +31,8 @@ pub(super) fn typed_literal(
 }
 
 /// Binds a numeric literal with the narrowest type that holds it.
-pub(super) fn number_literal(
-    text: &str,
-    location: &TextRange,
-) -> Result<Expression, SettingsError> {
-    let invalid = |help: &str| Err(error_at(location, format!("`{text}` is no number"), help));
+pub(super) fn number_literal(text: &str, location: &TextRange) -> SqlResult<Expression> {
+    let invalid = |help: &str| fail_at(location, format!("`{text}` is no number"), help);
     if text.contains(['e', 'E']) {
         return match text.parse::<f64>() {
             Ok(number) if number.is_finite() => Ok(Expression::literal(number, SqlType::Double)),
@@ -61,17 +57,13 @@ pub(super) fn interval_literal(
     text: &str,
     name: &Ident,
     location: &TextRange,
-) -> Result<Expression, SettingsError> {
+) -> SqlResult<Expression> {
     let Some((units, scale)) = decimal::parse(text) else {
         let help = "write a number and a unit, such as INTERVAL '10' SECOND";
-        return Err(error_at(location, format!("'{text}' is no number"), help));
+        return fail_at(location, format!("'{text}' is no number"), help);
     };
     let Some(unit) = Unit::parse(&name.name) else {
-        return Err(error_at(
-            &name.location,
-            format!("`{}` is no unit of time", name.name),
-            UNITS_HELP,
-        ));
+        return fail_at(&name.location, format!("`{}` is no unit of time", name.name), UNITS_HELP);
     };
     let (length, ty, max, smallest) = match (unit.length(), unit.months()) {
         (Some(length), _) => (length, SqlType::Interval, MAX_YEARS * 366 * DAY, "milliseconds"),
@@ -81,11 +73,11 @@ pub(super) fn interval_literal(
     let scaled = units.checked_mul(length.into());
     let Some(all) = scaled.filter(|all| (all / divisor).unsigned_abs() <= max as u128) else {
         let message = format!("the interval of {text} {} is too long", name.name);
-        return Err(error_at(location, message, format!("write at most {MAX_YEARS} years")));
+        return fail_at(location, message, format!("write at most {MAX_YEARS} years"));
     };
     if all % divisor != 0 {
         let message = format!("{text} {} is no whole number of {smallest}", name.name);
-        return Err(error_at(location, message, "write fewer digits after the point"));
+        return fail_at(location, message, "write fewer digits after the point");
     }
     Ok(Expression::literal((all / divisor) as i64, ty))
 }

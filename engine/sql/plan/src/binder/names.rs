@@ -4,17 +4,13 @@ use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_syntax::{Ident, TextRange, error_at};
+use stormglass_sql_syntax::{Ident, SqlResult, TextRange, error_at, fail_at};
 
 use super::{Binder, Scope, special_calls};
 
 impl Binder<'_> {
     /// Binds a column, which may follow its table and be followed by fields.
-    pub(super) fn bind_name(
-        &self,
-        parts: &[Ident],
-        location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    pub(super) fn bind_name(&self, parts: &[Ident], location: &TextRange) -> SqlResult<Expression> {
         let columns = || self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
         let is_column = |at: usize| {
             let table = at.checked_sub(1).map(|before| &parts[before].name);
@@ -29,17 +25,13 @@ impl Binder<'_> {
         fields.iter().try_fold(self.bind_column(name, location)?, special_calls::field)
     }
 
-    fn bind_column(
-        &self,
-        parts: &[Ident],
-        location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    fn bind_column(&self, parts: &[Ident], location: &TextRange) -> SqlResult<Expression> {
         let [qualifiers @ .., last] = parts else {
-            return Err(error_at(location, "a name is missing", "write the name of a column"));
+            return fail_at(location, "a name is missing", "write the name of a column");
         };
         if qualifiers.len() > 1 {
             let message = "a column has one name before it: that of its table";
-            return Err(error_at(location, message, format!("write TABLE.{}", last.name)));
+            return fail_at(location, message, format!("write TABLE.{}", last.name));
         }
         let (last, table) = (&last.name, qualifiers.last().map(|table| table.name.as_str()));
         let find = |scope: &Scope| {
@@ -47,7 +39,7 @@ impl Binder<'_> {
             scope.find(table, last).map_err(|why| error_at(location, why, help))
         };
         if let Some(at) = find(self.scope)? {
-            return Ok(Expression::column(at, self.scope.0[at].1.ty));
+            return Ok(self.scope.column(at));
         }
         if let Some(outer) = self.outer
             && let Some(at) = find(outer)?

@@ -2,16 +2,14 @@
 //! random values, and instants from texts.
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sim::settings::suggest;
 use stormglass_sql_functions::environment::Reading;
 use stormglass_sql_functions::expression::{Expression, Operation};
 use stormglass_sql_functions::scalar::{self, collections, json, time};
 use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
-use stormglass_sql_syntax::{Expr, ExprKind, Ident, TextRange, error_at};
+use stormglass_sql_syntax::{Expr, ExprKind, Ident, SqlResult, TextRange, fail_at};
 
 use super::{Binder, CAST_HELP, fold_constants};
-
-type BindResult = Result<Expression, SettingsError>;
 
 const INSTANT: SqlType = SqlType::TimestampLtz(3);
 
@@ -26,15 +24,15 @@ pub(super) fn clock_function(name: &str) -> Option<Expression> {
     }))
 }
 
-pub(super) fn field(row: Expression, name: &Ident) -> BindResult {
+pub(super) fn field(row: Expression, name: &Ident) -> SqlResult<Expression> {
     let SqlType::Row(ty) = row.ty else {
         let message = format!("{} has no field `{}`", row.ty, name.name);
-        return Err(error_at(&name.location, message, "only a ROW has fields"));
+        return fail_at(&name.location, message, "only a ROW has fields");
     };
     let names = ty.fields.iter().map(|(name, _)| name.as_str());
     let Some(at) = names.clone().position(|other| other == name.name) else {
         let help = suggest(&name.name, names, "fields");
-        return Err(error_at(&name.location, format!("unknown field `{}`", name.name), help));
+        return fail_at(&name.location, format!("unknown field `{}`", name.name), help);
     };
     Ok(Expression::call(Operation::Field(at), vec![row], ty.fields[at].1))
 }
@@ -61,7 +59,7 @@ impl Binder<'_> {
         name: &str,
         args: &[Expression],
         location: &TextRange,
-    ) -> Result<Option<Expression>, SettingsError> {
+    ) -> SqlResult<Option<Expression>> {
         let call = |name: &str, args: Vec<Expression>| {
             fold_constants(self.build_scalar_call(name, args, location)?, location)
         };
@@ -79,11 +77,7 @@ impl Binder<'_> {
             }
             ("RAND", [_]) | ("RAND_INTEGER", [_, _]) => {
                 let help = "remove the seed: random numbers come from the seed of the run";
-                return Err(error_at(
-                    location,
-                    format!("{name} with a seed is not supported"),
-                    help,
-                ));
+                return fail_at(location, format!("{name} with a seed is not supported"), help);
             }
             ("UNIX_TIMESTAMP", []) => call("EPOCH", vec![Expression::now()])?,
             ("UNIX_TIMESTAMP", [text, ..]) => {
@@ -102,7 +96,7 @@ impl Binder<'_> {
             ("FROM_UNIXTIME", [seconds, pattern @ ..]) if pattern.len() < 2 => {
                 if !seconds.ty.is_number() && seconds.ty != SqlType::Null {
                     let message = format!("{name} takes a number of seconds, not {}", seconds.ty);
-                    return Err(error_at(location, message, CAST_HELP));
+                    return fail_at(location, message, CAST_HELP);
                 }
                 let whole = seconds.clone().cast(SqlType::BigInt);
                 let digits = Expression::literal(0_i64, SqlType::Int);
@@ -117,7 +111,7 @@ impl Binder<'_> {
             }
             ("MAP", _) => {
                 let help = "write MAP[key, value, key, value]";
-                return Err(error_at(location, format!("MAP has {} arguments", args.len()), help));
+                return fail_at(location, format!("MAP has {} arguments", args.len()), help);
             }
             ("[]", [collection, index]) => {
                 self.build_item(collection.clone(), index.clone(), location)?
@@ -144,7 +138,7 @@ impl Binder<'_> {
         collection: Expression,
         index: Expression,
         location: &TextRange,
-    ) -> BindResult {
+    ) -> SqlResult<Expression> {
         // The elements of a stand-in are texts.
         let collection = collection.typed_if_null(if index.ty.is_text() {
             SqlType::map(STRING, STRING)
@@ -153,27 +147,19 @@ impl Binder<'_> {
         });
         let args = match (collection.ty, index.as_literal()) {
             (SqlType::Row(_), Some(Value::Str(name))) => {
-                return field(
-                    collection,
-                    &Ident { name: name.to_string(), location: location.clone() },
-                );
+                return field(collection, &Ident::new(name, location));
             }
             (SqlType::Array(_), Some(Value::Int(..1))) => {
                 let help = "the first element is [1]";
-                return Err(error_at(location, "positions in an array count from 1", help));
+                return fail_at(location, "positions in an array count from 1", help);
             }
             (SqlType::Map((key, value)), _) => {
                 let index =
                     self.coerce(vec![Expression::column(0, *key), index], location)?.remove(1);
-                let is_same = key.is_text() && index.ty.is_text();
-                vec![
-                    if is_same {
-                        collection
-                    } else {
-                        collection.cast(SqlType::map(index.ty, *value))
-                    },
-                    index,
-                ]
+                match key.is_text() && index.ty.is_text() {
+                    true => vec![collection, index],
+                    false => vec![collection.cast(SqlType::map(index.ty, *value)), index],
+                }
             }
             _ => vec![collection, index],
         };

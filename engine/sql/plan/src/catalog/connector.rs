@@ -1,6 +1,6 @@
 //! Maps Flink's connectors and their options to the kinds of tables that can be simulated.
 
-use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::ChangelogMode::{self, All, Insert, Upsert};
 use stormglass_sql_formats::table::description::TableConnector::{
@@ -9,7 +9,7 @@ use stormglass_sql_formats::table::description::TableConnector::{
 use stormglass_sql_formats::table::description::{
     ColumnOrigin, TRANSACTION_TIMEOUT, TableDescription, TableFormat, TableOption,
 };
-use stormglass_sql_syntax::error_at;
+use stormglass_sql_syntax::{SqlResult, TextRange, error_at, fail_at};
 
 use crate::session::Session;
 use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, parse_duration};
@@ -78,6 +78,10 @@ fn is_listed(list: &str, key: &str) -> bool {
         .any(|entry| entry.strip_suffix('*').map_or(entry == key, |prefix| key.starts_with(prefix)))
 }
 
+fn is_format_option(table: &TableDescription, key: &str) -> bool {
+    table.format.iter().chain(&table.key_format).any(|format| key.starts_with(&format.prefix))
+}
+
 fn kind_of(connector: &str) -> TableConnector {
     match connector {
         "kafka" => Kafka,
@@ -99,7 +103,7 @@ fn kind_of(connector: &str) -> TableConnector {
 pub(super) fn connect(
     table: &mut TableDescription,
     declaration: Declaration<'_>,
-) -> Result<Vec<ScriptNote>, SettingsError> {
+) -> SqlResult<Vec<ScriptNote>> {
     let written = table.option("connector").or(table.option("connector.type"));
     // The tables of a scenario's query read its topics.
     let connector = written.or(declaration.catalog_type).filter(|_| declaration.scenario.is_none());
@@ -128,12 +132,13 @@ pub(super) fn connect(
         table.stand_ins.push(format!("{role} stands in for the connector '{connector}'"));
     }
     let mut notes = check_options(table, declaration.session.version)?;
-    notes.extend(table.stand_ins.iter().map(|text| ScriptNote {
-        kind: ScriptNoteKind::StandIn,
-        location: table.location.clone(),
-        text: format!("table `{}`: {text}", table.declared_name),
-    }));
+    let stand_in = |text: &String| note(table, ScriptNoteKind::StandIn, &table.location, text);
+    notes.extend(table.stand_ins.iter().map(stand_in));
     Ok(notes)
+}
+
+fn note(table: &TableDescription, kind: ScriptNoteKind, at: &TextRange, text: &str) -> ScriptNote {
+    kind.at(at, format!("table `{}`: {text}", table.declared_name))
 }
 
 /// Fills in the place and the storage.
@@ -157,10 +162,7 @@ fn locate(table: &mut TableDescription, connector: &str, database: &str) {
 }
 
 /// Returns the format that an option names, or the format that stands in for it.
-fn format_of(
-    table: &mut TableDescription,
-    key: &str,
-) -> Result<Option<TableFormat>, SettingsError> {
+fn format_of(table: &mut TableDescription, key: &str) -> SqlResult<Option<TableFormat>> {
     let Some(written) = table.option(key).map(str::to_ascii_lowercase) else { return Ok(None) };
     let side = key.strip_suffix("format").unwrap_or_default();
     if let Some(name) = FORMATS.into_iter().find(|name| *name == written) {
@@ -168,7 +170,7 @@ fn format_of(
     }
     if table.connector == Scenario {
         let help = suggest(&written, FORMATS, "formats");
-        return Err(error_at(table.location_of(key), format!("unknown format '{written}'"), help));
+        return fail_at(table.location_of(key), format!("unknown format '{written}'"), help);
     }
     let has_changes = ["debezium", "canal", "maxwell", "ogg", "changelog", "cdc"];
     let has_changes = has_changes.iter().any(|word| written.contains(word));
@@ -180,17 +182,14 @@ fn format_of(
     Ok(Some(TableFormat { name, prefix: format!("{side}{name}.") }))
 }
 
-fn choose_formats(
-    table: &mut TableDescription,
-    declaration: Declaration<'_>,
-) -> Result<(), SettingsError> {
+fn choose_formats(table: &mut TableDescription, declaration: Declaration<'_>) -> SqlResult {
     if matches!(table.connector, Scenario | Kafka | UpsertKafka | Filesystem | Unknown) {
         let keys = ["format", "value.format", "format.type"];
         if let Some(key) = keys.into_iter().find(|key| table.option(key).is_some()) {
             table.format = format_of(table, key)?;
         }
     }
-    if matches!(table.connector, Kafka | UpsertKafka) {
+    if table.connector.is_kafka() {
         table.key_format = format_of(table, "key.format")?;
     }
     let missing = match table.connector {
@@ -201,7 +200,7 @@ fn choose_formats(
     };
     if let Some(key) = missing {
         let message = format!("`{}` lacks the option `{key}`", table.declared_name);
-        return Err(error_at(&table.location, message, format!("add '{key}' = 'json'")));
+        return fail_at(&table.location, message, format!("add '{key}' = 'json'"));
     }
     let default = match (table.connector, declaration.scenario) {
         (Scenario, Some(formats)) => formats(table.option("topic").unwrap_or("input")),
@@ -217,7 +216,7 @@ fn has_changes(format: Option<&TableFormat>) -> bool {
     format.is_some_and(|format| format.name.ends_with("-json"))
 }
 
-fn choose_modes(table: &mut TableDescription) -> Result<(), SettingsError> {
+fn choose_modes(table: &mut TableDescription) -> SqlResult {
     let of_format = if has_changes(table.format.as_ref()) { All } else { Insert };
     let of_key = if table.key.is_empty() || of_format == All { of_format } else { Upsert };
     (table.mode, table.accepts) = match table.connector {
@@ -238,10 +237,7 @@ fn choose_modes(table: &mut TableDescription) -> Result<(), SettingsError> {
     Ok(())
 }
 
-fn scenario_mode(
-    table: &TableDescription,
-    has_changes: bool,
-) -> Result<ChangelogMode, SettingsError> {
+fn scenario_mode(table: &TableDescription, has_changes: bool) -> SqlResult<ChangelogMode> {
     let help = match table.option("changelog-mode") {
         None => return Ok(if has_changes { All } else { Insert }),
         Some("insert") if has_changes => "the format has updates and deletes: write upsert or all",
@@ -255,9 +251,9 @@ fn scenario_mode(
 }
 
 /// Checks the rules that Flink's connectors have for keys and options.
-fn check_rules(table: &TableDescription) -> Result<(), SettingsError> {
+fn check_rules(table: &TableDescription) -> SqlResult {
     let name = &table.declared_name;
-    let refuse = |message: String, help: &str| Err(error_at(&table.location, message, help));
+    let refuse = |message: String, help: &str| fail_at(&table.location, message, help);
     let is_derived = |at: &&usize| table.columns[**at].origin != ColumnOrigin::Physical;
     if let Some(at) = table.key.iter().find(is_derived).filter(|_| table.connector != Scenario) {
         let column = &table.columns[*at].name;
@@ -286,24 +282,18 @@ fn check_rules(table: &TableDescription) -> Result<(), SettingsError> {
         Kafka | UpsertKafka if has_changes(table.key_format.as_ref()) => {
             Err(table.invalid("key.format", "a key needs a format without changes"))
         }
-        UpsertKafka
-            if is_positive("sink.buffer-flush.max-rows")
-                != is_positive("sink.buffer-flush.interval") =>
-        {
+        UpsertKafka if is_positive("sink.buffer-flush.max-rows") != is_positive(interval) => {
             refuse(
                 format!("`{name}` has only one of the two options of a sink's buffer"),
                 "set both `sink.buffer-flush.max-rows` and `sink.buffer-flush.interval` above 0",
             )
         }
         Kafka | UpsertKafka => match table.option("sink.delivery-guarantee") {
-            None => Ok(()),
-            Some(value) if is_listed("none at-least-once exactly-once", &value.to_lowercase()) => {
-                Ok(())
-            }
-            Some(_) => {
+            Some(value) if !is_listed("none at-least-once exactly-once", &value.to_lowercase()) => {
                 let help = "write 'none', 'at-least-once' or 'exactly-once'";
                 Err(table.invalid("sink.delivery-guarantee", help))
             }
+            _ => Ok(()),
         },
         _ => Ok(()),
     }
@@ -311,21 +301,13 @@ fn check_rules(table: &TableDescription) -> Result<(), SettingsError> {
 
 /// Returns notes on the options that have no effect. An option that Flink's connector does not know
 /// is an error if a release of Flink is chosen.
-fn check_options(
-    table: &TableDescription,
-    version: FlinkVersion,
-) -> Result<Vec<ScriptNote>, SettingsError> {
+fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<Vec<ScriptNote>> {
     let known = KNOWN.iter().filter(|(kinds, _)| kinds.contains(&table.connector));
     let known: Vec<&str> = known.map(|(_, list)| *list).collect();
     let (mut notes, mut passed_over) = (Vec::new(), Vec::new());
     for option in &table.options {
         let key = option.key.as_str();
-        if table
-            .format
-            .iter()
-            .chain(&table.key_format)
-            .any(|format| key.starts_with(&format.prefix))
-        {
+        if is_format_option(table, key) {
             continue;
         }
         let unknown = |help| error_at(&option.location, format!("unknown option `{key}`"), help);
@@ -351,7 +333,7 @@ fn check_options(
             passed_over.push(option);
         }
     }
-    let is_kafka = matches!(table.connector, Kafka | UpsertKafka);
+    let is_kafka = table.connector.is_kafka();
     if is_kafka && table.is_transactional() && table.option(TRANSACTION_PREFIX).is_none() {
         let message = format!("exactly-once delivery needs the option `{TRANSACTION_PREFIX}`");
         let location = table.location_of("sink.delivery-guarantee");
@@ -359,32 +341,26 @@ fn check_options(
     }
     for key in ["sink.delivery-guarantee", "sink.semantic"] {
         if table.option(key).is_some_and(|value| value.eq_ignore_ascii_case("none")) {
-            let text = format!(
-                "table `{}`: at-least-once stands in for the guarantee 'none', with which Flink \
-                 can lose rows in a failure",
-                table.declared_name
-            );
-            let (kind, location) = (ScriptNoteKind::StandIn, table.location_of(key).clone());
-            notes.push(ScriptNote { kind, location, text });
+            let text = "at-least-once stands in for the guarantee 'none', with which Flink can \
+                        lose rows in a failure";
+            notes.push(note(table, ScriptNoteKind::StandIn, table.location_of(key), text));
         }
     }
     if let Some(first) = passed_over.first() {
         let keys: Vec<&str> = passed_over.iter().map(|option| option.key.as_str()).collect();
-        let text = format!("table `{}`: {}", table.declared_name, keys.join(", "));
-        let (kind, location) = (ScriptNoteKind::PassedOver, first.location.clone());
-        notes.push(ScriptNote { kind, location, text });
+        notes.push(note(table, ScriptNoteKind::PassedOver, &first.location, &keys.join(", ")));
     }
     Ok(notes)
 }
 
 /// Returns the time without records after which a partition no longer holds back the watermark.
-pub(super) fn idle_timeout(table: &TableDescription) -> Result<Option<Span>, SettingsError> {
+pub(super) fn idle_timeout(table: &TableDescription) -> SqlResult<Option<Span>> {
     let Some(value) = table.option(IDLE_TIMEOUT) else { return Ok(None) };
     if table.watermark.is_none() && table.connector == Scenario {
         let name = &table.declared_name;
         let message = format!("`{IDLE_TIMEOUT}` has no effect: `{name}` has no WATERMARK");
         let help = "declare WATERMARK FOR, or remove the option";
-        return Err(error_at(table.location_of(IDLE_TIMEOUT), message, help));
+        return fail_at(table.location_of(IDLE_TIMEOUT), message, help);
     }
     let span = parse_duration(value);
     span.map(Some).ok_or_else(|| table.invalid(IDLE_TIMEOUT, "write a duration such as '5s'"))
@@ -392,19 +368,12 @@ pub(super) fn idle_timeout(table: &TableDescription) -> Result<Option<Span>, Set
 
 /// Whether an option changes the job.
 fn takes_effect(table: &TableDescription, key: &str) -> bool {
-    let is_kafka = matches!(table.connector, Kafka | UpsertKafka);
+    let is_kafka = table.connector.is_kafka();
     let mode = |bound: &str| {
         table.option(&format!("scan.{bound}.mode")).unwrap_or_default().to_lowercase()
     };
     match key.split('.').collect::<Vec<_>>()[..] {
-        _ if table
-            .format
-            .iter()
-            .chain(&table.key_format)
-            .any(|format| key.starts_with(&format.prefix)) =>
-        {
-            true
-        }
+        _ if is_format_option(table, key) => true,
         _ if key == TRANSACTION_TIMEOUT => table.transaction_timeout().is_some(),
         ["changelog-mode"] => table.connector == Scenario,
         ["number-of-rows"] => table.connector == Generator,

@@ -6,10 +6,10 @@ use std::str::FromStr;
 
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::Hir;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::SqlResult;
 
 /// The options `fields.PATH.*` of one column or field.
 #[derive(Clone, Default, Debug)]
@@ -40,7 +40,7 @@ pub enum TemplatePart {
     Word(String),
 }
 
-fn number<T: FromStr>(table: &TableDescription, key: &str) -> Result<Option<T>, SettingsError> {
+fn number<T: FromStr>(table: &TableDescription, key: &str) -> SqlResult<Option<T>> {
     let parse = |text: &str| text.trim().parse().map_err(|_| table.invalid(key, "write a number"));
     table.option(key).map(parse).transpose()
 }
@@ -49,7 +49,7 @@ fn number<T: FromStr>(table: &TableDescription, key: &str) -> Result<Option<T>, 
 ///
 /// # Errors
 /// If an option of the generator is invalid.
-pub fn generator_rows(table: &TableDescription) -> Result<Option<usize>, SettingsError> {
+pub fn generator_rows(table: &TableDescription) -> SqlResult<Option<usize>> {
     if table.connector != TableConnector::Generator {
         return Ok(None);
     }
@@ -82,11 +82,7 @@ pub fn parse_regex(regex: &str) -> Option<Hir> {
 }
 
 impl FieldOptions {
-    pub fn read(
-        table: &TableDescription,
-        path: &str,
-        ty: SqlType,
-    ) -> Result<FieldOptions, SettingsError> {
+    pub fn read(table: &TableDescription, path: &str, ty: SqlType) -> SqlResult<FieldOptions> {
         let key = |option: &str| format!("fields.{path}.{option}");
         // The expression of an array is that of its elements.
         let of_array =
@@ -94,12 +90,10 @@ impl FieldOptions {
         let mut expressions = of_array.into_iter().chain([key("expression")]);
         let expression = expressions.find_map(|key| Some((table.option(&key)?, key)));
         let (min, max) = (number::<f64>(table, &key("min"))?, number::<f64>(table, &key("max"))?);
+        let kind = table.option(&key("kind")).unwrap_or_default();
         let rule = if let Some((expression, key)) = expression {
             faker(expression).map_err(|help| table.invalid(&key, help))?
-        } else if table
-            .option(&key("kind"))
-            .is_some_and(|kind| kind.eq_ignore_ascii_case("sequence"))
-        {
+        } else if kind.eq_ignore_ascii_case("sequence") {
             match (number(table, &key("start"))?, number(table, &key("end"))?) {
                 (Some(start), Some(end)) if start <= end => Some(FieldRule::Sequence(start, end)),
                 _ => {
@@ -110,7 +104,7 @@ impl FieldOptions {
         } else if let Some(past) = table.option(&key("max-past")) {
             let past = crate::settings::parse_duration(past);
             let past = past.ok_or_else(|| table.invalid(&key("max-past"), "write a duration"))?;
-            Some(FieldRule::TimeOffset(-((past.as_nanos() / 1_000_000) as i64), 0))
+            Some(FieldRule::TimeOffset(-past.as_millis(), 0))
         } else if let (Some(bound), true) = (min.or(max), ty.is_number()) {
             let min = min.unwrap_or(if bound > 0.0 { 0.0 } else { bound - 100.0 });
             let max = max.unwrap_or(bound + 100.0);

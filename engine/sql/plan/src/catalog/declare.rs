@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::value::Value;
-use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sim::settings::suggest;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ColumnOrigin, TableDescription};
 use stormglass_sql_functions::column::{Column, Role};
@@ -11,17 +10,14 @@ use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
-use stormglass_sql_syntax::{ColumnDef, CreateTable, Expr, ExprKind, Ident, error_at};
+use stormglass_sql_syntax::{ColumnDef, CreateTable, Expr, Ident, SqlResult, error_at, fail_at};
 
 use super::connector::{self, Declaration};
-use crate::binder::{Binder, Scope};
+use crate::binder::Scope;
 use crate::settings::ScriptNote;
 
 /// Declares the columns, the key and the watermark. [`connect_table`] reads the options.
-pub fn declare_table(
-    definition: &CreateTable,
-    declaration: Declaration<'_>,
-) -> Result<Table, SettingsError> {
+pub fn declare_table(definition: &CreateTable, declaration: Declaration<'_>) -> SqlResult<Table> {
     let (columns, computed) = declare_columns(definition)?;
     let mut table = Table::with_columns(declaration.name, columns);
     let mut description = TableDescription::plain(declaration.name, &table.columns);
@@ -44,7 +40,7 @@ pub fn declare_table(
     }
     if let Some((name, expr)) = &definition.watermark {
         declare_watermark(&mut table, name, expr)?;
-        if is_call_of(expr, "SOURCE_WATERMARK") {
+        if expr.is_call_of("SOURCE_WATERMARK") {
             let text = format!("the latest `{}` stands in for SOURCE_WATERMARK()", name.name);
             description.stand_ins.push(text);
         }
@@ -65,7 +61,7 @@ pub fn declare_table(
 pub fn connect_table(
     table: &mut Table,
     declaration: Declaration<'_>,
-) -> Result<Vec<ScriptNote>, SettingsError> {
+) -> SqlResult<Vec<ScriptNote>> {
     let notes = connector::connect(Arc::make_mut(&mut table.description), declaration)?;
     table.mode = table.description.mode;
     table.idle_timeout = connector::idle_timeout(&table.description)?;
@@ -78,7 +74,7 @@ pub fn connect_table(
     Ok(notes)
 }
 
-pub fn column_index(table: &Table, name: &Ident) -> Result<usize, SettingsError> {
+pub fn column_index(table: &Table, name: &Ident) -> SqlResult<usize> {
     table.columns.iter().position(|column| column.name == name.name).ok_or_else(|| {
         let names = table.columns.iter().map(|column| column.name.as_str());
         let help = suggest(&name.name, names.collect::<Vec<_>>(), "columns");
@@ -86,24 +82,24 @@ pub fn column_index(table: &Table, name: &Ident) -> Result<usize, SettingsError>
     })
 }
 
-fn declare_watermark(table: &mut Table, name: &Ident, expr: &Expr) -> Result<(), SettingsError> {
+fn declare_watermark(table: &mut Table, name: &Ident, expr: &Expr) -> SqlResult {
     let at = column_index(table, name)?;
-    let delay = match is_call_of(expr, "SOURCE_WATERMARK") {
+    let delay = match expr.is_call_of("SOURCE_WATERMARK") {
         true => Some(0),
         false => watermark_delay(&bind_over_columns(expr, &table.columns)?, at),
     };
     let Some(delay) = delay else {
         let help = format!("write {0} or {0} - INTERVAL '5' SECOND", name.name);
-        return Err(error_at(&expr.location, "this watermark is not supported", help));
+        return fail_at(&expr.location, "this watermark is not supported", help);
     };
     if delay > MAX_DELAY_MS {
         let message = "this watermark is too far behind its time";
-        return Err(error_at(&expr.location, message, "write at most 100 years"));
+        return fail_at(&expr.location, message, "write at most 100 years");
     }
     let column = &mut table.columns[at];
     if !column.ty.is_timestamp() {
         let message = format!("`{}` is {}, not a TIMESTAMP(3)", column.name, column.ty);
-        return Err(error_at(&name.location, message, "event time is a TIMESTAMP(3)"));
+        return fail_at(&name.location, message, "event time is a TIMESTAMP(3)");
     }
     column.role = Role::Rowtime;
     table.watermark = Some((at, delay));
@@ -112,15 +108,13 @@ fn declare_watermark(table: &mut Table, name: &Ident, expr: &Expr) -> Result<(),
 
 /// Returns the columns, and the expression of each computed one. An expression can use all columns
 /// except the computed ones after it.
-fn declare_columns(
-    definition: &CreateTable,
-) -> Result<(Vec<Column>, Vec<Option<Expression>>), SettingsError> {
+fn declare_columns(definition: &CreateTable) -> SqlResult<(Vec<Column>, Vec<Option<Expression>>)> {
     let mut columns = Vec::new();
     for (at, (name, column_def)) in definition.columns.iter().enumerate() {
         if definition.columns[..at].iter().any(|(other, _)| other.name == name.name) {
             let message =
                 format!("`{}` has a column `{}` already", definition.name.name, name.name);
-            return Err(error_at(&name.location, message, "give it another name"));
+            return fail_at(&name.location, message, "give it another name");
         }
         columns.push(match column_def {
             ColumnDef::Type(ty) | ColumnDef::Metadata { ty, .. } => Column::new(&name.name, *ty),
@@ -130,10 +124,10 @@ fn declare_columns(
     let mut computed = vec![None; columns.len()];
     for (at, (name, column_def)) in definition.columns.iter().enumerate() {
         match column_def {
-            ColumnDef::Computed(expr) if is_call_of(expr, "PROCTIME") => {
+            ColumnDef::Computed(expr) if expr.is_call_of("PROCTIME") => {
                 let column = Column::new(&name.name, SqlType::TimestampLtz(3));
                 columns[at] = column.with_role(Role::Proctime);
-                computed[at] = Some(Expression::literal(Value::Null, SqlType::Null));
+                computed[at] = Some(Expression::null(SqlType::Null));
             }
             ColumnDef::Computed(expr) => {
                 let mut bound = bind_over_columns(expr, &columns)?;
@@ -165,12 +159,6 @@ fn watermark_delay(watermark: &Expression, time: usize) -> Option<i64> {
     }
 }
 
-fn is_call_of(expr: &Expr, function: &str) -> bool {
-    matches!(&expr.kind, ExprKind::Call(call)
-        if call.name.name.eq_ignore_ascii_case(function) && call.args.is_empty())
-}
-
-pub fn bind_over_columns(expr: &Expr, columns: &[Column]) -> Result<Expression, SettingsError> {
-    let scope = Scope(columns.iter().map(|column| (None, column.clone())).collect());
-    Binder { scope: &scope, outer: None, hook: &|_| None }.bind_expr(expr)
+pub fn bind_over_columns(expr: &Expr, columns: &[Column]) -> SqlResult<Expression> {
+    Scope::new(columns, None).binder().bind_expr(expr)
 }

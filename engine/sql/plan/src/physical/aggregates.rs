@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role, has_window};
 use stormglass_sql_operators::bolt::StreamOperator;
@@ -16,11 +15,12 @@ use stormglass_sql_operators::window::clock::{ClockAggregate, ClockShape};
 use stormglass_sql_operators::window::sessions::SessionWindows;
 use stormglass_sql_operators::window::slices::SliceAggregate;
 use stormglass_sql_operators::window::slicing::Slicing;
+use stormglass_sql_syntax::{SqlResult, fail_at};
 
 use super::bolts::constant_key;
 use super::facts::StateContent;
 use super::retention::expiring;
-use super::{PhysicalPlanner, PlanResult, Stream, fail_at, traits_of};
+use super::{PhysicalPlanner, PlanResult, Stream, traits_of};
 use crate::relation::changelog::{ChangelogTraits, Monotonicity};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::slicing::find_slicing;
@@ -78,35 +78,27 @@ impl PhysicalPlanner<'_> {
             && !settings.is_one_phase
             && calls.iter().all(AggregateCall::can_merge);
         let calls = Accumulators { calls: calls.clone().into(), has_retractions: retracts };
-        let (operator, keys): (Arc<dyn StreamOperator>, _) = match slicing {
-            Some(slicing) => {
-                let keys = or_constant_key(&slicing.partition, child);
-                (Arc::new(SliceAggregate { slicing, calls }), keys)
-            }
+        let routing = match &slicing {
+            Some(slicing) => or_constant_key(&slicing.partition, child),
+            None => keys.clone(),
+        };
+        let operator: Arc<dyn StreamOperator> = match slicing {
+            Some(slicing) => Arc::new(SliceAggregate { slicing, calls }),
             None => {
                 let zone = relation.window_zone();
-                let group = GroupAggregate {
-                    zone,
-                    keys: keys.clone(),
-                    calls,
-                    window_end,
-                    ttl,
-                    is_two_phase,
-                };
+                let keys = keys.clone();
+                let group = GroupAggregate { zone, keys, calls, window_end, ttl, is_two_phase };
                 let operator = expiring(Arc::new(group), ttl, Renewal::EachRow);
                 let result = KeyResult::OneRow { repeats: ttl.is_some() };
-                (if is_final { operator } else { self.batched(operator, result) }, keys.clone())
+                if is_final { operator } else { self.batched(operator, result) }
             }
         };
-        let name = self.add_bolt("group", operator, &[input.by(&keys)], relation.width(), steps);
+        let name = self.add_bolt("group", operator, &[input.by(&routing)], relation.width(), steps);
         Ok(Stream::new(name, input.delay, changes, steps))
     }
 
     /// Plans the input of an aggregate, in slices if it has windows that allow that.
-    fn plan_group_input(
-        &mut self,
-        group: &Relation,
-    ) -> Result<(Stream, Option<Slicing>), SettingsError> {
+    fn plan_group_input(&mut self, group: &Relation) -> SqlResult<(Stream, Option<Slicing>)> {
         if !self.is_probe
             && let Some((slicing, input)) = find_slicing(group)
             && traits_of(self.job, self.insert, &input)
@@ -148,7 +140,7 @@ impl PhysicalPlanner<'_> {
     }
 
     /// Refuses an operator that would wait for the watermark of a window in processing time.
-    pub(super) fn check_clock_windows(&self, relation: &Relation) -> Result<(), SettingsError> {
+    pub(super) fn check_clock_windows(&self, relation: &Relation) -> SqlResult {
         let has_clock_window = |input: &Relation| {
             let is_window = |role| matches!(role, Role::WindowStart | Role::WindowEnd);
             input.columns.iter().any(|column| is_window(column.role))

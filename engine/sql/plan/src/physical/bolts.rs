@@ -31,12 +31,6 @@ impl Stream {
     }
 }
 
-impl BoltInput<'_> {
-    pub(super) fn has_updates(self) -> bool {
-        self.stream.changes.has_updates
-    }
-}
-
 /// A bolt's subscription to one emitter of one of its inputs.
 struct Subscription<'a> {
     side: usize,
@@ -49,13 +43,17 @@ pub(super) fn constant_key() -> Vec<Step> {
     vec![Step::Extend(vec![Expression::literal(0_i64, SqlType::Int)])]
 }
 
+/// Returns the first of `name`, `name-2`, `name-3` and so on that is not taken.
+pub(crate) fn free_name(name: &str, is_taken: &dyn Fn(&String) -> bool) -> String {
+    let numbered = (2..).map(|number| format!("{name}-{number}"));
+    [name.to_string()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+}
+
 /// Returns tuple field names for columns, made distinct from each other and from `change`.
 pub(super) fn field_names(columns: &[Column]) -> Vec<String> {
     let mut fields = Vec::new();
     for column in columns {
-        let numbered = (2..).map(|number| format!("{}-{number}", column.name));
-        let mut names = [column.name.clone()].into_iter().chain(numbered);
-        fields.extend(names.find(|name| name != "change" && !fields.contains(name)));
+        fields.push(free_name(&column.name, &|name| name == "change" || fields.contains(name)));
     }
     fields
 }
@@ -87,14 +85,11 @@ impl PhysicalPlanner<'_> {
 
     /// Returns `name`, with a numeric suffix if a component or table already has it.
     pub(super) fn unique_name(&self, name: &str) -> String {
-        let taken = |name: &String| {
+        free_name(name, &|name| {
             self.fields.contains_key(name)
                 || self.job.inserts.iter().any(|insert| insert.sink == *name)
                 || self.tables.iter().any(|table| table.name == *name)
-        };
-        let numbered = (2..).map(|number| format!("{name}-{number}"));
-        let mut names = [name.to_string()].into_iter().chain(numbered);
-        names.find(|name| !taken(name)).unwrap_or_default()
+        })
     }
 
     /// Adds a bolt that runs `operator`, whose rows have `width` columns, and then `steps`. Returns
@@ -125,7 +120,7 @@ impl PhysicalPlanner<'_> {
         let is_keyed = inputs.iter().any(|input| !input.keys.is_empty());
         // Changes without a key stay in order only in a single task. So do the rows of a script,
         // because Flink chains such steps to their source.
-        let needs_one_task = !is_keyed && (inputs[0].has_updates() || is_script);
+        let needs_one_task = !is_keyed && (inputs[0].stream.changes.has_updates || is_script);
         let tasks = if needs_one_task { 1 } else { self.parallelism() };
         let component = self.topology.bolt(&name, bolt, tasks);
         for Subscription { emitter, keys, .. } in subscriptions {

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use stormglass_api::topology::Topology;
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::TableDescription;
 use stormglass_sql_operators::row_cache::RowCache;
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_syntax::{TextRange, error_at};
+use stormglass_sql_syntax::{SqlResult, TextRange, error_at};
 
 use crate::job::{Insert, Job};
 use crate::relation::Relation;
@@ -39,7 +38,7 @@ impl PlannedJob {
     ///
     /// # Errors
     /// If the engine refuses it.
-    pub fn build(&self) -> Result<Topology, SettingsError> {
+    pub fn build(&self) -> SqlResult<Topology> {
         self.topology.clone().build().map_err(|why| error_at(&(0..0), why.to_string(), ""))
     }
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use stormglass_api::state::cell::Ttl;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::bolt::StreamOperator;
@@ -15,12 +14,12 @@ use stormglass_sql_operators::join::{
 use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::state::expiry::Renewal;
 use stormglass_sql_operators::step::{Step, drops_update_before};
-use stormglass_sql_syntax::TextRange;
+use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
 
 use super::facts::StateContent;
 use super::join_conditions::{IntervalBounds, JoinConditions};
 use super::retention::expiring;
-use super::{PhysicalPlanner, PlanResult, Stream, fail_at};
+use super::{PhysicalPlanner, PlanResult, Stream};
 use crate::relation::changelog::ChangelogTraits;
 use crate::relation::constants::constant_rows;
 use crate::relation::{AsOf, Operator, Relation, as_equi_join};
@@ -60,10 +59,8 @@ fn as_constant_join<'r>(
         && let Some(rows) = constant_rows(right)
     {
         let on = Expression::conjunction(on.to_vec());
-        return Some((
-            left,
-            vec![Step::LookUp { rows: rows.into(), on, join_type, width: right_width }],
-        ));
+        let look_up = Step::LookUp { rows: rows.into(), on, join_type, width: right_width };
+        return Some((left, vec![look_up]));
     }
     // The step puts the stream's columns first, so swap the sides and project back.
     let join_type = match join_type {
@@ -92,7 +89,7 @@ fn check_clock_conditions(
     on: &[Expression],
     residual: &[Expression],
     location: &TextRange,
-) -> Result<(), SettingsError> {
+) -> SqlResult {
     let keys =
         on.iter().filter(|condition| as_equi_join(condition, join.inputs[0].width()).is_some());
     if !keys.chain(residual).any(|condition| join.reads_proctime(condition)) {
@@ -107,11 +104,12 @@ fn check_clock_conditions(
 impl PhysicalPlanner<'_> {
     /// Plans a join as a step, or as a temporal, window, interval, semi or regular join.
     pub(super) fn plan_join(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let Operator::Join { join_type, on, as_of, location, .. } = &relation.operator else {
+        let Operator::Join { join_type, ref on, ref as_of, ref location, .. } = relation.operator
+        else {
             unreachable!("the relation is a join");
         };
         if as_of.is_none()
-            && let Some((stream, join)) = as_constant_join(relation, *join_type, on)
+            && let Some((stream, join)) = as_constant_join(relation, join_type, on)
         {
             return self.plan(stream, &[&join, steps].concat());
         }
@@ -122,14 +120,10 @@ impl PhysicalPlanner<'_> {
 
         // A join passes its consumer's need for upserts on to its inputs.
         let needs = Vec::from_iter(drops_update_before(steps).then_some(Step::DropUpdateBefore));
-        let streams = [
-            self.plan(&left, &needs)?,
-            if as_of.is_some() {
-                self.plan_versions(&right, &[])?
-            } else {
-                self.plan(&right, &needs)?
-            },
-        ];
+        let streams = match as_of {
+            Some(_) => [self.plan(&left, &needs)?, self.plan_versions(&right, &[])?],
+            None => [self.plan(&left, &needs)?, self.plan(&right, &needs)?],
+        };
         let has_updates = streams.iter().any(|stream| stream.changes.has_updates);
         let follows_watermark = streams.iter().all(|stream| stream.changes.follows_watermark);
         let mut delay = streams[0].delay.max(streams[1].delay);
@@ -159,15 +153,8 @@ impl PhysicalPlanner<'_> {
             widths: [left.width(), right.width()],
         };
         let all_steps = removal.into_iter().chain(steps.to_vec()).collect();
-        let sides = PlannedSides {
-            relation,
-            join_type: *join_type,
-            location,
-            streams,
-            spec,
-            width,
-            steps: all_steps,
-        };
+        let sides =
+            PlannedSides { relation, join_type, location, streams, spec, width, steps: all_steps };
 
         let bolt = match (as_of, window_ends, interval) {
             (Some(as_of), ..) => self.add_temporal_join(&sides, as_of)?,
@@ -195,11 +182,7 @@ impl PhysicalPlanner<'_> {
         self.add_bolt(name, operator, &inputs, sides.width, &sides.steps)
     }
 
-    fn add_temporal_join(
-        &mut self,
-        sides: &PlannedSides<'_>,
-        as_of: &AsOf,
-    ) -> Result<JoinBolt, SettingsError> {
+    fn add_temporal_join(&mut self, sides: &PlannedSides<'_>, as_of: &AsOf) -> SqlResult<JoinBolt> {
         for stream in &sides.streams {
             stream.check_event_time("a side of this join", sides.location)?;
         }

@@ -2,31 +2,30 @@
 
 use std::sync::Arc;
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableDescription};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::lookup::{LookupCache, LookupJoin};
 use stormglass_sql_operators::step::{Step, drops_update_before};
+use stormglass_sql_syntax::SqlResult;
 
 use super::bolts::constant_key;
 use super::join_conditions::JoinConditions;
-use super::{PhysicalPlanner, PlanResult, Stream, fail_at};
+use super::{PhysicalPlanner, PlanResult, Stream};
 use crate::relation::{Operator, Relation};
 use crate::settings::parse_duration;
 
 /// Reads the options of a table's look-up cache, under their present or their older names.
-fn lookup_cache(table: &TableDescription) -> Result<Option<LookupCache>, SettingsError> {
+fn lookup_cache(table: &TableDescription) -> SqlResult<Option<LookupCache>> {
     let find = |name: &str, older: &str| {
         let keys = [format!("lookup.partial-cache.{name}"), format!("lookup.cache.{older}")];
         keys.into_iter().find_map(|key| Some((table.option(&key)?, key)))
     };
     let limit = |found: Option<(&str, String)>, parse: fn(&str) -> Option<i64>, help| {
         let Some((value, key)) = found else { return Ok(i64::MAX) };
-        let message = format!("`{key}` cannot be '{value}'");
-        parse(value).map_or_else(|| fail_at(table.location_of(&key), &message, help), Ok)
+        parse(value).ok_or_else(|| table.invalid(&key, help))
     };
     let duration = |found| {
-        let parse = |text: &str| Some((parse_duration(text)?.as_nanos() / 1_000_000) as i64);
+        let parse = |text: &str| Some(parse_duration(text)?.as_millis());
         limit(found, parse, "write a duration such as '10 min'")
     };
     let max_rows = limit(find("max-rows", "max-rows"), |text| text.parse().ok(), "write a number")?;
@@ -36,11 +35,7 @@ fn lookup_cache(table: &TableDescription) -> Result<Option<LookupCache>, Setting
         Some(kind) if kind.eq_ignore_ascii_case("FULL") => false,
         Some(kind) if !kind.eq_ignore_ascii_case("NONE") => {
             let message = format!("the look-up cache '{kind}' is not supported");
-            return fail_at(
-                table.location_of("lookup.cache"),
-                &message,
-                "write PARTIAL, FULL or NONE",
-            );
+            return Err(table.error_at("lookup.cache", &message, "write PARTIAL, FULL or NONE"));
         }
         _ => table.option("lookup.cache.max-rows").is_some() && max_rows > 0,
     };
@@ -56,10 +51,9 @@ fn lookup_cache(table: &TableDescription) -> Result<Option<LookupCache>, Setting
 
 impl PhysicalPlanner<'_> {
     pub(super) fn plan_lookup_join(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
-        let (
-            Operator::LookupJoin { is_outer, on, .. },
-            [left, right @ Relation { operator: Operator::Table(at), .. }],
-        ) = (&relation.operator, &relation.inputs[..])
+        let (left, right) = (&relation.inputs[0], &relation.inputs[1]);
+        let (Operator::LookupJoin { is_outer, on, .. }, Operator::Table(at)) =
+            (&relation.operator, &right.operator)
         else {
             unreachable!("the right side of a look-up join is a table");
         };

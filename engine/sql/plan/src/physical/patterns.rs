@@ -6,8 +6,9 @@ use stormglass_sql_operators::bolt::PassThrough;
 use stormglass_sql_operators::match_recognize::MatchMeasures;
 use stormglass_sql_operators::pattern::MatchSpec;
 use stormglass_sql_operators::step::Step;
+use stormglass_sql_syntax::fail_at;
 
-use super::{PhysicalPlanner, PlanResult, Stream, fail_at};
+use super::{PhysicalPlanner, PlanResult, Stream};
 use crate::relation::Relation;
 use crate::relation::changelog::ChangelogTraits;
 

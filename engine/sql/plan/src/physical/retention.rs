@@ -17,13 +17,12 @@ use crate::relation::{Operator, Relation};
 
 /// Whether an operator of the query can drop rows that a mini-batch holds behind the watermark.
 fn has_deadlines(relation: &Relation) -> bool {
-    let has_own = match &relation.operator {
+    relation.any(&|part| match &part.operator {
         Operator::Step(step) => matches!(step, Step::Windows(..)),
         Operator::Join { as_of, .. } => as_of.is_some(),
         Operator::Sessions { .. } => true,
         _ => false,
-    };
-    has_own || relation.inputs.iter().any(has_deadlines)
+    })
 }
 
 /// Gives all state of each key of an operator a time to live, if there is one.

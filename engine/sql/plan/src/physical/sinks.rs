@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
 use stormglass_sql_operators::step::{SinkEncoder, Step};
+use stormglass_sql_syntax::{SqlResult, fail_at};
 
 use super::bolts::field_names;
 use super::facts::{CaveatKind, PlannedSink};
 use super::scans::scans_change_events;
 use super::upserts::upsert_columns;
-use super::{PhysicalPlanner, Stream, fail_at};
+use super::{PhysicalPlanner, Stream};
 use crate::job::Insert;
 use crate::relation::upsert_keys::ColumnSet;
 use crate::relation::{Operator, Relation};
@@ -27,7 +27,7 @@ pub(super) struct SinkInput {
 
 impl<'a> PhysicalPlanner<'a> {
     /// Plans the current insert up to the input of its sink.
-    pub(super) fn plan_insert(&mut self) -> Result<SinkInput, SettingsError> {
+    pub(super) fn plan_insert(&mut self) -> SqlResult<SinkInput> {
         let (insert, target) = (self.insert, self.target());
         let (query, columns) = (&insert.relation, &insert.relation.columns);
         self.sinks_change_events = insert.is_keyed && scans_change_events(query, self.tables);
@@ -73,7 +73,7 @@ impl<'a> PhysicalPlanner<'a> {
         Ok(SinkInput { stream, key, relation, event_time_operators, can_drop_updates })
     }
 
-    fn check_accepts_updates(&mut self, table: &TableDescription) -> Result<(), SettingsError> {
+    fn check_accepts_updates(&mut self, table: &TableDescription) -> SqlResult {
         let name = &table.declared_name;
         if table.accepts != ChangelogMode::Insert || self.insert.settings.is_batch {
             return Ok(());
@@ -86,7 +86,7 @@ impl<'a> PhysicalPlanner<'a> {
             _ => "declare a PRIMARY KEY for it, or aggregate in windows",
         };
         let message = format!("`{name}` takes only inserts, but the query updates or deletes rows");
-        fail_at(&self.insert.location, &message, help)
+        fail_at(&self.insert.location, message, help)
     }
 
     /// Looks for retractions that can differ from their rows. The sink finds a row by the columns
@@ -95,12 +95,12 @@ impl<'a> PhysicalPlanner<'a> {
         &mut self,
         compared: &ColumnSet,
         required: &ColumnSet,
-    ) -> Result<(), SettingsError> {
+    ) -> SqlResult {
         if self.insert.settings.try_resolve {
             let values = self.unstable_values(&self.insert.relation, required, false);
             if let Some(value) = values.iter().find(|value| !value.is_lookup) {
                 let message = format!("TRY_RESOLVE refuses this query: {}", value.in_retraction());
-                return fail_at(&self.insert.location, &message, value.remedy());
+                return fail_at(&self.insert.location, message, value.remedy());
             }
         }
         for value in self.unstable_values(&self.insert.relation, compared, false) {

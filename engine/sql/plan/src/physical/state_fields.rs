@@ -197,11 +197,8 @@ impl AccumulatorRow {
                 }
                 other => {
                     let kind = if retracts { "RETRACTING_" } else { "" };
-                    all.push(field(
-                        other,
-                        &format!("{kind}{}<{}>", name_of(&other), call.ty),
-                        Whole,
-                    ));
+                    let ty = format!("{kind}{}<{}>", name_of(&other), call.ty);
+                    all.push(field(other, &ty, Whole));
                 }
             }
             if let Some(arg) = call.args.first().filter(|_| call.distinct) {
@@ -230,8 +227,7 @@ impl AccumulatorRow {
         if (&self.parts, &self.distinct) == (&new.parts, &new.distinct) {
             return states.to_vec();
         }
-        let item =
-            |value: &Value, at: usize| cast::items(value).get(at).cloned().unwrap_or(Value::Null);
+        let item = |value: &Value, at: usize| value.items().get(at).cloned().unwrap_or(Value::Null);
         let read = |(at, part): (usize, AccumulatorPart)| {
             let own = if self.distinct[at] { item(&states[at], 0) } else { states[at].clone() };
             match part {

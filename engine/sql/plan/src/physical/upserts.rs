@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableDescription};
 use stormglass_sql_operators::bolt::{PassThrough, StreamOperator};
@@ -11,12 +10,12 @@ use stormglass_sql_operators::mini_batch::{KeyResult, MiniBatch};
 use stormglass_sql_operators::state::expiry::Renewal;
 use stormglass_sql_operators::step::Step;
 use stormglass_sql_operators::upserts::Upserts;
-use stormglass_sql_syntax::OnConflict;
+use stormglass_sql_syntax::{OnConflict, SqlResult, fail_at};
 
 use super::explain::name_list;
 use super::facts::{CaveatKind, StateContent, StatefulBolt};
 use super::retention::expiring;
-use super::{PhysicalPlanner, PlanResult, Stream, fail_at, traits_of};
+use super::{PhysicalPlanner, PlanResult, Stream};
 use crate::job::Insert;
 use crate::relation::changelog::ChangelogTraits;
 use crate::relation::is_streamed;
@@ -41,10 +40,7 @@ fn flush_interval(table: &TableDescription) -> Option<Span> {
 
 impl PhysicalPlanner<'_> {
     /// Plans a query without a target as upserts by its own key, or by all columns if it has none.
-    pub(super) fn plan_keyed_query(
-        &mut self,
-        format: Step,
-    ) -> Result<(Stream, Vec<usize>), SettingsError> {
+    pub(super) fn plan_keyed_query(&mut self, format: Step) -> SqlResult<(Stream, Vec<usize>)> {
         let query = &self.insert.relation;
         let input = self.plan(query, &[])?;
         let ChangelogTraits { has_updates, has_deletes, pairs_updates, key, .. } = &input.changes;
@@ -71,8 +67,7 @@ impl PhysicalPlanner<'_> {
         self.check_on_conflict(table, &sink_key)?;
         let query_keys = self.upsert_keys().of(query);
         let has_key = query_keys.iter().any(|key| key.is_subset(&sink_key));
-        let has_updates =
-            traits_of(self.job, insert, query).is_some_and(|traits| traits.has_updates);
+        let has_updates = self.has_updates(query);
         let materializes = match insert.settings.upsert_materialize {
             UpsertMaterialize::None => false,
             UpsertMaterialize::Auto => !has_key && (has_updates || insert.keeps_first_row()),
@@ -130,10 +125,8 @@ impl PhysicalPlanner<'_> {
         let operator: Arc<dyn StreamOperator> = if insert.keeps_first_row() {
             let columns = key.iter().map(|at| query.columns[*at].clone()).collect();
             let fails = insert.on_conflict == Some(OnConflict::Error);
-            Arc::new(FirstRowWins {
-                row_key,
-                fails: fails.then(|| (table.declared_name.clone(), columns)),
-            })
+            let fails = fails.then(|| (table.declared_name.clone(), columns));
+            Arc::new(FirstRowWins { row_key, fails })
         } else {
             Arc::new(Upserts { drops_update_before: false, materializes: true, row_key })
         };
@@ -152,11 +145,7 @@ impl PhysicalPlanner<'_> {
     }
 
     /// Applies Flink 2.3's rules for the presence of `ON CONFLICT`.
-    fn check_on_conflict(
-        &mut self,
-        table: &TableDescription,
-        sink_key: &ColumnSet,
-    ) -> Result<(), SettingsError> {
+    fn check_on_conflict(&mut self, table: &TableDescription, sink_key: &ColumnSet) -> SqlResult {
         let Insert { relation: query, settings, on_conflict, location, .. } = self.insert;
         if self.insert.keeps_first_row() {
             let lacks_watermark = |at: &usize| {
@@ -166,7 +155,7 @@ impl PhysicalPlanner<'_> {
                 let name = &self.tables[at].description.declared_name;
                 let message =
                     format!("this ON CONFLICT waits for watermarks, but `{name}` has none");
-                return fail_at(location, &message, "declare a WATERMARK, or use DO DEDUPLICATE");
+                return fail_at(location, message, "declare a WATERMARK, or use DO DEDUPLICATE");
             }
         }
         let keys = UpsertKeys { is_lenient: true, ..self.upsert_keys() }.of(query);
@@ -188,7 +177,7 @@ impl PhysicalPlanner<'_> {
         let help = "append ON CONFLICT DO DEDUPLICATE, or SET \
                     'table.exec.sink.require-on-conflict' = 'false'";
         if self.job.version == FlinkVersion::V2_3 {
-            return fail_at(location, &message, help);
+            return fail_at(location, message, help);
         }
         self.add_note(ScriptNoteKind::Version, format!("{message}; {help}"));
         Ok(())

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_sim::settings::SettingsError;
+use stormglass_sql_syntax::{SqlResult, fail_at};
 
+use super::PhysicalPlanner;
 use super::explain::{PlanText, name_list};
 use super::facts::{Caveat, PlannedJob};
 use super::sinks::SinkInput;
-use super::{PhysicalPlanner, fail_at};
 use crate::job::{Insert, Job};
 
 /// Builds the one topology that runs all inserts of a job.
-pub(crate) fn build_job(name: &str, job: &Job) -> Result<PlannedJob, SettingsError> {
+pub(crate) fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
     let Some(first) = job.inserts.first() else {
         return fail_at(&(0..0), "there is no INSERT and no query", "end with INSERT or SELECT");
     };
@@ -34,20 +34,12 @@ pub(crate) fn build_job(name: &str, job: &Job) -> Result<PlannedJob, SettingsErr
     let sinks = sinks.into_values().map(|inputs| planner.add_sink(inputs)).collect();
     let PhysicalPlanner { topology, notes, emitters, row_caches, caveats, stateful_bolts, .. } =
         planner;
-    Ok(PlannedJob {
-        job: job.clone(),
-        topology,
-        notes,
-        sinks,
-        emitters,
-        row_caches,
-        caveats,
-        stateful_bolts,
-    })
+    let job = job.clone();
+    Ok(PlannedJob { job, topology, notes, sinks, emitters, row_caches, caveats, stateful_bolts })
 }
 
 /// Returns the operator tree of each insert, and the caveats.
-pub fn explain(job: &Job) -> Result<(String, Vec<Caveat>), SettingsError> {
+pub fn explain(job: &Job) -> SqlResult<(String, Vec<Caveat>)> {
     let Some(first) = job.inserts.first() else { return Ok(Default::default()) };
     let mut planner = PhysicalPlanner::new("", job, first);
     planner.explanation = Some(PlanText::default());

@@ -3,17 +3,16 @@
 use std::cell::RefCell;
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::{EQUAL, Expression, Node};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::{
-    Expr, ExprKind, FunctionCall, Select, SelectItem, TextRange, error_at,
+    Expr, ExprKind, FunctionCall, Select, SelectItem, SqlResult, TextRange, error_at, fail_at,
 };
 
 use super::group_windows::{
-    add_group_window, as_group_window, bind_window_property, window_column,
+    add_group_window, as_group_window, bind_window_property, window_columns,
 };
 use super::grouping::GroupingSets;
 use super::over::OverCalls;
@@ -37,17 +36,13 @@ struct GroupKeys {
 
 impl GroupKeys {
     /// Binds `GROUP BY`, and adds a key for each of the correlated conditions `on`.
-    fn bind(
-        select: &Select,
-        on: &[Expression],
-        binder: &Binder<'_>,
-    ) -> Result<Self, SettingsError> {
+    fn bind(select: &Select, on: &[Expression], binder: &Binder<'_>) -> SqlResult<Self> {
         // Per item of `GROUP BY`: the indices of its keys.
         let (mut exprs, mut item_keys) = (Vec::new(), Vec::new());
         for by in &select.group {
             let first = exprs.len();
             if as_group_window(by).is_some() {
-                exprs.extend((0..3).map(|part| window_column(binder.scope, part)));
+                exprs.extend(window_columns(binder.scope));
                 item_keys.push(first..exprs.len());
                 continue;
             }
@@ -63,7 +58,7 @@ impl GroupKeys {
         let sets = GroupingSets(match &select.grouping_sets {
             Some(_) if !on.is_empty() => {
                 let message = "grouping sets are not supported where a query depends on another";
-                return Err(error_at(&select.location, message, "use a join"));
+                return fail_at(&select.location, message, "use a join");
             }
             Some(sets) => sets.iter().map(keys_of).collect(),
             None => vec![(0..exprs.len()).collect()],
@@ -72,7 +67,7 @@ impl GroupKeys {
         for condition in on {
             let Some((outer, inner)) = split_correlation(condition) else {
                 let help = "only equality is possible here";
-                return Err(error_at(&select.location, "this query depends on another one", help));
+                return fail_at(&select.location, "this query depends on another one", help);
             };
             keys.outer.push(outer.clone());
             keys.exprs.push(inner.clone());
@@ -137,7 +132,7 @@ struct GroupBinder<'a> {
 
 impl GroupBinder<'_> {
     /// Binds an aggregate or a key. Returns `None` for an expression that is bound by its parts.
-    fn bind(&self, expr: &Expr) -> Option<Result<Expression, SettingsError>> {
+    fn bind(&self, expr: &Expr) -> Option<SqlResult<Expression>> {
         if let ExprKind::Call(call) = &expr.kind
             && call.over.is_none()
             && let Some(found) = Aggregate::find(&call.name.name)
@@ -164,21 +159,12 @@ impl GroupBinder<'_> {
             return None;
         }
         let Node::Call(stand_in, args) = bound.node else { return None };
-        let count = |arg| {
-            let (function, ty) = (Aggregate::Count, SqlType::BigInt);
-            self.add_call(AggregateCall {
-                function,
-                args: vec![arg],
-                distinct: false,
-                filter: None,
-                ty,
-            })
-        };
+        let count = |arg| self.add_call(AggregateCall::new(Aggregate::Count, arg, SqlType::BigInt));
         Some(Expression::call(stand_in, args.into_iter().map(count).collect(), bound.ty))
     }
 
     /// Binds an expression that equals a key, and refuses the name of any other column.
-    fn bind_key(&self, expr: &Expr) -> Option<Result<Expression, SettingsError>> {
+    fn bind_key(&self, expr: &Expr) -> Option<SqlResult<Expression>> {
         let name = if let ExprKind::Name(parts) = &expr.kind { parts.last() } else { None };
         let bound = match self.input.bind_expr(expr) {
             Ok(bound) => bound,
@@ -213,18 +199,18 @@ impl GroupClauses {
         &self,
         no_rows: &[Value],
         location: &TextRange,
-    ) -> Result<Option<EmptyGroup>, SettingsError> {
+    ) -> SqlResult<Option<EmptyGroup>> {
         if !self.subqueries.is_empty() || !self.overs.is_empty() {
             let message = "aggregates that depend on the query around cannot be combined with \
                            OVER or with a further query";
-            return Err(error_at(location, message, "use a join"));
+            return fail_at(location, message, "use a join");
         }
         let passes = self.having.as_ref().is_none_or(|having| having.holds(no_rows) == Ok(true));
         let value = self.selection.exprs[0].eval(no_rows).unwrap_or(Value::Null);
         Ok(passes.then_some(EmptyGroup { value, has_having: self.having.is_some() }))
     }
 
-    fn apply(mut self, groups: Relation, on: Vec<Expression>) -> Result<Subquery, SettingsError> {
+    fn apply(mut self, groups: Relation, on: Vec<Expression>) -> SqlResult<Subquery> {
         let (relation, subquery_index) = self.subqueries.join_to(groups);
         let having =
             self.having.iter().flat_map(|having| having.remap_columns(&subquery_index).conjuncts());
@@ -242,12 +228,12 @@ impl Planner<'_> {
         block: &SelectBlock<'_>,
         relation: Relation,
         on: &[Expression],
-    ) -> Result<Subquery, SettingsError> {
+    ) -> SqlResult<Subquery> {
         let select = block.select;
         for item in &select.items {
             if let SelectItem::Wildcard(_, location) = item {
                 let help = "name the columns of GROUP BY";
-                return Err(error_at(location, "* has columns without a group", help));
+                return fail_at(location, "* has columns without a group", help);
             }
         }
         let (relation, scope) = add_group_window(select, relation, block.scope)?;
@@ -255,12 +241,9 @@ impl Planner<'_> {
         let binder = Binder { scope: &scope, outer: block.outer, hook: &window_hook };
         let keys = GroupKeys::bind(select, on, &binder)?;
         let (input, key_indices, mut columns) = keys.add_to(relation, &binder);
-        let groups = GroupBinder {
-            input: &binder,
-            keys: &keys,
-            first_call: key_indices.len(),
-            calls: RefCell::default(),
-        };
+        let first_call = key_indices.len();
+        let groups =
+            GroupBinder { input: &binder, keys: &keys, first_call, calls: RefCell::default() };
         let clauses = self.bind_group_clauses(block, &groups, &columns)?;
 
         let calls = groups.calls.take();
@@ -280,11 +263,8 @@ impl Planner<'_> {
             relation = with_default_rows(relation, keys.default_rows(&no_rows));
         }
         let subquery = clauses.apply(end_clock_windows(relation), keys.correlations())?;
-        Ok(Subquery {
-            is_single_row: keys.written == 0 && keys.sets.0.len() == 1,
-            empty,
-            ..subquery
-        })
+        let is_single_row = keys.written == 0 && keys.sets.0.len() == 1;
+        Ok(Subquery { is_single_row, empty, ..subquery })
     }
 
     fn bind_group_clauses(
@@ -292,8 +272,8 @@ impl Planner<'_> {
         block: &SelectBlock<'_>,
         groups: &GroupBinder<'_>,
         key_columns: &[Column],
-    ) -> Result<GroupClauses, SettingsError> {
-        let scope = Scope(key_columns.iter().map(|column| (None, column.clone())).collect());
+    ) -> SqlResult<GroupClauses> {
+        let scope = Scope::new(key_columns, None);
         let (subqueries, overs) = (ScalarSubqueries::default(), OverCalls::default());
         // Each of these binders accepts one more kind of expression than the one before it.
         let in_over = Binder { scope: &scope, outer: None, hook: &|expr| groups.bind(expr) };
@@ -304,12 +284,8 @@ impl Planner<'_> {
         let select_hook =
             |expr: &Expr| overs.bind(expr, block.select, &in_over).or_else(|| having_hook(expr));
         let selection = bind_selection(block, &Binder { hook: &select_hook, ..in_over })?;
-        let having = block
-            .select
-            .having
-            .as_ref()
-            .map(|having| in_having.bind_condition(having))
-            .transpose()?;
+        let having = block.select.having.as_ref();
+        let having = having.map(|having| in_having.bind_condition(having)).transpose()?;
         Ok(GroupClauses { selection, having, subqueries, overs })
     }
 }
@@ -321,7 +297,7 @@ pub(super) fn is_aggregation(block: &SelectBlock<'_>) -> bool {
         return true;
     }
     let found = std::cell::Cell::new(false);
-    let null = || Ok(Expression::literal(Value::Null, SqlType::Null));
+    let null = || Ok(Expression::null(SqlType::Null));
     let hook = |expr: &Expr| match &expr.kind {
         ExprKind::Call(call) if call.over.is_none() => {
             Aggregate::find(&call.name.name).filter(|(function, ..)| !function.is_ranking())?;
@@ -347,16 +323,15 @@ pub(super) fn bind_aggregate(
     call: &FunctionCall,
     (mut function, min_args, max_args): (Aggregate, usize, usize),
     binder: &Binder<'_>,
-) -> Result<AggregateCall, SettingsError> {
+) -> SqlResult<AggregateCall> {
     let name = call.name.name.to_ascii_uppercase();
     let refuse =
-        |what: &str, help: &str| Err(error_at(&call.name.location, format!("{name} {what}"), help));
+        |what: &str, help: &str| fail_at(&call.name.location, format!("{name} {what}"), help);
     if !(min_args..=max_args).contains(&call.args.len()) {
         let help = format!("it takes {min_args} to {max_args}");
         return refuse(&format!("has {} arguments", call.args.len()), &help);
     }
-    let mut args =
-        call.args.iter().map(|arg| binder.bind_expr(arg)).collect::<Result<Vec<_>, _>>()?;
+    let mut args = binder.bind_all(&call.args)?;
     if function.is_ranking() && (call.distinct || call.filter.is_some()) {
         return refuse("takes neither DISTINCT nor FILTER", "remove it");
     }

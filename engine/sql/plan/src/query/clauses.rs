@@ -1,10 +1,9 @@
 //! Plans a query from its clauses: `WITH`, `SELECT`, `ORDER BY` and `LIMIT`.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::sort::Order;
-use stormglass_sql_syntax::{Query, QueryBody, Select, SortKey, error_at};
+use stormglass_sql_syntax::{Query, QueryBody, Select, SortKey, SqlResult, fail_at};
 
 use super::aggregation::is_aggregation;
 use super::selection::resolve_order;
@@ -15,7 +14,7 @@ use crate::relation::{Operator, Relation};
 
 impl Planner<'_> {
     /// Plans an uncorrelated query.
-    pub(crate) fn plan_query(&self, query: &Query) -> Result<Relation, SettingsError> {
+    pub(crate) fn plan_query(&self, query: &Query) -> SqlResult<Relation> {
         let subquery = self.plan_subquery(query, None)?;
         Ok(subquery.relation.truncate(subquery.width))
     }
@@ -25,7 +24,7 @@ impl Planner<'_> {
         &self,
         query: &Query,
         outer: Option<&Scope>,
-    ) -> Result<Subquery, SettingsError> {
+    ) -> SqlResult<Subquery> {
         let mut views = self.views.clone();
         for (name, columns, cte) in &query.with {
             let inner = Planner { views: &views, ..*self };
@@ -45,11 +44,7 @@ impl Planner<'_> {
     }
 
     /// Plans `ORDER BY`, `LIMIT` and `OFFSET`.
-    pub(super) fn plan_sort(
-        &self,
-        query: &Query,
-        subquery: Subquery,
-    ) -> Result<Subquery, SettingsError> {
+    pub(super) fn plan_sort(&self, query: &Query, subquery: Subquery) -> SqlResult<Subquery> {
         // In a correlated subquery, order and limit apply per outer row.
         let mut partition_keys = Vec::new();
         for condition in &subquery.on {
@@ -58,7 +53,7 @@ impl Planner<'_> {
             else {
                 let help = "compare columns with `=`, and add LIMIT";
                 let message = "a query that depends on the one around cannot be sorted so";
-                return Err(error_at(&query.location, message, help));
+                return fail_at(&query.location, message, help);
             };
             partition_keys.push(inner_key.clone());
         }
@@ -74,11 +69,7 @@ impl Planner<'_> {
                 0 => "add LIMIT, or sort by event time first, ascending",
                 _ => "OFFSET needs a LIMIT",
             };
-            return Err(error_at(
-                location,
-                "a stream without end cannot be sorted like this",
-                help,
-            ));
+            return fail_at(location, "a stream without end cannot be sorted like this", help);
         }
         let operator = match (query.limit, i64::from(query.offset)) {
             (None, 0) => Operator::Sort(order),
@@ -88,14 +79,7 @@ impl Planner<'_> {
                     relation.columns.iter_mut().filter(|column| column.role == Role::Rowtime);
                 times.for_each(|column| column.role = Role::Plain);
                 let to = limit.map_or(i64::MAX, |limit| offset + i64::from(limit));
-                Operator::Rank {
-                    partition,
-                    order,
-                    from: offset + 1,
-                    to,
-                    needs_row_number: true,
-                    unread: Vec::new(),
-                }
+                Operator::top_n(partition, order, offset + 1, to)
             }
         };
         let mut columns = relation.columns.clone();
@@ -115,7 +99,7 @@ impl Planner<'_> {
         select: &Select,
         order: &[SortKey],
         outer: Option<&Scope>,
-    ) -> Result<Subquery, SettingsError> {
+    ) -> SqlResult<Subquery> {
         self.check_hints(select)?;
         let (relation, scope) = self.plan_from(select)?;
         let block = SelectBlock { select, order, scope: &scope, outer };
@@ -129,13 +113,13 @@ impl Planner<'_> {
         }
         if !subquery.on.is_empty() {
             let message = "DISTINCT is not supported where a query depends on the one around";
-            return Err(error_at(&select.location, message, "use GROUP BY"));
+            return fail_at(&select.location, message, "use GROUP BY");
         }
         if let Some((_, by)) =
             subquery.order.iter().zip(order).find(|(at, _)| **at >= subquery.width)
         {
             let message = "with DISTINCT, rows can be sorted only by what is selected";
-            return Err(error_at(&by.expr.location, message, "select it, too"));
+            return fail_at(&by.expr.location, message, "select it, too");
         }
         let relation = subquery.relation.truncate(subquery.width);
         check_comparable(&relation, &select.location)?;

@@ -1,17 +1,19 @@
 //! `FROM`: tables, sub-queries, windows, patterns and joins.
 
-use stormglass_sim::settings::{SettingsError, nearest, suggest};
+use stormglass_sim::settings::{nearest, suggest};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_syntax::{Expr, Ident, JoinClause, Select, TableRef, TableRefKind, error_at};
+use stormglass_sql_syntax::{
+    Expr, Ident, JoinClause, Select, SqlResult, TableRef, TableRefKind, fail_at,
+};
 
 use super::subqueries::join_subquery;
 use super::unnest::plan_unnest;
 use super::using::UsingColumns;
 use super::windows::assign_windows;
 use super::{Planner, Subquery, rename_columns};
-use crate::binder::{Binder, Scope};
+use crate::binder::Scope;
 use crate::relation::{Operator, Relation};
 
 /// A planned item of `FROM`, with its table name and its `FOR SYSTEM_TIME AS OF` expression.
@@ -22,24 +24,22 @@ struct FromItem<'q> {
 }
 
 impl Planner<'_> {
-    pub(super) fn plan_from(&self, select: &Select) -> Result<(Relation, Scope), SettingsError> {
-        let mut result = (Relation::one_row(), Scope::default());
+    pub(super) fn plan_from(&self, select: &Select) -> SqlResult<(Relation, Scope)> {
+        let (mut relation, mut scope) = (Relation::one_row(), Scope::default());
         for (at, clause) in select.from.iter().enumerate() {
-            result = match &clause.source.kind {
+            (relation, scope) = match &clause.source.kind {
                 TableRefKind::Unnest { collection, has_ordinality } => {
-                    let binder = Binder { scope: &result.1, outer: None, hook: &|_| None };
-                    plan_unnest(result.0, &binder, collection, *has_ordinality, clause)?
+                    plan_unnest(relation, &scope.binder(), collection, *has_ordinality, clause)?
                 }
                 _ if at == 0 => self.plan_source(&clause.source)?,
                 _ => {
-                    let item = self.plan_item(&clause.source, Some(&result.1))?;
-                    let mut joined = self.plan_join(result.0, &result.1, item, clause)?;
-                    self.hint_join(select, at, &mut joined.0);
-                    joined
+                    let item = self.plan_item(&clause.source, Some(&scope))?;
+                    let (mut joined, scope) = self.plan_join(relation, &scope, item, clause)?;
+                    self.hint_join(select, at, &mut joined);
+                    (joined, scope)
                 }
             };
         }
-        let (mut relation, mut scope) = result;
         let time = relation.columns.iter().find(|column| column.role == Role::Rowtime);
         if let Some(time) = time.filter(|_| select.reads_watermark) {
             let watermark = Column::new("", time.ty).with_role(Role::Watermark);
@@ -57,16 +57,16 @@ impl Planner<'_> {
         scope: &Scope,
         item: FromItem<'_>,
         clause: &JoinClause,
-    ) -> Result<(Relation, Scope), SettingsError> {
+    ) -> SqlResult<(Relation, Scope)> {
         let mut joined_scope = scope.clone();
-        joined_scope.0.extend(scope_of(&item.subquery.relation, item.name.as_deref()).0);
-        let binder = Binder { scope: &joined_scope, outer: None, hook: &|_| None };
+        joined_scope.0.extend(Scope::new(&item.subquery.relation.columns, item.name.as_deref()).0);
+        let binder = joined_scope.binder();
         let on = clause.on.as_ref().map(|on| binder.bind_condition(on)).transpose()?;
         let using = UsingColumns::bind(clause, &joined_scope, scope.0.len())?;
         let on = on.or_else(|| using.condition());
         if clause.keeps_right && !item.subquery.on.is_empty() {
             let message = "a LATERAL query has no rows without a row on its left";
-            return Err(error_at(&clause.source.location, message, "use JOIN or LEFT JOIN"));
+            return fail_at(&clause.source.location, message, "use JOIN or LEFT JOIN");
         }
         let join_type = JoinType::keeping(clause.keeps_left, clause.keeps_right);
         let mut joined = join_subquery(left, item.subquery, join_type);
@@ -81,19 +81,15 @@ impl Planner<'_> {
         Ok(using.merge(joined, joined_scope))
     }
 
-    fn plan_item<'q>(
-        &self,
-        source: &'q TableRef,
-        left: Option<&Scope>,
-    ) -> Result<FromItem<'q>, SettingsError> {
-        let (subquery, table_name, as_of) = match &source.kind {
-            TableRefKind::Table(name, as_of) => (
-                Subquery::uncorrelated(self.resolve_table(name)?),
-                Some(name.name.clone()),
-                as_of.as_ref(),
-            ),
+    fn plan_item<'q>(&self, source: &'q TableRef, left: Option<&Scope>) -> SqlResult<FromItem<'q>> {
+        let (mut table_name, mut as_of) = (None, None);
+        let subquery = match &source.kind {
+            TableRefKind::Table(name, time) => {
+                (table_name, as_of) = (Some(name.name.clone()), time.as_ref());
+                Subquery::uncorrelated(self.resolve_table(name)?)
+            }
             TableRefKind::Query { query, lateral } => {
-                (self.plan_subquery(query, left.filter(|_| *lateral))?, None, None)
+                self.plan_subquery(query, left.filter(|_| *lateral))?
             }
             TableRefKind::Windows(table, call) => {
                 let (relation, scope) = self.plan_source(table)?;
@@ -101,20 +97,16 @@ impl Planner<'_> {
                     && !call.name.name.eq_ignore_ascii_case("SESSION")
                 {
                     let message = "only SESSION takes PARTITION BY";
-                    return Err(error_at(
-                        &by.location,
-                        message,
-                        "add the column to GROUP BY instead",
-                    ));
+                    return fail_at(&by.location, message, "add the column to GROUP BY instead");
                 }
-                (Subquery::uncorrelated(assign_windows(call, relation, &scope, false)?), None, None)
+                Subquery::uncorrelated(assign_windows(call, relation, &scope, false)?)
             }
             TableRefKind::Unnest { .. } => {
                 let help = "put it into a query: (SELECT ... FROM t CROSS JOIN UNNEST(...))";
-                return Err(error_at(&source.location, "UNNEST cannot stand here", help));
+                return fail_at(&source.location, "UNNEST cannot stand here", help);
             }
             TableRefKind::Matches(table, matches) => {
-                (Subquery::uncorrelated(self.plan_match(table, matches)?), None, None)
+                Subquery::uncorrelated(self.plan_match(table, matches)?)
             }
         };
         let name = source.alias.as_ref().map(|alias| alias.name.clone()).or(table_name);
@@ -123,25 +115,18 @@ impl Planner<'_> {
     }
 
     /// Plans a source that is not the right side of a join, and returns it with its scope.
-    pub(super) fn plan_source(
-        &self,
-        source: &TableRef,
-    ) -> Result<(Relation, Scope), SettingsError> {
+    pub(super) fn plan_source(&self, source: &TableRef) -> SqlResult<(Relation, Scope)> {
         let item = self.plan_item(source, None)?;
         if let Some(time) = item.as_of {
             let message = "FOR SYSTEM_TIME AS OF is supported only on the right side of a join";
-            return Err(error_at(
-                &time.location,
-                message,
-                "remove it, or join this table to another",
-            ));
+            return fail_at(&time.location, message, "remove it, or join this table to another");
         }
-        let scope = scope_of(&item.subquery.relation, item.name.as_deref());
+        let scope = Scope::new(&item.subquery.relation.columns, item.name.as_deref());
         Ok((item.subquery.relation, scope))
     }
 
     /// Resolves the name of a table, view or common table expression.
-    fn resolve_table(&self, name: &Ident) -> Result<Relation, SettingsError> {
+    fn resolve_table(&self, name: &Ident) -> SqlResult<Relation> {
         match (self.views.get(&name.name), self.session.resolved.get(&name.location.start)) {
             (Some(relation), None | Some((false, _))) => Ok(relation.clone()),
             (_, Some((_, Ok(relation)))) => Ok(Relation::clone(relation)),
@@ -152,7 +137,7 @@ impl Planner<'_> {
             }
             _ => {
                 let help = suggest(&name.name, self.view_names(), "tables");
-                Err(error_at(&name.location, format!("unknown table `{}`", name.name), help))
+                fail_at(&name.location, format!("unknown table `{}`", name.name), help)
             }
         }
     }
@@ -160,10 +145,4 @@ impl Planner<'_> {
     fn view_names(&self) -> Vec<&str> {
         self.views.keys().map(String::as_str).collect()
     }
-}
-
-/// Returns the columns of a relation, qualified with `table`.
-fn scope_of(relation: &Relation, table: Option<&str>) -> Scope {
-    let name = table.map(str::to_string);
-    Scope(relation.columns.iter().map(|column| (name.clone(), column.clone())).collect())
 }

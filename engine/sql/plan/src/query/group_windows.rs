@@ -1,12 +1,11 @@
 //! Windows in the older syntax: `GROUP BY TUMBLE(time, ...)`, with `TUMBLE_START(time, ...)`.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
-use stormglass_sql_syntax::{Expr, ExprKind, FunctionCall, Select, WindowCall, error_at};
+use stormglass_sql_syntax::{Expr, ExprKind, FunctionCall, Select, SqlResult, WindowCall, fail_at};
 
 use super::windows::assign_windows;
-use crate::binder::{Binder, Scope};
+use crate::binder::Scope;
 use crate::relation::Relation;
 
 /// Matches the legacy group window syntax: `TUMBLE(time, ...)`, `HOP` or `SESSION` in `GROUP BY`.
@@ -16,10 +15,9 @@ pub(super) fn as_group_window(by: &Expr) -> Option<&FunctionCall> {
     names.iter().any(|name| call.name.name.eq_ignore_ascii_case(name)).then_some(call)
 }
 
-/// Returns the start (0), end (1) or time (2) of the window in `GROUP BY`.
-pub(super) fn window_column(scope: &Scope, part: usize) -> Expression {
-    let at = scope.0.len() - 3 + part;
-    Expression::column(at, scope.0[at].1.ty)
+/// Returns the start, the end and the time of the window in `GROUP BY`: the last three columns.
+pub(super) fn window_columns(scope: &Scope) -> [Expression; 3] {
+    [3, 2, 1].map(|from_end| scope.column(scope.0.len() - from_end))
 }
 
 /// Binds a window property such as `TUMBLE_START(time, ...)`, which must repeat the window of
@@ -28,29 +26,29 @@ pub(super) fn bind_window_property(
     expr: &Expr,
     select: &Select,
     scope: &Scope,
-) -> Option<Result<Expression, SettingsError>> {
+) -> Option<SqlResult<Expression>> {
     let ExprKind::Call(call) = &expr.kind else { return None };
     let name = call.name.name.to_ascii_uppercase();
     let (kind, part) = name.split_once('_')?;
-    let parts = ["START", "END", "ROWTIME", "PROCTIME"];
-    let at = parts.iter().position(|other| *other == part)?;
     let window = select.group.iter().find_map(as_group_window)?;
-    let binder = Binder { scope, outer: None, hook: &|_| None };
+    let [start, end, time] = window_columns(scope);
+    let column = match part {
+        "START" => start,
+        "END" => end,
+        "ROWTIME" | "PROCTIME" => time,
+        _ => return None,
+    };
+    let binder = scope.binder();
     let args = |call: &FunctionCall| {
         call.args.iter().map(|arg| binder.bind_expr(arg).ok()).collect::<Vec<_>>()
     };
     if !window.name.name.eq_ignore_ascii_case(kind) || args(window) != args(call) {
         let message = format!("{name} names another window than GROUP BY");
-        return Some(Err(error_at(
-            &expr.location,
-            message,
-            "give both the same kind and arguments",
-        )));
+        return Some(fail_at(&expr.location, message, "give both the same kind and arguments"));
     }
-    let column = window_column(scope, at.min(2));
     if part == "ROWTIME" && binder.role(&column) == Role::Proctime {
         let message = "a window in processing time has no event time";
-        return Some(Err(error_at(&expr.location, message, format!("write {kind}_PROCTIME"))));
+        return Some(fail_at(&expr.location, message, format!("write {kind}_PROCTIME")));
     }
     Some(Ok(column))
 }
@@ -60,20 +58,16 @@ pub(super) fn add_group_window(
     select: &Select,
     relation: Relation,
     scope: &Scope,
-) -> Result<(Relation, Scope), SettingsError> {
+) -> SqlResult<(Relation, Scope)> {
     let Some(call) = select.group.iter().find_map(as_group_window) else {
         return Ok((relation, scope.clone()));
     };
     if let Some(second) = select.group.iter().filter_map(as_group_window).nth(1) {
-        return Err(error_at(
-            &second.name.location,
-            "GROUP BY has two windows",
-            "remove one of them",
-        ));
+        return fail_at(&second.name.location, "GROUP BY has two windows", "remove one of them");
     }
     let Some((time, lengths)) = call.args.split_first() else {
         let help = "write TUMBLE(time, INTERVAL '10' SECOND)";
-        return Err(error_at(&call.name.location, "a window has a time and a length", help));
+        return fail_at(&call.name.location, "a window has a time and a length", help);
     };
     // Sessions are partitioned by the other grouping keys.
     let others = select.group.iter().filter(|by| as_group_window(by).is_none());

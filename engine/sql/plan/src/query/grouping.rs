@@ -2,13 +2,12 @@
 //! as an additional key, and null for the keys that the set lacks.
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_syntax::{Expr, ExprKind, error_at};
+use stormglass_sql_syntax::{Expr, ExprKind, SqlResult, error_at};
 
 use crate::binder::Binder;
 use crate::relation::Relation;
@@ -41,7 +40,7 @@ impl GroupingSets {
                 return key.clone();
             }
             let is_lacking = Expression::predicate(Operation::Or, lacking);
-            let args = vec![is_lacking, Expression::literal(Value::Null, key.ty), key.clone()];
+            let args = vec![is_lacking, Expression::null(key.ty), key.clone()];
             Expression::call(Operation::Case, args, key.ty)
         };
         let keys = keys.iter().enumerate().map(masked);
@@ -59,7 +58,7 @@ impl GroupingSets {
         expr: &Expr,
         keys: &[Expression],
         binder: &Binder<'_>,
-    ) -> Option<Result<Expression, SettingsError>> {
+    ) -> Option<SqlResult<Expression>> {
         let ExprKind::Call(call) = &expr.kind else { return None };
         let name = call.name.name.to_ascii_uppercase();
         if name != "GROUPING" && name != "GROUPING_ID" {

@@ -1,9 +1,9 @@
 //! The hint `STATE_TTL`.
 
-use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_syntax::{Select, TableRef, TableRefKind, error_at};
+use stormglass_sql_syntax::{Select, SqlResult, TableRef, TableRefKind, fail_at};
 
 use super::Planner;
 use crate::relation::{Operator, Relation};
@@ -37,14 +37,14 @@ impl Planner<'_> {
     }
 
     /// Checks that the hints of a `SELECT` name items of its `FROM`.
-    pub(super) fn check_hints(&self, select: &Select) -> Result<(), SettingsError> {
+    pub(super) fn check_hints(&self, select: &Select) -> SqlResult {
         let names = || select.from.iter().filter_map(|item| hint_name(&item.source));
         for (table, _) in self.session.state_ttl.get(&select.location.start).into_iter().flatten() {
             if !names().any(|name| name == table.name) {
                 let message = format!("the hint `STATE_TTL` names `{}`, not in FROM", table.name);
                 let help = suggest(&table.name, names().collect::<Vec<_>>(), "names");
                 let help = format!("a table with an alias is named by that; {help}");
-                return Err(error_at(&table.location, message, help));
+                return fail_at(&table.location, message, help);
             }
         }
         Ok(())

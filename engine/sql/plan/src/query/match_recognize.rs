@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 
 use stormglass_api::operators::pattern::Skip;
 use stormglass_api::value::Value;
-use stormglass_sim::settings::{SettingsError, suggest};
+use stormglass_sim::settings::suggest;
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
@@ -14,8 +14,8 @@ use stormglass_sql_operators::pattern::{
     MatchExpr, MatchRef, MatchSelector, MatchSpec, Stage, stage_name,
 };
 use stormglass_sql_syntax::{
-    Expr, ExprKind, FunctionCall, Ident, MatchRecognize, SkipTo, SortKey, TableRef, Variable,
-    error_at,
+    Expr, ExprKind, FunctionCall, Ident, MatchRecognize, SkipTo, SortKey, SqlResult, TableRef,
+    Variable, error_at, fail_at,
 };
 
 use super::Planner;
@@ -31,9 +31,9 @@ impl Planner<'_> {
         &self,
         table: &TableRef,
         clause: &MatchRecognize,
-    ) -> Result<Relation, SettingsError> {
+    ) -> SqlResult<Relation> {
         let (relation, scope) = self.plan_source(table)?;
-        let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
+        let binder = scope.binder();
         let column = |by: &Expr| {
             let help = "calculate it in a query below";
             let column = binder.bind_expr(by)?.as_column();
@@ -65,7 +65,7 @@ impl Planner<'_> {
 }
 
 /// Returns the time column by which rows are matched, and its role.
-fn bind_order(order: &[SortKey], binder: &Binder<'_>) -> Result<(usize, Role), SettingsError> {
+fn bind_order(order: &[SortKey], binder: &Binder<'_>) -> SqlResult<(usize, Role)> {
     let time = binder.bind_expr(&order[0].expr)?;
     match (time.as_column(), binder.role(&time), order) {
         (Some(at), role @ (Role::Rowtime | Role::Proctime), [by]) if !by.descending => {
@@ -73,13 +73,13 @@ fn bind_order(order: &[SortKey], binder: &Binder<'_>) -> Result<(usize, Role), S
         }
         _ => {
             let help = "write ORDER BY and the column of the WATERMARK or of PROCTIME() alone";
-            Err(error_at(&order[0].expr.location, "a pattern follows time", help))
+            fail_at(&order[0].expr.location, "a pattern follows time", help)
         }
     }
 }
 
 /// Returns the maximum duration of a match in milliseconds.
-fn bind_within(expr: &Expr, binder: &Binder<'_>) -> Result<i64, SettingsError> {
+fn bind_within(expr: &Expr, binder: &Binder<'_>) -> SqlResult<i64> {
     let bound = binder.bind_expr(expr)?;
     let length = bound.as_literal().and_then(Value::as_int);
     let fits = |ms: &i64| bound.ty == SqlType::Interval && (1..=MAX_DELAY_MS).contains(ms);
@@ -90,13 +90,9 @@ fn bind_within(expr: &Expr, binder: &Binder<'_>) -> Result<i64, SettingsError> {
 }
 
 /// Rejects the pattern variables and quantifiers that Flink rejects.
-fn check_variable(
-    variable: &Variable,
-    is_last: bool,
-    earlier: &[&str],
-) -> Result<(), SettingsError> {
+fn check_variable(variable: &Variable, is_last: bool, earlier: &[&str]) -> SqlResult {
     let (name, times) = (&variable.name, (variable.min, variable.max));
-    let refuse = |message: String, help: &str| Err(error_at(&name.location, message, help));
+    let refuse = |message: String, help: &str| fail_at(&name.location, message, help);
     if earlier.contains(&name.name.as_str()) {
         let help = "give each variable its own name";
         return refuse(format!("`{}` is in the pattern already", name.name), help);
@@ -132,7 +128,7 @@ struct PatternBinder<'a> {
 }
 
 impl PatternBinder<'_> {
-    fn variable_index(&self, name: &Ident) -> Result<usize, SettingsError> {
+    fn variable_index(&self, name: &Ident) -> SqlResult<usize> {
         self.names.iter().position(|other| *other == name.name).ok_or_else(|| {
             let help = suggest(&name.name, self.names.clone(), "variables");
             error_at(&name.location, format!("unknown variable `{}`", name.name), help)
@@ -140,7 +136,7 @@ impl PatternBinder<'_> {
     }
 
     /// Binds `PATTERN` and `DEFINE`.
-    fn bind_stages(&self, clause: &MatchRecognize) -> Result<Vec<Stage>, SettingsError> {
+    fn bind_stages(&self, clause: &MatchRecognize) -> SqlResult<Vec<Stage>> {
         let mut stages = Vec::new();
         for (at, variable) in clause.pattern.iter().enumerate() {
             check_variable(variable, at + 1 == clause.pattern.len(), &self.names[..at])?;
@@ -156,14 +152,14 @@ impl PatternBinder<'_> {
             let bound = self.bind(condition, Some(at))?;
             if bound.expression.ty != SqlType::Boolean {
                 let message = format!("expected a condition, found {}", bound.expression.ty);
-                return Err(error_at(&condition.location, message, "compare it with something"));
+                return fail_at(&condition.location, message, "compare it with something");
             }
             stages[at].condition = Some(bound);
         }
         Ok(stages)
     }
 
-    fn bind_skip(&self, skip: &SkipTo) -> Result<Skip, SettingsError> {
+    fn bind_skip(&self, skip: &SkipTo) -> SqlResult<Skip> {
         let stage = |name: &Ident| self.variable_index(name).map(|_| stage_name(&name.name).into());
         Ok(match skip {
             SkipTo::NextRow => Skip::ToNext,
@@ -175,7 +171,7 @@ impl PatternBinder<'_> {
 
     /// Binds an expression over the rows of a match. `defining` is the index of the variable that a
     /// `DEFINE` condition belongs to, or `None` for a measure.
-    fn bind(&self, expr: &Expr, defining: Option<usize>) -> Result<MatchExpr, SettingsError> {
+    fn bind(&self, expr: &Expr, defining: Option<usize>) -> SqlResult<MatchExpr> {
         let hook = |expr: &Expr| match &expr.kind {
             ExprKind::Call(call) => self.bind_call(call).transpose(),
             ExprKind::Name(_) => Some(self.bind_over_rows(expr).map(|(variable, value)| {
@@ -193,7 +189,7 @@ impl PatternBinder<'_> {
     }
 
     /// Binds an expression over the rows of one variable, whose index it returns, or over all rows.
-    fn bind_over_rows(&self, expr: &Expr) -> Result<(Option<usize>, Expression), SettingsError> {
+    fn bind_over_rows(&self, expr: &Expr) -> SqlResult<(Option<usize>, Expression)> {
         let found = Cell::new(None);
         let hook = |expr: &Expr| {
             let ExprKind::Name(parts) = &expr.kind else { return None };
@@ -201,7 +197,7 @@ impl PatternBinder<'_> {
             let at = self.names.iter().position(|name| *name == variable.name)?;
             if found.replace(Some(at)).is_some_and(|other| other != at) {
                 let message = "this value has columns of two variables";
-                return Some(Err(error_at(&expr.location, message, "use one function for each")));
+                return Some(fail_at(&expr.location, message, "use one function for each"));
             }
             let (kind, location) = (ExprKind::Name(vec![column.clone()]), expr.location.clone());
             Some(self.plain.bind_expr(&Expr { kind, location }))
@@ -218,16 +214,16 @@ impl PatternBinder<'_> {
     }
 
     /// Binds a call that reads other rows. Returns `None` for a scalar function.
-    fn bind_call(&self, call: &FunctionCall) -> Result<Option<Expression>, SettingsError> {
+    fn bind_call(&self, call: &FunctionCall) -> SqlResult<Option<Expression>> {
         let (name, location) = (call.name.name.to_ascii_uppercase(), &call.name.location);
         let aggregate = Aggregate::find(&name).filter(|(function, ..)| !function.is_ranking());
         Ok(Some(match (name.as_str(), &call.args[..]) {
             _ if call.over.is_some() => {
-                return Err(error_at(location, "OVER cannot stand in a pattern", "remove it"));
+                return fail_at(location, "OVER cannot stand in a pattern", "remove it");
             }
             ("PREV" | "NEXT", _) => {
                 let help = "write LAST(A.column, 1) for the row before";
-                return Err(error_at(location, format!("{name} is not supported"), help));
+                return fail_at(location, format!("{name} is not supported"), help);
             }
             ("MATCH_ROWTIME", []) => self.add_ref(None, SqlType::Timestamp(3), MatchSelector::Time),
             ("FIRST" | "LAST", [arg, rest @ ..]) => {
@@ -252,7 +248,7 @@ impl PatternBinder<'_> {
     }
 
     /// Binds the number of rows of `FIRST` or `LAST`, given the arguments after the value.
-    fn bind_offset(&self, name: &str, args: &[Expr]) -> Result<usize, SettingsError> {
+    fn bind_offset(&self, name: &str, args: &[Expr]) -> SqlResult<usize> {
         let Some(expr) = args.first() else { return Ok(0) };
         let bound = self.plain.bind_expr(expr)?;
         let rows = bound.as_literal().and_then(Value::as_int);

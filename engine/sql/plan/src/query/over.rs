@@ -3,18 +3,18 @@
 use std::cell::RefCell;
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::over::Frame;
 use stormglass_sql_syntax::{
-    Expr, ExprKind, FunctionCall, Ident, Over, Select, SortKey, TextRange, error_at,
+    Expr, ExprKind, FunctionCall, Ident, Over, Select, SortKey, SqlResult, TextRange, error_at,
+    fail_at,
 };
 
 use super::aggregation::bind_aggregate;
-use super::{check_uncorrelated, is_proctime_call, to_order};
+use super::{check_uncorrelated, to_order};
 use crate::binder::Binder;
 use crate::relation::{Operator, Relation};
 
@@ -60,7 +60,7 @@ impl OverCalls {
         expr: &Expr,
         select: &Select,
         binder: &Binder<'_>,
-    ) -> Option<Result<Expression, SettingsError>> {
+    ) -> Option<SqlResult<Expression>> {
         let ExprKind::Call(call) = &expr.kind else { return None };
         let over = resolve_window(call.over.as_ref()?, &select.windows);
         Some(over.and_then(|over| bind_over_call(call, &over, binder)).map(|(window, call)| {
@@ -80,22 +80,18 @@ impl OverCalls {
         &self,
         mut relation: Relation,
         is_correlated: bool,
-    ) -> Result<(Relation, impl Fn(usize) -> usize + use<>), SettingsError> {
+    ) -> SqlResult<(Relation, impl Fn(usize) -> usize + use<>)> {
         let calls = self.0.take();
         if let Some(first) = calls.first() {
             if is_correlated {
                 let message = "OVER is not supported where a query depends on the one around";
-                return Err(error_at(&first.location, message, "use PARTITION BY and a join"));
+                return fail_at(&first.location, message, "use PARTITION BY and a join");
             }
             if let Some(other) =
                 calls.iter().find(|other| !other.window.is_same_window(&first.window))
             {
                 let help = "use one sub-query for each";
-                return Err(error_at(
-                    &other.location,
-                    "all OVER of a query have to be the same",
-                    help,
-                ));
+                return fail_at(&other.location, "all OVER of a query have to be the same", help);
             }
             relation = over_operator(relation, &calls);
         }
@@ -116,7 +112,7 @@ fn over_operator(relation: Relation, calls: &[OverCall]) -> Relation {
     let (mut input, mut partition) = relation.with_keys(keys);
     let mut order = Vec::new();
     for ((_, by), at) in window.order.iter().zip(partition.split_off(partition_len)) {
-        if is_proctime_call(&by.expr) {
+        if by.expr.is_call_of("PROCTIME") {
             input.columns[at].role = Role::Proctime;
         }
         order.push(to_order(&input, at, by));
@@ -130,11 +126,11 @@ fn over_operator(relation: Relation, calls: &[OverCall]) -> Relation {
 }
 
 /// Completes a window with the parts of the named window that it extends.
-fn resolve_window(over: &Over, named: &[(Ident, Over)]) -> Result<Over, SettingsError> {
+fn resolve_window(over: &Over, named: &[(Ident, Over)]) -> SqlResult<Over> {
     let Some(name) = &over.base else { return Ok(over.clone()) };
     let Some(at) = named.iter().position(|(other, _)| other.name == name.name) else {
         let help = format!("define it first: WINDOW {} AS (ORDER BY ...)", name.name);
-        return Err(error_at(&name.location, format!("unknown window `{}`", name.name), help));
+        return fail_at(&name.location, format!("unknown window `{}`", name.name), help);
     };
     let base = resolve_window(&named[at].1, &named[..at])?;
     if !over.partition.is_empty()
@@ -142,11 +138,7 @@ fn resolve_window(over: &Over, named: &[(Ident, Over)]) -> Result<Over, Settings
         || over.frame.is_some() && base.frame.is_some()
     {
         let message = format!("this changes the window `{}`", name.name);
-        return Err(error_at(
-            &name.location,
-            message,
-            "add only an order or a frame that it lacks",
-        ));
+        return fail_at(&name.location, message, "add only an order or a frame that it lacks");
     }
     let order = [base.order, over.order.clone()].concat();
     Ok(Over { order, frame: over.frame.clone().or(base.frame), ..base })
@@ -156,9 +148,9 @@ fn bind_over_call(
     call: &FunctionCall,
     over: &Over,
     binder: &Binder<'_>,
-) -> Result<(OverWindow, AggregateCall), SettingsError> {
+) -> SqlResult<(OverWindow, AggregateCall)> {
     let name = call.name.name.to_ascii_uppercase();
-    let refuse = |message: String, help: &str| Err(error_at(&call.name.location, message, help));
+    let refuse = |message: String, help: &str| fail_at(&call.name.location, message, help);
     let Some(found) = Aggregate::find(&name) else {
         let help = "use an aggregate, ROW_NUMBER, RANK, DENSE_RANK or LAG";
         return refuse(format!("{name} is not supported with OVER"), help);
@@ -170,8 +162,8 @@ fn bind_over_call(
     let partition = over.partition.iter().map(bind).collect::<Result<Vec<_>, _>>()?;
     let mut order = Vec::new();
     for by in &over.order {
-        let key = match is_proctime_call(&by.expr) {
-            true => Expression::literal(Value::Null, SqlType::TimestampLtz(3)),
+        let key = match by.expr.is_call_of("PROCTIME") {
+            true => Expression::null(SqlType::TimestampLtz(3)),
             false => binder.bind_expr(&by.expr)?,
         };
         check_uncorrelated(&key, &by.expr.location)?;
@@ -188,11 +180,7 @@ fn bind_over_call(
 }
 
 /// Binds the start of a frame: a number of rows or milliseconds.
-fn bind_preceding(
-    preceding: &Expr,
-    by_rows: bool,
-    binder: &Binder<'_>,
-) -> Result<i64, SettingsError> {
+fn bind_preceding(preceding: &Expr, by_rows: bool, binder: &Binder<'_>) -> SqlResult<i64> {
     // `CURRENT ROW`.
     if matches!(preceding.kind, ExprKind::Null) {
         return Ok(0);

@@ -16,7 +16,7 @@ use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::pattern::{MatchSelector, MatchSpec};
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_syntax::{Ident, TextRange, error_at};
+use stormglass_sql_syntax::{Ident, SqlResult, TextRange, fail_at};
 
 use crate::relation::{Operator, Relation};
 use crate::session::Session;
@@ -37,16 +37,14 @@ pub(crate) fn resolve_query(
     query: &mut Relation,
     session: &Session,
     location: &TextRange,
-) -> Result<Vec<ScriptNote>, SettingsError> {
+) -> SqlResult<Vec<ScriptNote>> {
     if query.columns.iter().any(|column| column.role == Role::Proctime) {
         let plain = |column: &Column| match column.role {
             Role::Proctime => column.clone().with_role(Role::Plain),
             _ => column.clone(),
         };
-        let all =
-            query.columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty));
         let columns = query.columns.iter().map(plain).collect();
-        *query = query.clone().step(Step::Project(all.collect()), columns);
+        *query = query.clone().step(Step::Project(Expression::columns(&query.columns)), columns);
     }
     // A result that is only shown needs no type: its text shows the call.
     if let Operator::Step(Step::Project(all)) = &query.operator {
@@ -64,16 +62,13 @@ pub(crate) fn resolve_query(
     if !is_supported {
         let message = "the clock and random values cannot be used in ON, OVER or MATCH_RECOGNIZE";
         let help = "select them in a query below, and use its column";
-        return Err(error_at(location, message, help));
+        return fail_at(location, message, help);
     }
     Ok(notes)
 }
 
 /// Resolves the computed columns of a table.
-pub(crate) fn resolve_table(
-    table: &mut Table,
-    session: &Session,
-) -> Result<Vec<ScriptNote>, SettingsError> {
+pub(crate) fn resolve_table(table: &mut Table, session: &Session) -> SqlResult<Vec<ScriptNote>> {
     let resolver = Resolver::new(session);
     for expression in table.computed.iter_mut().flatten() {
         *expression = resolver.expression(expression, &table.columns);
@@ -85,9 +80,8 @@ fn arguments(call: &mut AggregateCall) -> impl Iterator<Item = &mut Expression> 
     call.args.iter_mut().chain(&mut call.filter)
 }
 
-/// Appends the clock to the input of a pattern that uses processing time as a value, and makes the
-/// pattern read that column.
-fn read_clock_before_match(spec: &mut MatchSpec, input: &mut Relation) {
+/// Returns all expressions in the conditions and the measures of a pattern.
+fn match_expressions(spec: &mut MatchSpec) -> Vec<&mut Expression> {
     let conditions = spec.stages.iter_mut().flat_map(|stage| &mut stage.condition);
     let mut expressions: Vec<&mut Expression> = Vec::new();
     for part in conditions.chain(&mut spec.measures) {
@@ -102,10 +96,16 @@ fn read_clock_before_match(spec: &mut MatchSpec, input: &mut Relation) {
             }
         }
     }
+    expressions
+}
+
+/// Appends the clock to the input of a pattern that uses processing time as a value, and makes the
+/// pattern read that column.
+fn read_clock_before_match(spec: &mut MatchSpec, input: &mut Relation) {
+    let expressions = match_expressions(spec);
     let width = input.width();
     let is_clock = |at: usize| at < width && input.columns[at].role == Role::Proctime;
-    let reads_clock = |node: &Node| matches!(node, Node::Column(at) if is_clock(*at));
-    if expressions.iter().any(|expr| expr.any_leaf(&reads_clock)) {
+    if expressions.iter().any(|expr| expr.reads_column(&is_clock)) {
         let moved = |at: usize| if is_clock(at) { width } else { at + usize::from(at >= width) };
         expressions.into_iter().for_each(|expr| *expr = expr.remap_columns(&moved));
         *input = input.clone().extend(vec![Expression::now()]);
@@ -135,18 +135,15 @@ fn pass_types_down(Relation { operator, inputs, columns }: &mut Relation) {
     };
     match operator {
         Operator::Group { keys, calls, .. } => {
-            keys.iter()
-                .zip(&*columns)
-                .for_each(|(at, to)| adopt((&mut inputs[0].columns[*at], to)));
-            calls
-                .iter_mut()
-                .flat_map(arguments)
-                .for_each(|arg| expect_types(arg, &mut inputs[0].columns));
+            let input = &mut inputs[0].columns;
+            keys.iter().zip(&*columns).for_each(|(at, to)| adopt((&mut input[*at], to)));
+            calls.iter_mut().flat_map(arguments).for_each(|arg| expect_types(arg, input));
         }
-        Operator::Union => inputs
-            .iter_mut()
-            .flat_map(|input| input.columns.iter_mut().zip(&*columns))
-            .for_each(adopt),
+        Operator::Union => {
+            for input in inputs {
+                input.columns.iter_mut().zip(&*columns).for_each(adopt);
+            }
+        }
         Operator::Join { .. }
         | Operator::LookupJoin { .. }
         | Operator::Over { .. }
@@ -160,15 +157,11 @@ fn pass_types_down(Relation { operator, inputs, columns }: &mut Relation) {
 impl Resolver<'_> {
     fn new(session: &Session) -> Resolver<'_> {
         let name = session.settings.time_zone.as_deref().filter(|name| *name != "UTC");
-        Resolver {
-            session,
-            zone: name.and_then(Zone::find),
-            stand_ins: RefCell::default(),
-            tolerated: RefCell::default(),
-        }
+        let zone = name.and_then(Zone::find);
+        Resolver { session, zone, stand_ins: RefCell::default(), tolerated: RefCell::default() }
     }
 
-    fn notes(self) -> Result<Vec<ScriptNote>, SettingsError> {
+    fn notes(self) -> SqlResult<Vec<ScriptNote>> {
         let mut calls = self.stand_ins.into_inner();
         calls.sort_by_key(|(name, _)| name.location.start);
         calls.dedup();
@@ -177,11 +170,7 @@ impl Resolver<'_> {
             let function = name.split('.').next().unwrap_or_default();
             if ty == SqlType::Null && function == name {
                 let message = format!("the type of the user-defined function `{name}` is unknown");
-                return Err(error_at(
-                    &location,
-                    message,
-                    format!("write CAST({name}(...) AS ...)"),
-                ));
+                return fail_at(&location, message, format!("write CAST({name}(...) AS ...)"));
             }
             let class = self.session.functions.get(&function.to_lowercase()).unwrap_or(&name);
             let text = format!(
@@ -216,20 +205,22 @@ impl Resolver<'_> {
         let Relation { operator, inputs, columns } = relation;
         let visible: Vec<Column> = inputs.iter().flat_map(|input| input.columns.clone()).collect();
         let mut is_supported = true;
-        let mut fixed = |expression: &mut Expression, visible: &[Column]| {
+        let mut resolve_pure = |expression: &mut Expression, visible: &[Column]| {
             *expression = self.expression(expression, visible);
             is_supported &= expression.is_deterministic();
         };
         match operator {
             Operator::Step(step) => self.step(step, columns, &mut inputs[0]),
             // Operators treat conditions on processing time themselves.
-            Operator::Join { on, .. } => on.iter_mut().for_each(|condition| fixed(condition, &[])),
+            Operator::Join { on, .. } => {
+                on.iter_mut().for_each(|condition| resolve_pure(condition, &[]))
+            }
             Operator::LookupJoin { on, .. } => {
                 on.iter_mut()
                     .for_each(|condition| *condition = self.expression(condition, &visible));
             }
             Operator::Over { calls, .. } => {
-                calls.iter_mut().flat_map(arguments).for_each(|arg| fixed(arg, &visible));
+                calls.iter_mut().flat_map(arguments).for_each(|arg| resolve_pure(arg, &visible));
             }
             Operator::Group { calls, .. } => {
                 for argument in calls.iter_mut().flat_map(arguments) {
@@ -249,21 +240,7 @@ impl Resolver<'_> {
                 // The operator writes the processing time into the rows that it stores.
                 visible[spec.time_column].role = Role::Plain;
                 read_clock_before_match(spec, &mut inputs[0]);
-                let conditions = spec.stages.iter_mut().flat_map(|stage| &mut stage.condition);
-                for part in conditions.chain(&mut spec.measures) {
-                    fixed(&mut part.expression, &visible);
-                    for reference in &mut part.refs {
-                        match &mut reference.selector {
-                            MatchSelector::First(_, expr) | MatchSelector::Last(_, expr) => {
-                                fixed(expr, &visible);
-                            }
-                            MatchSelector::Aggregate(call) => {
-                                arguments(call).for_each(|arg| fixed(arg, &visible));
-                            }
-                            MatchSelector::Time => {}
-                        }
-                    }
-                }
+                match_expressions(spec).into_iter().for_each(|expr| resolve_pure(expr, &visible));
             }
             _ => {}
         }
@@ -276,21 +253,16 @@ impl Resolver<'_> {
         if let (Operator::Sessions { time, .. }, Some(zone)) = (&relation.operator, self.zone)
             && matches!(relation.columns[*time].ty, SqlType::TimestampLtz(_))
         {
-            let local = |(at, column): (usize, &Column)| {
-                let value = Expression::column(at, column.ty);
-                match at >= relation.inputs[0].width()
-                    && matches!(column.role, Role::WindowStart | Role::WindowEnd)
-                {
-                    true => Expression::call(
-                        Operation::Shift { zone, to_local: true },
-                        vec![value],
-                        column.ty,
-                    ),
-                    false => value,
+            let mut row = Expression::columns(&relation.columns);
+            for (value, column) in
+                row.iter_mut().zip(&relation.columns).skip(relation.inputs[0].width())
+            {
+                if matches!(column.role, Role::WindowStart | Role::WindowEnd) {
+                    let shift = Operation::Shift { zone, to_local: true };
+                    *value = Expression::call(shift, vec![value.clone()], column.ty);
                 }
-            };
-            let project = Step::Project(relation.columns.iter().enumerate().map(local).collect());
-            *relation = relation.clone().step(project, relation.columns.clone());
+            }
+            *relation = relation.clone().step(Step::Project(row), relation.columns.clone());
         }
     }
 
@@ -341,21 +313,16 @@ impl Resolver<'_> {
             Node::Call(operation, args) => (operation.clone(), args),
             _ => return expression.clone(),
         };
-        let mut args: Vec<Expression> = args
-            .iter()
-            .map(|arg| match operation {
-                // Operands without a type, which stand-ins are, take that of the result.
-                Operation::Arithmetic(_)
-                | Operation::Negate
-                | Operation::Coalesce
-                | Operation::Case
-                    if arg.ty == SqlType::Null =>
-                {
-                    self.expression(&arg.clone().cast(ty), columns)
-                }
-                _ => self.expression(arg, columns),
-            })
-            .collect();
+        // Operands without a type, which stand-ins are, take that of the result.
+        let passes_type = matches!(
+            operation,
+            Operation::Arithmetic(_) | Operation::Negate | Operation::Coalesce | Operation::Case
+        );
+        let resolve = |arg: &Expression| match arg.ty {
+            SqlType::Null if passes_type => self.expression(&arg.clone().cast(ty), columns),
+            _ => self.expression(arg, columns),
+        };
+        let mut args: Vec<Expression> = args.iter().map(resolve).collect();
         if let Operation::TextAsNumber(mistake) = &operation {
             self.tolerated.borrow_mut().push((**mistake).clone());
             return Expression::call(Operation::Cast { is_try: true }, args, ty);

@@ -2,15 +2,16 @@
 
 use std::cell::RefCell;
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_syntax::{Expr, ExprKind, Ident, Select, SelectItem, SortKey, error_at};
+use stormglass_sql_syntax::{
+    Expr, ExprKind, Ident, Select, SelectItem, SortKey, SqlResult, error_at, fail_at,
+};
 
 use super::over::OverCalls;
 use super::subqueries::ScalarSubqueries;
-use super::{Planner, SelectBlock, Subquery, check_uncorrelated, index_or_push, is_proctime_call};
+use super::{Planner, SelectBlock, Subquery, check_uncorrelated, index_or_push};
 use crate::binder::{Binder, Scope};
 use crate::relation::Relation;
 
@@ -32,7 +33,7 @@ impl Selection {
         columns: Vec<Column>,
         order: &[SortKey],
         binder: &Binder<'_>,
-    ) -> Result<Selection, SettingsError> {
+    ) -> SqlResult<Selection> {
         let width = exprs.len();
         let selected = |expr: &Expr| {
             let ExprKind::Name(parts) = &expr.kind else { return None };
@@ -40,17 +41,11 @@ impl Selection {
             let named = exprs.iter().zip(&columns).filter(|(_, column)| column.name == name.name);
             let mut named = named.map(|(expr, _)| expr);
             let first = named.next()?;
-            Some(match named.all(|other| other == first) {
-                true => Ok(first.clone()),
-                false => {
-                    let message = format!("several selected columns are called `{}`", name.name);
-                    Err(error_at(
-                        &expr.location,
-                        message,
-                        "name the table, too, or give the position",
-                    ))
-                }
-            })
+            if named.all(|other| other == first) {
+                return Some(Ok(first.clone()));
+            }
+            let message = format!("several selected columns are called `{}`", name.name);
+            Some(fail_at(&expr.location, message, "name the table, too, or give the position"))
         };
         let hook = |expr: &Expr| selected(expr).or_else(|| (binder.hook)(expr));
         let bind_key = |by: &SortKey| {
@@ -109,7 +104,7 @@ impl Planner<'_> {
         block: &SelectBlock<'_>,
         relation: Relation,
         on: Vec<Expression>,
-    ) -> Result<Subquery, SettingsError> {
+    ) -> SqlResult<Subquery> {
         let SelectBlock { select, scope, outer, .. } = *block;
         let (subqueries, overs) = (ScalarSubqueries::default(), OverCalls::default());
         let inner = Binder { scope, outer, hook: &|_| None };
@@ -126,10 +121,7 @@ impl Planner<'_> {
 }
 
 /// Binds the select list, the `ORDER BY` keys and `QUALIFY`.
-pub(super) fn bind_selection(
-    block: &SelectBlock<'_>,
-    binder: &Binder<'_>,
-) -> Result<Selection, SettingsError> {
+pub(super) fn bind_selection(block: &SelectBlock<'_>, binder: &Binder<'_>) -> SqlResult<Selection> {
     let mut selected = Vec::new();
     for item in &block.select.items {
         match item {
@@ -140,7 +132,7 @@ pub(super) fn bind_selection(
                 let columns = expand_wildcard(table.as_ref(), binder.scope);
                 if columns.is_empty() {
                     let help = "name a table that stands behind FROM";
-                    return Err(error_at(location, "there are no such columns", help));
+                    return fail_at(location, "there are no such columns", help);
                 }
                 selected.extend(columns);
             }
@@ -157,7 +149,7 @@ fn bind_item(
     alias: Option<&Ident>,
     position: usize,
     binder: &Binder<'_>,
-) -> Result<(Expression, Column), SettingsError> {
+) -> SqlResult<(Expression, Column)> {
     let bound = binder.bind_expr(expr)?;
     check_uncorrelated(&bound, &expr.location)?;
     let name = match (alias, &expr.kind) {
@@ -168,7 +160,7 @@ fn bind_item(
         _ => format!("EXPR${position}"),
     };
     let role = match binder.role(&bound) {
-        _ if is_proctime_call(expr) => Role::Proctime,
+        _ if expr.is_call_of("PROCTIME") => Role::Proctime,
         Role::Watermark => Role::Plain,
         role => role,
     };
@@ -196,7 +188,7 @@ fn bind_qualify(
     select: &Select,
     selection: &Selection,
     binder: &Binder<'_>,
-) -> Result<Vec<Expression>, SettingsError> {
+) -> SqlResult<Vec<Expression>> {
     let Some(condition) = &select.qualify else { return Ok(Vec::new()) };
     let hook = |expr: &Expr| {
         if let ExprKind::Name(parts) = &expr.kind
@@ -213,17 +205,12 @@ fn bind_qualify(
     Ok(bound.conjuncts())
 }
 
-pub(super) fn resolve_order(
-    relation: Relation,
-    order: &[SortKey],
-) -> Result<Subquery, SettingsError> {
+pub(super) fn resolve_order(relation: Relation, order: &[SortKey]) -> SqlResult<Subquery> {
     if order.is_empty() {
         return Ok(Subquery::uncorrelated(relation));
     }
-    let scope = Scope(relation.columns.iter().map(|column| (None, column.clone())).collect());
-    let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
-    let exprs =
-        relation.columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty));
-    let selection = Selection::new(exprs.collect(), relation.columns.clone(), order, &binder)?;
+    let scope = Scope::new(&relation.columns, None);
+    let exprs = Expression::columns(&relation.columns);
+    let selection = Selection::new(exprs, relation.columns.clone(), order, &scope.binder())?;
     Ok(selection.project(relation, Vec::new()))
 }

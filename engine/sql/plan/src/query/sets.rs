@@ -1,7 +1,6 @@
 //! `UNION`, `INTERSECT` and `EXCEPT`.
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
@@ -9,7 +8,7 @@ use stormglass_sql_functions::scalar;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_syntax::{QueryBody, SetOperator, TextRange, error_at};
+use stormglass_sql_syntax::{QueryBody, SetOperator, SqlResult, TextRange, error_at, fail_at};
 
 use super::subqueries::join_subquery;
 use super::values::plan_values;
@@ -18,7 +17,7 @@ use crate::relation::{Operator, Relation};
 
 impl Planner<'_> {
     /// Plans a query body without `ORDER BY` or correlation.
-    pub(super) fn plan_body(&self, body: &QueryBody) -> Result<Relation, SettingsError> {
+    pub(super) fn plan_body(&self, body: &QueryBody) -> SqlResult<Relation> {
         match body {
             QueryBody::Select(select) => {
                 let nested = self.plan_select(select, &[], None)?;
@@ -26,13 +25,10 @@ impl Planner<'_> {
             }
             QueryBody::Query(query) => self.plan_query(query),
             QueryBody::Values(rows) => plan_values(rows),
-            QueryBody::Set { operator, all, sides, location: place } => plan_set_operation(
-                self.plan_body(&sides[0])?,
-                self.plan_body(&sides[1])?,
-                *operator,
-                *all,
-                place,
-            ),
+            QueryBody::Set { operator, all, sides, location } => {
+                let (left, right) = (self.plan_body(&sides[0])?, self.plan_body(&sides[1])?);
+                plan_set_operation(left, right, *operator, *all, location)
+            }
         }
     }
 }
@@ -43,10 +39,10 @@ fn plan_set_operation(
     operator: SetOperator,
     all: bool,
     location: &TextRange,
-) -> Result<Relation, SettingsError> {
+) -> SqlResult<Relation> {
     if left.width() != right.width() {
         let message = format!("one side has {} columns, the other {}", left.width(), right.width());
-        return Err(error_at(location, message, "select the same columns on both sides"));
+        return fail_at(location, message, "select the same columns on both sides");
     }
     let is_proctime = |column: &Column| column.role == Role::Proctime;
     let proctimes = |side: &Relation| side.columns.iter().map(is_proctime).collect::<Vec<_>>();
@@ -101,10 +97,7 @@ fn join_on_all_columns(left: Relation, right: Relation, join_type: JoinType) -> 
     let is_same = |(at, column): (usize, &Column)| {
         let outer = Expression::new(Node::Outer(at), column.ty);
         let both = vec![outer, Expression::column(at, column.ty)];
-        Expression::predicate(
-            Operation::Not,
-            vec![Expression::predicate(Operation::IsDistinct, both)],
-        )
+        Expression::predicate(Operation::IsDistinct, both).negated()
     };
     let on = right.columns.iter().enumerate().map(is_same).collect();
     join_subquery(left, Subquery { on, ..Subquery::uncorrelated(right) }, join_type)
@@ -127,13 +120,8 @@ fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation 
     let width = left.width();
     let columns = left.columns.clone();
     let mark = |number: i64| Expression::literal(number, SqlType::BigInt);
-    let sum = |at: usize| AggregateCall {
-        function: Aggregate::Sum,
-        args: vec![Expression::column(at, SqlType::BigInt)],
-        distinct: false,
-        filter: None,
-        ty: SqlType::BigInt,
-    };
+    let column = |at: usize| Expression::column(at, SqlType::BigInt);
+    let sum = |at| AggregateCall::new(Aggregate::Sum, column(at), SqlType::BigInt);
     let (merged, calls) = match intersects {
         true => {
             let left = left.extend(vec![mark(1), mark(0)]);
@@ -145,8 +133,7 @@ fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation 
             (union(left, right), vec![sum(width)])
         }
     };
-    let sums: Vec<Expression> =
-        (0..calls.len()).map(|at| Expression::column(width + at, SqlType::BigInt)).collect();
+    let sums: Vec<Expression> = (0..calls.len()).map(|at| column(width + at)).collect();
     let times = match scalar::find("LEAST") {
         Some(least) if intersects => {
             Expression::call(Operation::Function(least.bind(&sums)), sums, SqlType::BigInt)

@@ -3,10 +3,9 @@
 use std::cell::RefCell;
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
 use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_syntax::{Expr, ExprKind, Query, TextRange, conjuncts, error_at};
+use stormglass_sql_syntax::{Expr, ExprKind, Query, SqlResult, TextRange, conjuncts, fail_at};
 
 use super::{Planner, SelectBlock, Subquery, check_uncorrelated};
 use crate::binder::{Binder, Scope};
@@ -30,17 +29,17 @@ impl ScalarSubqueries {
         planner: &Planner<'_>,
         expr: &Expr,
         scope: &Scope,
-    ) -> Option<Result<Expression, SettingsError>> {
+    ) -> Option<SqlResult<Expression>> {
         let ExprKind::Query(query) = &expr.kind else { return None };
         let subquery = planner.plan_subquery(query, Some(scope));
         Some(subquery.and_then(|subquery| self.add(subquery, &query.location)))
     }
 
-    fn add(&self, subquery: Subquery, location: &TextRange) -> Result<Expression, SettingsError> {
+    fn add(&self, subquery: Subquery, location: &TextRange) -> SqlResult<Expression> {
         check_one_column(&subquery, location)?;
         if !subquery.is_single_row {
             let help = "select one aggregate, such as MAX(...), or add LIMIT 1";
-            return Err(error_at(location, "this query can have several rows", help));
+            return fail_at(location, "this query can have several rows", help);
         }
         let columns = &subquery.relation.columns;
         let (ty, at) = (columns[0].ty, SUBQUERY_BASE + 2 * self.0.borrow().len());
@@ -48,7 +47,7 @@ impl ScalarSubqueries {
         if let Some(empty) = subquery.empty.as_ref().filter(|empty| empty.value != Value::Null) {
             if empty.has_having {
                 let message = "HAVING is not supported here if it holds for no rows at all";
-                return Err(error_at(location, message, "use CASE WHEN instead"));
+                return fail_at(location, message, "use CASE WHEN instead");
             }
             // The last column is an equi-join key, so it is null only without a match.
             let last = Expression::column(at + 1, columns[columns.len() - 1].ty);
@@ -76,17 +75,15 @@ impl ScalarSubqueries {
 }
 
 fn reads_subquery(expr: &Expression) -> bool {
-    expr.any_leaf(&|node| matches!(node, Node::Column(at) if *at >= SUBQUERY_BASE))
+    expr.reads_column(&|at| at >= SUBQUERY_BASE)
 }
 
-fn check_one_column(subquery: &Subquery, location: &TextRange) -> Result<(), SettingsError> {
+fn check_one_column(subquery: &Subquery, location: &TextRange) -> SqlResult {
     match subquery.width {
         1 => Ok(()),
-        width => Err(error_at(
-            location,
-            format!("the query selects {width} columns"),
-            "select one column",
-        )),
+        width => {
+            fail_at(location, format!("the query selects {width} columns"), "select one column")
+        }
     }
 }
 
@@ -101,7 +98,7 @@ struct SubqueryTest<'a> {
 
 impl<'a> SubqueryTest<'a> {
     /// Returns `None` for any other condition.
-    fn bind(condition: &'a Expr, binder: &Binder<'_>) -> Result<Option<Self>, SettingsError> {
+    fn bind(condition: &'a Expr, binder: &Binder<'_>) -> SqlResult<Option<Self>> {
         let (mut test, mut is_negated, location) = (condition, false, &condition.location);
         while let ExprKind::Not(negated) = &test.kind {
             (test, is_negated) = (&**negated, !is_negated);
@@ -116,16 +113,12 @@ impl<'a> SubqueryTest<'a> {
     }
 
     /// Returns the condition on which a row of the subquery matches the operand of `IN`.
-    fn matches(
-        &self,
-        operand: &Expression,
-        subquery: &Subquery,
-    ) -> Result<Expression, SettingsError> {
+    fn matches(&self, operand: &Expression, subquery: &Subquery) -> SqlResult<Expression> {
         check_one_column(subquery, self.location)?;
         let selected = Expression::column(0, subquery.relation.columns[0].ty);
         let Some(ty) = operand.ty.comparison_type(selected.ty) else {
             let message = format!("{} and {} have no common type", operand.ty, selected.ty);
-            return Err(error_at(self.location, message, "use CAST(... AS ...)"));
+            return fail_at(self.location, message, "use CAST(... AS ...)");
         };
         let outer = operand.transform(&|node, ty| match node {
             Node::Column(at) => Some(Expression::new(Node::Outer(*at), ty)),
@@ -136,8 +129,7 @@ impl<'a> SubqueryTest<'a> {
             return Ok(is_equal);
         }
         // For `NOT IN`, a null on either side counts as a possible match.
-        let is_other = Expression::predicate(Operation::Is(false), vec![is_equal]);
-        Ok(Expression::predicate(Operation::Not, vec![is_other]))
+        Ok(Expression::predicate(Operation::Is(false), vec![is_equal]).negated())
     }
 }
 
@@ -147,7 +139,7 @@ impl Planner<'_> {
         &self,
         block: &SelectBlock<'_>,
         relation: Relation,
-    ) -> Result<(Relation, Vec<Expression>), SettingsError> {
+    ) -> SqlResult<(Relation, Vec<Expression>)> {
         let SelectBlock { select, scope, outer, .. } = *block;
         let Some(filter) = &select.filter else { return Ok((relation, Vec::new())) };
         let subqueries = ScalarSubqueries::default();
@@ -188,13 +180,13 @@ impl Planner<'_> {
         relation: Relation,
         scope: &Scope,
         test: &SubqueryTest<'_>,
-    ) -> Result<Relation, SettingsError> {
+    ) -> SqlResult<Relation> {
         let mut subquery = self.plan_subquery(test.query, Some(scope))?;
         if subquery.empty.is_some() {
             let message = "IN and EXISTS are not supported with aggregates that depend on the \
                            query around and have no GROUP BY";
             let help = "compare with the query's value: x = (SELECT ...)";
-            return Err(error_at(test.location, message, help));
+            return fail_at(test.location, message, help);
         }
         if let Some(operand) = &test.operand {
             let condition = test.matches(operand, &subquery)?;

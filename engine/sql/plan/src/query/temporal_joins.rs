@@ -1,14 +1,19 @@
 //! Joins with `FOR SYSTEM_TIME AS OF`: look-ups in processing time, and versions in event time.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_syntax::{Expr, JoinClause, TextRange, error_at};
+use stormglass_sql_syntax::{Expr, JoinClause, SqlResult, TextRange, error_at, fail_at};
 
 use super::{Planner, is_proctime};
 use crate::binder::{Binder, Scope};
 use crate::relation::{AsOf, Operator, Relation, as_equi_join};
+
+/// The places of errors in a join.
+struct Places<'a> {
+    table: &'a TextRange,
+    condition: &'a TextRange,
+}
 
 impl Planner<'_> {
     /// Makes a join a look-up or a join with versions, as its `time` says. `scope` has the columns
@@ -19,20 +24,21 @@ impl Planner<'_> {
         scope: &mut Scope,
         time: &Expr,
         clause: &JoinClause,
-    ) -> Result<(), SettingsError> {
+    ) -> SqlResult {
         if clause.keeps_right {
             let message = "versions are joined only with the rows on their left";
-            return Err(error_at(&clause.source.location, message, "use JOIN or LEFT JOIN"));
+            return fail_at(&clause.source.location, message, "use JOIN or LEFT JOIN");
         }
         let Operator::Join { on, as_of, location, .. } = &mut join.operator else {
             unreachable!("the relation is a join");
         };
-        let (width, locations) = (join.inputs[0].width(), [&clause.source.location, &*location]);
+        let width = join.inputs[0].width();
+        let places = Places { table: &clause.source.location, condition: location };
         let left_scope = Scope(scope.0[..width].to_vec());
-        let left = Binder { scope: &left_scope, outer: None, hook: &|_| None };
+        let left = left_scope.binder();
         // Flink also takes the processing time of the table that is looked up.
         if is_proctime(time, &left).or_else(|_| is_proctime(time, &Binder { scope, ..left }))? {
-            self.check_lookup(&join.inputs, on, locations)?;
+            self.check_lookup(&join.inputs, on, places)?;
             let (on, location) = (std::mem::take(on), location.clone());
             join.operator = Operator::LookupJoin { is_outer: clause.keeps_left, on, location };
             // A row that was looked up has no time attributes.
@@ -44,27 +50,21 @@ impl Planner<'_> {
         let Some(column) = bound.as_column().filter(|_| left.role(&bound) == Role::Rowtime) else {
             let help = "it is the column for which the left table has a WATERMARK";
             let message = "FOR SYSTEM_TIME AS OF needs the event time of the left table";
-            return Err(error_at(&time.location, message, help));
+            return fail_at(&time.location, message, help);
         };
-        *as_of = Some(self.resolve_as_of(&join.inputs, column, on, locations)?);
+        *as_of = Some(self.resolve_as_of(&join.inputs, column, on, places)?);
         Ok(())
     }
 
     /// Checks that the right side of a join in processing time can be looked up by a key.
-    /// `locations` are those of that side and of the join condition.
-    fn check_lookup(
-        &self,
-        sides: &[Relation],
-        on: &[Expression],
-        locations: [&TextRange; 2],
-    ) -> Result<(), SettingsError> {
+    fn check_lookup(&self, sides: &[Relation], on: &[Expression], places: Places<'_>) -> SqlResult {
         if !matches!(sides[1].operator, Operator::Table(at)
             if self.tables[at].description.supports_lookup())
         {
             let message = "a temporal join in processing time needs a table that can be looked up";
             let help = "use a table in a database, such as 'connector' = 'jdbc', or join by the \
                         event time of the left table";
-            return Err(error_at(locations[0], message, help));
+            return fail_at(places.table, message, help);
         }
         // A comparison with a constant is a key, too.
         let width = sides[0].width();
@@ -72,31 +72,29 @@ impl Planner<'_> {
             matches!(&condition.node, Node::Call(EQUAL, args)
                 if args[0].as_column() >= Some(width) && args[1].as_literal().is_some())
         };
-        if !on
-            .iter()
-            .any(|condition| as_equi_join(condition, width).is_some() || is_constant_key(condition))
-        {
+        let is_key =
+            |condition| as_equi_join(condition, width).is_some() || is_constant_key(condition);
+        if !on.iter().any(is_key) {
             let help = "compare a column of the table with `=`";
-            return Err(error_at(locations[1], "a look-up needs a key, and ON has none", help));
+            return fail_at(places.condition, "a look-up needs a key, and ON has none", help);
         }
         Ok(())
     }
 
-    /// Finds the time column and key of the versioned side of a temporal join. `locations` are
-    /// those of that side and of the join condition, for errors.
+    /// Finds the time column and key of the versioned side of a temporal join.
     fn resolve_as_of(
         &self,
         sides: &[Relation],
         time: usize,
         on: &[Expression],
-        locations: [&TextRange; 2],
-    ) -> Result<AsOf, SettingsError> {
+        places: Places<'_>,
+    ) -> SqlResult<AsOf> {
         let right = &sides[1];
         let version_time = right.columns.iter().position(|column| column.role == Role::Rowtime);
         let (Some(since), Some(key)) = (version_time, self.version_key(right)) else {
             let help = "declare a WATERMARK and a PRIMARY KEY for it, or use a view that keeps the \
                         latest row of each key; a view selects both, and has no further WHERE";
-            return Err(error_at(locations[0], "this table has no versions", help));
+            return fail_at(places.table, "this table has no versions", help);
         };
         let column = |expr: &Expression| match &expr.node {
             Node::Call(Operation::Cast { .. } | Operation::Coalesce, args) if args.len() == 1 => {
@@ -110,7 +108,7 @@ impl Planner<'_> {
             on.iter().position(|condition| compared(condition) == Some(*at)).ok_or_else(|| {
                 let name = &right.columns[*at].name;
                 let message = format!("versions are found by their key, and ON lacks `{name}`");
-                error_at(locations[1], message, "compare each column of the key with `=`")
+                error_at(places.condition, message, "compare each column of the key with `=`")
             })
         };
         Ok(AsOf { times: [time, since], keys: key.iter().map(find).collect::<Result<_, _>>()? })

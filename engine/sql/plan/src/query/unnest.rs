@@ -1,12 +1,11 @@
 //! Planning of `UNNEST` and of user-defined table functions.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{Expression, Node, Operation, UserCall};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::step::Step;
 use stormglass_sql_operators::step::unnest::Unnest;
-use stormglass_sql_syntax::{Expr, Ident, JoinClause, TableRef, error_at};
+use stormglass_sql_syntax::{Expr, Ident, JoinClause, SqlResult, TableRef, fail_at};
 
 use crate::binder::{Binder, Scope};
 use crate::relation::Relation;
@@ -18,15 +17,15 @@ pub(super) fn plan_unnest(
     collection: &Expr,
     has_ordinality: bool,
     clause: &JoinClause,
-) -> Result<(Relation, Scope), SettingsError> {
+) -> SqlResult<(Relation, Scope)> {
     let source = &clause.source;
     if clause.keeps_right {
         let message = "UNNEST has no rows without a row on its left";
-        return Err(error_at(&source.location, message, "use CROSS JOIN or LEFT JOIN"));
+        return fail_at(&source.location, message, "use CROSS JOIN or LEFT JOIN");
     }
     if clause.using.is_some() {
         let message = "UNNEST is not joined by the names of columns";
-        return Err(error_at(&source.location, message, "write ON and a condition"));
+        return fail_at(&source.location, message, "write ON and a condition");
     }
     let bound = binder.bind_expr(collection)?;
     if let (Node::Call(Operation::StandIn(call), args), SqlType::Null) = (&bound.node, bound.ty) {
@@ -35,7 +34,7 @@ pub(super) fn plan_unnest(
     let Some(mut added) = element_columns(bound.ty, source.alias.as_ref()) else {
         let message = format!("UNNEST takes an ARRAY or a MAP, not {}", bound.ty);
         let help = "name a column of such a type, or make an array with SPLIT(text, ',')";
-        return Err(error_at(&collection.location, message, help));
+        return fail_at(&collection.location, message, help);
     };
     added.extend(has_ordinality.then(|| Column::new("ORDINALITY", SqlType::Int)));
     rename(&mut added, source)?;
@@ -67,11 +66,11 @@ fn element_columns(collection: SqlType, alias: Option<&Ident>) -> Option<Vec<Col
 }
 
 /// Applies the names in `AS t(a, b)`, if there are any.
-fn rename(columns: &mut [Column], source: &TableRef) -> Result<(), SettingsError> {
+fn rename(columns: &mut [Column], source: &TableRef) -> SqlResult {
     let (width, names) = (columns.len(), source.columns.len());
     if names != 0 && names != width {
         let message = format!("this UNNEST has {width} columns, but {names} names");
-        return Err(error_at(&source.location, message, "give each column one name"));
+        return fail_at(&source.location, message, "give each column one name");
     }
     for (column, name) in columns.iter_mut().zip(&source.columns) {
         column.name.clone_from(&name.name);
@@ -84,7 +83,7 @@ fn bind_on(
     binder: &Binder<'_>,
     added: &[Column],
     clause: &JoinClause,
-) -> Result<(Scope, Option<Expression>), SettingsError> {
+) -> SqlResult<(Scope, Option<Expression>)> {
     let alias = clause.source.alias.as_ref().map(|alias| alias.name.clone());
     let mut scope = binder.scope.clone();
     scope.0.extend(added.iter().map(|column| (alias.clone(), column.clone())));
@@ -101,11 +100,11 @@ fn plan_stand_in(
     call: &UserCall,
     args: &[Expression],
     clause: &JoinClause,
-) -> Result<(Relation, Scope), SettingsError> {
+) -> SqlResult<(Relation, Scope)> {
     let source = &clause.source;
     if source.columns.is_empty() {
         let message = format!("the columns of `{}` are unknown", call.name);
-        return Err(error_at(&source.location, message, "name them: AS t(a, b)"));
+        return fail_at(&source.location, message, "name them: AS t(a, b)");
     }
     let value = |column: &Column| {
         let call = UserCall { name: format!("{}.{}", call.name, column.name), ..call.clone() };
@@ -119,7 +118,7 @@ fn plan_stand_in(
     let (Some(condition), Some(on)) = (condition, &clause.on) else { return Ok((joined, scope)) };
     if clause.keeps_left && condition.as_literal() != Some(&true.into()) {
         let message = "a LEFT JOIN with a table function takes no condition";
-        return Err(error_at(&on.location, message, "write ON TRUE"));
+        return fail_at(&on.location, message, "write ON TRUE");
     }
     Ok((joined.step(Step::Filter(condition), columns), scope))
 }

@@ -1,10 +1,9 @@
 //! `JOIN ... USING` and `NATURAL JOIN`.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_syntax::{Ident, JoinClause, error_at};
+use stormglass_sql_syntax::{Ident, JoinClause, SqlResult, error_at};
 
 use crate::binder::Scope;
 use crate::relation::Relation;
@@ -23,7 +22,7 @@ impl UsingColumns {
         clause: &JoinClause,
         scope: &Scope,
         width: usize,
-    ) -> Result<UsingColumns, SettingsError> {
+    ) -> SqlResult<UsingColumns> {
         let mut using = UsingColumns { pairs: Vec::new(), keeps_right_rows: clause.keeps_right };
         let Some(mut names) = clause.using.clone() else { return Ok(using) };
         let (left, right) = (Scope(scope.0[..width].to_vec()), Scope(scope.0[width..].to_vec()));
@@ -73,9 +72,7 @@ impl UsingColumns {
             merged.0.push((Some(Scope::MERGED.into()), Column::new(name, ty).with_role(role)));
             all.push(value);
         }
-        all.extend(
-            joined.columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty)),
-        );
+        all.extend(Expression::columns(&joined.columns));
         merged.0.extend(scope.0);
         let columns = merged.0.iter().map(|(_, column)| column.clone()).collect();
         (joined.step(Step::Project(all), columns), merged)

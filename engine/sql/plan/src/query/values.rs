@@ -1,24 +1,21 @@
 //! The `VALUES` clause.
 
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_syntax::{Expr, error_at};
+use stormglass_sql_syntax::{Expr, SqlResult, error_at, fail_at};
 
-use crate::binder::{Binder, Scope};
+use crate::binder::Scope;
 use crate::relation::{Operator, Relation};
 
-pub(super) fn plan_values(rows: &[Vec<Expr>]) -> Result<Relation, SettingsError> {
-    let scope = Scope::default();
-    let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
+pub(super) fn plan_values(rows: &[Vec<Expr>]) -> SqlResult<Relation> {
     let mut bound: Vec<Vec<Expression>> = Vec::new();
     for row in rows {
-        bound.push(row.iter().map(|value| binder.bind_expr(value)).collect::<Result<_, _>>()?);
+        bound.push(Scope::default().binder().bind_all(row)?);
         if row.len() != rows[0].len() {
             let help = "give each row the same number of values";
-            return Err(error_at(&row[0].location, "this row has another length", help));
+            return fail_at(&row[0].location, "this row has another length", help);
         }
     }
     let mut columns = Vec::new();

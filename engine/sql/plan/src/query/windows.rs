@@ -1,13 +1,12 @@
 //! The window functions `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`.
 
 use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::step::Step;
 use stormglass_sql_operators::window::WindowAssigner;
-use stormglass_sql_syntax::{Expr, WindowCall, error_at};
+use stormglass_sql_syntax::{Expr, SqlResult, WindowCall, fail_at};
 
 use super::is_proctime;
 use crate::binder::{Binder, Scope};
@@ -21,15 +20,14 @@ pub(super) fn assign_windows(
     relation: Relation,
     scope: &Scope,
     in_group_by: bool,
-) -> Result<Relation, SettingsError> {
+) -> SqlResult<Relation> {
     let kind = call.name.name.to_ascii_uppercase();
-    let binder = Binder { scope, outer: None, hook: &|_| None };
+    let binder = scope.binder();
     let args = named_lengths(call, &kind)?;
     let time = bind_time(&call.time, &binder)?;
     let length = |(name, arg)| bind_length(call, name, arg, &binder);
     let lengths = args.into_iter().map(length).collect::<Result<Vec<_>, _>>()?;
-    let partition =
-        call.partition.iter().map(|key| binder.bind_expr(key)).collect::<Result<Vec<_>, _>>()?;
+    let partition = binder.bind_all(&call.partition)?;
     let (step, size, offset) = match lengths[..] {
         [gap] => return Ok(assign_sessions(relation, partition, time, gap)),
         [size, offset] => (size, size, offset),
@@ -37,7 +35,7 @@ pub(super) fn assign_windows(
         _ => {
             let message = format!("these lengths of {kind} do not fit");
             let help = "the size has to be a multiple of the other length";
-            return Err(error_at(&call.name.location, message, help));
+            return fail_at(&call.name.location, message, help);
         }
     };
     let is_cumulative = kind == "CUMULATE";
@@ -51,7 +49,7 @@ pub(super) fn assign_windows(
 fn named_lengths<'a>(
     call: &'a WindowCall,
     kind: &str,
-) -> Result<Vec<(&'static str, Option<&'a Expr>)>, SettingsError> {
+) -> SqlResult<Vec<(&'static str, Option<&'a Expr>)>> {
     let names: &[&'static str] = match kind {
         "TUMBLE" => &["SIZE", "OFFSET"],
         "HOP" => &["SLIDE", "SIZE", "OFFSET"],
@@ -59,11 +57,7 @@ fn named_lengths<'a>(
         "SESSION" => &["GAP"],
         _ => {
             let help = "the functions are TUMBLE, HOP, CUMULATE and SESSION";
-            return Err(error_at(
-                &call.name.location,
-                format!("{kind} is not supported in FROM"),
-                help,
-            ));
+            return fail_at(&call.name.location, format!("{kind} is not supported in FROM"), help);
         }
     };
     let mut given: Vec<Option<&Expr>> = vec![None; names.len()];
@@ -74,25 +68,25 @@ fn named_lengths<'a>(
         };
         let Some(index) = index else {
             let help = format!("it takes {}", names.join(", "));
-            return Err(error_at(&arg.location, format!("{kind} does not take this"), help));
+            return fail_at(&arg.location, format!("{kind} does not take this"), help);
         };
         if given[index].replace(arg).is_some() {
             let message = format!("{} is given twice", names[index]);
-            return Err(error_at(&arg.location, message, "remove one of them"));
+            return fail_at(&arg.location, message, "remove one of them");
         }
     }
     Ok(names.iter().copied().zip(given).collect())
 }
 
 /// Returns the column of the event time, or `None` for processing time.
-fn bind_time(expr: &Expr, binder: &Binder<'_>) -> Result<Option<usize>, SettingsError> {
+fn bind_time(expr: &Expr, binder: &Binder<'_>) -> SqlResult<Option<usize>> {
     if is_proctime(expr, binder)? {
         return Ok(None);
     }
     let time = binder.bind_expr(expr)?;
     if binder.role(&time) != Role::Rowtime {
         let help = "declare WATERMARK FOR it in CREATE TABLE";
-        return Err(error_at(&expr.location, "this is no event time with watermarks", help));
+        return fail_at(&expr.location, "this is no event time with watermarks", help);
     }
     Ok(time.as_column())
 }
@@ -103,7 +97,7 @@ fn bind_length(
     name: &str,
     arg: Option<&Expr>,
     binder: &Binder<'_>,
-) -> Result<i64, SettingsError> {
+) -> SqlResult<i64> {
     let is_offset = name == "OFFSET";
     let bound = arg.map(|arg| binder.bind_expr(arg)).transpose()?;
     let millis = bound.as_ref().and_then(Expression::as_literal).and_then(Value::as_int);
@@ -117,7 +111,7 @@ fn bind_length(
         _ => ("not an interval above 0", "write one such as INTERVAL '10' SECOND"),
     };
     let kind = call.name.name.to_ascii_uppercase();
-    Err(error_at(&call.name.location, format!("the {name} of {kind} is {fault}"), help))
+    fail_at(&call.name.location, format!("the {name} of {kind} is {fault}"), help)
 }
 
 /// Returns the relation with the column of its event time. Without one, the clock is appended.
@@ -165,11 +159,8 @@ pub(super) fn end_clock_windows(group: Relation) -> Relation {
         return group;
     }
     let mut columns = group.columns.clone();
-    columns
-        .iter_mut()
-        .filter(|column| column.role != Role::Proctime)
-        .for_each(|column| column.role = Role::Plain);
-    let all =
-        columns.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty)).collect();
-    group.step(Step::Project(all), columns)
+    for column in columns.iter_mut().filter(|column| column.role != Role::Proctime) {
+        column.role = Role::Plain;
+    }
+    group.step(Step::Project(Expression::columns(&columns)), columns)
 }

@@ -1,6 +1,6 @@
 //! The kinds of changes that a relation has, and the directions in which its values move.
 
-use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::step::Step;
 
 /// Monotonicity of a column across the updates of one key.
@@ -57,14 +57,12 @@ impl ChangelogTraits {
 
     /// Accounts for a filter, which can turn an update into a delete.
     fn apply_filter(&mut self, condition: &Expression) {
-        let changes = |at: &usize| {
-            self.monotonicity.get(*at).is_some_and(|trend| *trend != Monotonicity::Constant)
+        let changes = |at: usize| {
+            self.monotonicity.get(at).is_some_and(|trend| *trend != Monotonicity::Constant)
         };
-        let can_change =
-            condition.any_leaf(&|node| matches!(node, Node::Column(at) if changes(at)));
-        let is_key = |at: &usize| self.key.as_ref().is_some_and(|key| key.contains(at));
-        let splits_updates = condition
-            .any_leaf(&|node| matches!(node, Node::Column(at) if changes(at) && !is_key(at)));
+        let can_change = condition.reads_column(&changes);
+        let is_key = |at| self.key.as_ref().is_some_and(|key| key.contains(&at));
+        let splits_updates = condition.reads_column(&|at| changes(at) && !is_key(at));
         self.has_deletes |= self.has_updates && can_change;
         self.pairs_updates &= !splits_updates;
     }
@@ -89,9 +87,7 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
             }
             Step::LookUp { join_type, width, .. } if join_type.has_right_columns() => {
                 changes.key = None;
-                changes
-                    .monotonicity
-                    .resize(changes.monotonicity.len() + width, Monotonicity::Unknown);
+                changes.monotonicity.extend(vec![Monotonicity::Unknown; *width]);
             }
             Step::LookUp { on, .. } => on.iter().for_each(|on| changes.apply_filter(on)),
             Step::Project(row) => {

@@ -65,11 +65,7 @@ impl ClockWindows<'_> {
         let is_clock = time + 1 == timed.width()
             && timed.operator == Operator::Step(Step::Extend(vec![Expression::now()]));
         partition.retain(|at| *at < time);
-        is_clock.then(|| ClockWindows {
-            input: &timed.inputs[0],
-            partition,
-            shape,
-            steps: Vec::new(),
-        })
+        let input = timed.inputs.first().filter(|_| is_clock)?;
+        Some(ClockWindows { input, partition, shape, steps: Vec::new() })
     }
 }

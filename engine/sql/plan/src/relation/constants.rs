@@ -24,7 +24,7 @@ pub(crate) fn constant_rows(relation: &Relation) -> Option<Vec<Row>> {
         Operator::Step(step) => !step.is_deterministic(),
         Operator::Join { on, .. } => !on.iter().all(Expression::is_deterministic),
         Operator::Group { calls, .. } | Operator::Over { calls, .. } => {
-            let mut read = calls.iter().flat_map(|call| call.args.iter().chain(&call.filter));
+            let mut read = calls.iter().flat_map(AggregateCall::expressions);
             !read.all(Expression::is_deterministic)
         }
         _ => false,

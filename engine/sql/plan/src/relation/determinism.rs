@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
+use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::step::Step;
@@ -100,7 +101,7 @@ impl DeterminismCheck<'_> {
             }
             Operator::Group { keys, calls, .. } => {
                 let mut read: ColumnSet = keys.iter().copied().collect();
-                for expr in calls.iter().flat_map(|call| call.args.iter().chain(&call.filter)) {
+                for expr in calls.iter().flat_map(AggregateCall::expressions) {
                     self.check(expr, &inputs[0]);
                     read.extend(columns_read(expr));
                 }

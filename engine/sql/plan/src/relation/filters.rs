@@ -1,11 +1,12 @@
 //! Pushes filters towards the tables and into joins, and turns a limited `ROW_NUMBER` into a top-N.
 
 use stormglass_sql_functions::aggregate::Aggregate;
-use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::expression::{AT_LEAST, Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::step::Step;
 
+use super::upsert_keys::projection;
 use super::{Operator, Relation};
 
 impl Relation {
@@ -20,36 +21,20 @@ impl Relation {
             let (pushed, kept) = conditions.into_iter().partition(Expression::is_deterministic);
             return self.filter(pushed).add_filter(kept);
         }
-        match &mut self.operator {
+        let row = projection(&self);
+        match &self.operator {
             Operator::Step(step) if !step.is_deterministic() => self.add_filter(conditions),
-            Operator::Step(Step::Project(row)) if outgrows(&conditions, row, 0) => {
-                self.add_filter(conditions)
-            }
-            Operator::Step(Step::Extend(more))
-                if outgrows(&conditions, more, self.inputs[0].width()) =>
-            {
-                self.add_filter(conditions)
-            }
             // Inner conditions stay first: they may guard the outer ones against errors.
             Operator::Step(Step::Filter(inner)) => {
                 let all = [inner.clone().conjuncts(), conditions].concat();
                 Relation { columns: self.columns, ..self.inputs.remove(0).filter(all) }
             }
-            Operator::Step(step @ (Step::Project(_) | Step::Extend(_))) => {
-                let input = self.inputs.remove(0);
-                let conditions = match step {
-                    Step::Project(row) => {
-                        conditions.iter().map(|condition| condition.substitute(row)).collect()
-                    }
-                    Step::Extend(more) => {
-                        let kept = input.columns.iter().enumerate();
-                        let kept = kept.map(|(at, column)| Expression::column(at, column.ty));
-                        let row: Vec<Expression> = kept.chain(more.iter().cloned()).collect();
-                        conditions.iter().map(|condition| condition.substitute(&row)).collect()
-                    }
-                    _ => conditions,
-                };
-                input.filter(conditions).step(step.clone(), self.columns)
+            Operator::Step(step)
+                if let Some(row) = &row
+                    && !outgrows(&conditions, row) =>
+            {
+                let conditions = conditions.iter().map(|condition| condition.substitute(row));
+                self.inputs.remove(0).filter(conditions.collect()).step(step.clone(), self.columns)
             }
             Operator::Union => {
                 let inputs = std::mem::take(&mut self.inputs).into_iter();
@@ -88,10 +73,7 @@ impl Relation {
         );
         let (mut pushed, mut residual) = ([Vec::new(), Vec::new()], Vec::new());
         for condition in conditions {
-            let reads = |is_wanted: &dyn Fn(usize) -> bool| {
-                condition.any_leaf(&|node| matches!(node, Node::Column(at) if is_wanted(*at)))
-            };
-            match (reads(&is_left), reads(&is_right)) {
+            match (condition.reads_column(&is_left), condition.reads_column(&is_right)) {
                 (true, false) if !join_type.keeps_right() => pushed[0].push(condition),
                 (false, true) if !join_type.keeps_left() => {
                     pushed[1].push(condition.remap_columns(&|at| at - left_width))
@@ -120,32 +102,23 @@ impl Relation {
             }
         }
         if to == i64::MAX {
-            let mut filters = residual;
             if from > 1 {
                 let least = Expression::literal(from, SqlType::BigInt);
                 let number = Expression::column(number, SqlType::BigInt);
-                let at_least = Operation::Compare([false, true, true]);
-                filters.push(Expression::predicate(at_least, vec![number, least]));
+                residual.push(Expression::predicate(AT_LEAST, vec![number, least]));
             }
-            return self.add_filter(filters);
+            return self.add_filter(residual);
         }
-        let operator = Operator::Rank {
-            partition: partition.clone(),
-            order: order.clone(),
-            from,
-            to,
-            needs_row_number: true,
-            unread: Vec::new(),
-        };
+        let operator = Operator::top_n(partition.clone(), order.clone(), from, to);
         Relation { operator, ..self }.add_filter(residual)
     }
 }
 
-/// Whether a condition becomes huge if `exprs` replace the columns from `first` on. Through a chain
-/// of views it could double with each.
-fn outgrows(conditions: &[Expression], exprs: &[Expression], first: usize) -> bool {
+/// Whether a condition becomes huge if the expressions of `row` replace its columns. Through a
+/// chain of views it could double with each.
+fn outgrows(conditions: &[Expression], row: &[Expression]) -> bool {
     const MAX_GROWN_SIZE: usize = 1000;
-    let replaced = |at: usize| at.checked_sub(first).map_or(1, |at| exprs[at].size());
+    let replaced = |at: usize| row[at].size();
     conditions
         .iter()
         .any(|condition| condition.size_with(&replaced) > condition.size().max(MAX_GROWN_SIZE))
@@ -158,19 +131,14 @@ fn row_number_bounds(condition: &Expression, column: usize) -> Option<(i64, i64)
     if !a.ty.is_integer() {
         return None;
     }
-    let (limit, orders) = match (a.as_column(), b.as_column()) {
-        (Some(at), None) if at == column => (b.as_literal()?.as_int()?, *orders),
-        (None, Some(at)) if at == column => {
-            (a.as_literal()?.as_int()?, [orders[2], orders[1], orders[0]])
-        }
+    let [if_less, if_equal, if_greater] = *orders;
+    let (limit, allows_below, allows_above) = match (a.as_column(), b.as_column()) {
+        (Some(at), None) if at == column => (b, if_less, if_greater),
+        (None, Some(at)) if at == column => (a, if_greater, if_less),
         _ => return None,
     };
-    Some(match orders {
-        [false, true, false] => (limit, limit),
-        [true, true, false] => (1, limit),
-        [true, false, false] => (1, limit.saturating_sub(1)),
-        [false, true, true] => (limit, i64::MAX),
-        [false, false, true] => (limit.saturating_add(1), i64::MAX),
-        _ => return None,
-    })
+    let limit = limit.as_literal()?.as_int()?;
+    let least = if allows_below { 1 } else { limit.saturating_add((!if_equal).into()) };
+    let most = if allows_above { i64::MAX } else { limit.saturating_sub((!if_equal).into()) };
+    (!allows_below || !allows_above).then_some((least, most))
 }

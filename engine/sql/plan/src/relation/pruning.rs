@@ -1,6 +1,7 @@
 //! Finds the columns that a query does not read.
 
 use stormglass_api::value::Value;
+use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_operators::step::Step;
@@ -23,10 +24,7 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
         Operator::Group { keys, calls, .. } => {
             let mut wanted = vec![false; width];
             keys.iter().for_each(|at| wanted[*at] = true);
-            mark_read(
-                &mut wanted,
-                calls.iter().flat_map(|call| call.args.iter().chain(&call.filter)),
-            );
+            mark_read(&mut wanted, calls.iter().flat_map(AggregateCall::expressions));
             vec![wanted]
         }
         Operator::Sessions { partition, time, .. } => {

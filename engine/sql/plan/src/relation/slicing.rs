@@ -2,7 +2,7 @@
 
 use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::column::has_window;
-use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::step::Step;
 use stormglass_sql_operators::window::WindowAssigner;
 use stormglass_sql_operators::window::slicing::{Bound, Slicing};
@@ -10,7 +10,7 @@ use stormglass_sql_operators::window::slicing::{Bound, Slicing};
 use super::{Operator, Relation};
 
 fn reads_bound(expression: &Expression, bounds: &[Option<Bound>]) -> bool {
-    expression.any_leaf(&|node| matches!(node, Node::Column(at) if bounds[*at].is_some()))
+    expression.reads_column(&|at| bounds[at].is_some())
 }
 
 /// Replaces the windows below some steps by their slices. Returns the windows and the bound in each
@@ -51,8 +51,7 @@ pub fn find_slicing(group: &Relation) -> Option<(Slicing, Relation)> {
         end_column: column_of(Bound::Start).and(column_of(Bound::End))?,
     };
     let fits = |call: &AggregateCall| {
-        call.merges_slices()
-            && !call.args.iter().chain(&call.filter).any(|arg| reads_bound(arg, &bounds))
+        call.merges_slices() && !call.expressions().any(|arg| reads_bound(arg, &bounds))
     };
     (!slicing.is_shared() || calls.iter().all(fits)).then_some((slicing, input))
 }

@@ -69,9 +69,7 @@ pub fn projection(relation: &Relation) -> Option<Vec<Expression>> {
     match &relation.operator {
         Operator::Step(Step::Project(all)) => Some(all.clone()),
         Operator::Step(Step::Extend(more)) => {
-            let kept = relation.inputs[0].columns.iter().enumerate();
-            let kept = kept.map(|(at, column)| Expression::column(at, column.ty));
-            Some(kept.chain(more.iter().cloned()).collect())
+            Some([Expression::columns(&relation.inputs[0].columns), more.clone()].concat())
         }
         _ => None,
     }

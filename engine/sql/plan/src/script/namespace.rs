@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sql_formats::table::description::TableOption;
-use stormglass_sql_syntax::{Ident, ObjectName, error_at};
+use stormglass_sql_syntax::{Ident, ObjectName, SqlResult, error_at};
 
 use crate::job::WrittenSource;
 use crate::relation::Relation;
@@ -76,7 +76,7 @@ impl Namespace {
     }
 
     /// Returns the name of the catalog that the last of these qualifiers is.
-    fn catalog_of(&self, qualifiers: &[Ident]) -> Result<String, SettingsError> {
+    fn catalog_of(&self, qualifiers: &[Ident]) -> SqlResult<String> {
         match qualifiers {
             [] => Ok(self.current[0].clone()),
             [catalog] if self.catalogs.contains_key(&catalog.name) => Ok(catalog.name.clone()),
@@ -85,7 +85,7 @@ impl Namespace {
     }
 
     /// Returns the catalog and the name of a database that exists.
-    fn database(&self, catalog: &[Ident], name: &Ident) -> Result<[String; 2], SettingsError> {
+    fn database(&self, catalog: &[Ident], name: &Ident) -> SqlResult<[String; 2]> {
         let catalog = self.catalog_of(catalog)?;
         let exists = self.catalogs.get(&catalog).is_some_and(|catalog| {
             catalog.external_type.is_some()
@@ -95,7 +95,7 @@ impl Namespace {
         if exists { Ok([catalog, name.name.clone()]) } else { Err(unknown(name)) }
     }
 
-    pub(super) fn create_database(&mut self, name: &ObjectName) -> Result<(), SettingsError> {
+    pub(super) fn create_database(&mut self, name: &ObjectName) -> SqlResult {
         let catalog = self.catalog_of(&name.qualifiers)?;
         self.catalogs.entry(catalog).and_modify(|catalog| {
             catalog.databases.insert(name.name.name.clone());
@@ -103,7 +103,7 @@ impl Namespace {
         Ok(())
     }
 
-    pub(super) fn drop_database(&mut self, name: &ObjectName) -> Result<(), SettingsError> {
+    pub(super) fn drop_database(&mut self, name: &ObjectName) -> SqlResult {
         let database = self.database(&name.qualifiers, &name.name)?;
         self.objects.retain(|(path, is_temporary, _)| *is_temporary || path[..2] != database);
         self.catalogs.entry(database[0].clone()).and_modify(|catalog| {
@@ -112,23 +112,23 @@ impl Namespace {
         Ok(())
     }
 
-    pub(super) fn drop_catalog(&mut self, name: &Ident) -> Result<(), SettingsError> {
+    pub(super) fn drop_catalog(&mut self, name: &Ident) -> SqlResult {
         self.objects.retain(|(path, is_temporary, _)| *is_temporary || path[0] != name.name);
         self.catalogs.remove(&name.name).map(drop).ok_or_else(|| unknown(name))
     }
 
-    pub(super) fn use_catalog(&mut self, name: &Ident) -> Result<(), SettingsError> {
+    pub(super) fn use_catalog(&mut self, name: &Ident) -> SqlResult {
         let catalog = self.catalogs.get(&name.name).ok_or_else(|| unknown(name))?;
         self.current = [name.name.clone(), catalog.default_database.clone()];
         Ok(())
     }
 
-    pub(super) fn use_database(&mut self, name: &ObjectName) -> Result<(), SettingsError> {
+    pub(super) fn use_database(&mut self, name: &ObjectName) -> SqlResult {
         self.current = self.database(&name.qualifiers, &name.name)?;
         Ok(())
     }
 
-    pub(super) fn path(&self, name: &ObjectName) -> Result<ObjectPath, SettingsError> {
+    pub(super) fn path(&self, name: &ObjectName) -> SqlResult<ObjectPath> {
         let [catalog, database] = match name.qualifiers.split_last() {
             Some((database, catalog)) => self.database(catalog, database)?,
             None => self.current.clone(),

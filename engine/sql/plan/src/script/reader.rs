@@ -6,9 +6,10 @@ use std::sync::Arc;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{TableConnector, TableOption};
+use stormglass_sql_functions::column::Column;
 use stormglass_sql_syntax::{
     CreateTable, Definition, Hint, Ident, InsertInto, Modifiers, ObjectKind, ObjectName,
-    ParsedStatement, Query, Statement, TextRange, error_at,
+    ParsedStatement, Query, SqlResult, Statement, TextRange, error_at, fail_at,
 };
 
 use super::ScriptOptions;
@@ -17,6 +18,7 @@ use crate::catalog::{
     Declaration, RECORD_KEY, TopicFormats, column_index, connect_table, declare_table,
 };
 use crate::job::{Insert, WrittenQuery, WrittenSource};
+use crate::physical::free_name;
 use crate::query::resolve::resolve_table;
 use crate::query::{Planner, rename_columns};
 use crate::relation::Relation;
@@ -33,7 +35,7 @@ struct DeclaredTable {
     definition: CreateTable,
     catalog_type: Option<String>,
     /// The notes on its options, or their mistake. Either is reported when the table is first used.
-    connection: Option<Result<Vec<ScriptNote>, SettingsError>>,
+    connection: Option<SqlResult<Vec<ScriptNote>>>,
     is_broken: bool,
 }
 
@@ -95,13 +97,13 @@ impl<'a> ScriptReader<'a> {
     }
 
     fn note(&mut self, kind: ScriptNoteKind, location: &TextRange, text: String) {
-        self.notes.push(ScriptNote { kind, location: location.clone(), text });
+        self.notes.push(kind.at(location, text));
     }
 
     /// Notes something that has no effect. A scenario shows no notes, so there it is a mistake.
-    fn pass_over(&mut self, location: &TextRange, text: String) -> Result<(), SettingsError> {
+    fn pass_over(&mut self, location: &TextRange, text: String) -> SqlResult {
         if self.scenario.is_some() {
-            return Err(error_at(location, format!("{text} has no effect"), "remove it"));
+            return fail_at(location, format!("{text} has no effect"), "remove it");
         }
         self.note(ScriptNoteKind::PassedOver, location, text);
         Ok(())
@@ -148,11 +150,8 @@ impl<'a> ScriptReader<'a> {
             }
             Statement::Describe(name) => {
                 let relation = self.relation(self.find(name)?.1)?;
-                let lines = relation
-                    .columns
-                    .iter()
-                    .map(|column| format!("{} {}\n", column.name, column.ty));
-                self.texts.push((parsed.number, lines.collect()));
+                let line = |column: &Column| format!("{} {}\n", column.name, column.ty);
+                self.texts.push((parsed.number, relation.columns.iter().map(line).collect()));
             }
             Statement::Show(kind) => {
                 let is_shown = |object: &_| {
@@ -167,12 +166,12 @@ impl<'a> ScriptReader<'a> {
         Ok(())
     }
 
-    fn set(&mut self, set: &TableOption) -> Result<(), SettingsError> {
+    fn set(&mut self, set: &TableOption) -> SqlResult {
         let TableOption { key, location, .. } = set;
         let is_supported = self.scenario.is_none() || key.starts_with("table.");
         let Some(options) = self.options.as_ref().filter(|_| is_supported) else {
             let message = format!("SET is not supported for `{key}`");
-            return Err(error_at(location, message, "settings are those of the scenario"));
+            return fail_at(location, message, "settings are those of the scenario");
         };
         let effect = options.check_set(set)?;
         self.change_sets(|sets| {
@@ -215,13 +214,12 @@ impl<'a> ScriptReader<'a> {
                 }
                 Some(_) => continue,
             };
-            let (kind, text) = (ScriptNoteKind::PassedOver, format!("SET '{key}': {why}"));
-            self.notes.push(ScriptNote { kind, location: location.clone(), text });
+            self.notes.push(ScriptNoteKind::PassedOver.at(location, format!("SET '{key}': {why}")));
         }
     }
 
     /// Hands the hints `STATE_TTL` to the planner, and notes the hints that have no effect.
-    fn read_hints(&mut self, parsed: &ParsedStatement) -> Result<(), SettingsError> {
+    fn read_hints(&mut self, parsed: &ParsedStatement) -> SqlResult {
         self.session.state_ttl.clear();
         for hint in &parsed.hints {
             let options = hint.options.as_ref().map_err(Clone::clone);
@@ -232,7 +230,7 @@ impl<'a> ScriptReader<'a> {
                             let message = format!("the time to live of `{key}` is '{value}'");
                             error_at(location, message, "write a duration such as '36 h'")
                         })?;
-                        let table = Ident { name: key.clone(), location: location.clone() };
+                        let table = Ident::new(key, location);
                         let all = self.session.state_ttl.entry(hint.anchor.start).or_default();
                         all.push((table, ttl));
                     }
@@ -293,11 +291,7 @@ impl<'a> ScriptReader<'a> {
     }
 
     /// Returns the path for a new table or view, or `None` if `IF NOT EXISTS` keeps the old one.
-    fn free_path(
-        &self,
-        name: &ObjectName,
-        modifiers: Modifiers,
-    ) -> Result<Option<ObjectPath>, SettingsError> {
+    fn free_path(&self, name: &ObjectName, modifiers: Modifiers) -> SqlResult<Option<ObjectPath>> {
         let path = self.namespace.path(name)?;
         if modifiers.replaces || !self.namespace.contains(&path, modifiers.is_temporary) {
             return Ok(Some(path));
@@ -305,7 +299,7 @@ impl<'a> ScriptReader<'a> {
         let message = format!("there is a table or view `{}` already", name.name.name);
         match modifiers.is_conditional {
             true => Ok(None),
-            false => Err(error_at(&name.name.location, message, "names are unique")),
+            false => fail_at(&name.name.location, message, "names are unique"),
         }
     }
 
@@ -335,20 +329,12 @@ impl<'a> ScriptReader<'a> {
         }
         let at = self.redeclare(at, change.clone())?;
         self.namespace.remove(&path, is_temporary);
-        self.namespace.insert(
-            self.namespace.path(&new_name)?,
-            is_temporary,
-            SchemaObject::Table(at),
-        );
+        let new_path = self.namespace.path(&new_name)?;
+        self.namespace.insert(new_path, is_temporary, SchemaObject::Table(at));
         Ok(())
     }
 
-    fn drop(
-        &mut self,
-        kind: ObjectKind,
-        name: &ObjectName,
-        modifiers: Modifiers,
-    ) -> Result<(), SettingsError> {
+    fn drop(&mut self, kind: ObjectKind, name: &ObjectName, modifiers: Modifiers) -> SqlResult {
         match kind {
             ObjectKind::Catalog => self.namespace.drop_catalog(&name.name),
             ObjectKind::Database => self.namespace.drop_database(name),
@@ -366,11 +352,7 @@ impl<'a> ScriptReader<'a> {
                 if found != kind || is_temporary != modifiers.is_temporary && !word.is_empty() {
                     let what = format!("{}{word}", if is_temporary { "TEMPORARY " } else { "" });
                     let message = format!("`{}` is a {what}, and is not dropped", path[2]);
-                    return Err(error_at(
-                        &name.name.location,
-                        message,
-                        format!("write DROP {what}"),
-                    ));
+                    return fail_at(&name.name.location, message, format!("write DROP {what}"));
                 }
                 self.namespace.remove(&path, is_temporary);
                 Ok(())
@@ -379,7 +361,7 @@ impl<'a> ScriptReader<'a> {
     }
 
     /// Returns the path of a table or view, the object, and whether it is temporary.
-    fn find(&self, name: &ObjectName) -> Result<(ObjectPath, &SchemaObject, bool), SettingsError> {
+    fn find(&self, name: &ObjectName) -> SqlResult<(ObjectPath, &SchemaObject, bool)> {
         let path = self.namespace.path(name)?;
         match self.namespace.find(&path) {
             Some((object, is_temporary)) => Ok((path, object, is_temporary)),
@@ -408,16 +390,10 @@ impl<'a> ScriptReader<'a> {
 
     /// Returns `name`, with a number if a table or a sink has it already.
     fn unique_name(&self, name: &str) -> String {
-        let is_taken = |name: &String| {
+        free_name(name, &|name| {
             self.tables.iter().any(|table| table.name == *name)
                 || self.inserts.iter().any(|insert| insert.sink == *name)
-        };
-        let numbered = (2..).map(|number| format!("{name}-{number}"));
-        [name.to_string()]
-            .into_iter()
-            .chain(numbered)
-            .find(|candidate| !is_taken(candidate))
-            .unwrap_or_default()
+        })
     }
 
     /// Adds a table to the job, and returns its index.
@@ -425,7 +401,7 @@ impl<'a> ScriptReader<'a> {
         &mut self,
         mut definition: CreateTable,
         catalog_type: Option<String>,
-    ) -> Result<usize, SettingsError> {
+    ) -> SqlResult<usize> {
         let is_fit = |letter: char| letter.is_alphanumeric() || letter == '-' || letter == '_';
         let name = self.unique_name(&match self.scenario {
             Some(_) => definition.name.name.clone(),
@@ -436,8 +412,7 @@ impl<'a> ScriptReader<'a> {
         if let Some(TableOption { value, location, .. }) =
             record_key.filter(|_| definition.key.is_empty())
         {
-            let column =
-                |name: &str| Ident { name: name.trim().into(), location: location.clone() };
+            let column = |name: &str| Ident::new(name.trim(), location);
             definition.key = value.split(',').map(column).collect();
         }
         let declaration = Declaration {
@@ -453,17 +428,13 @@ impl<'a> ScriptReader<'a> {
             connection => Some(connection),
         };
         self.tables.push(table);
-        self.declared.push(DeclaredTable {
-            definition,
-            catalog_type,
-            connection,
-            is_broken: false,
-        });
+        let declared = DeclaredTable { definition, catalog_type, connection, is_broken: false };
+        self.declared.push(declared);
         Ok(self.tables.len() - 1)
     }
 
     /// Adds a table that is another one with changes. Earlier queries keep the old table.
-    fn redeclare(&mut self, at: usize, change: CreateTable) -> Result<usize, SettingsError> {
+    fn redeclare(&mut self, at: usize, change: CreateTable) -> SqlResult<usize> {
         let old = &self.declared[at];
         let definition = change.over(old.definition.clone());
         self.declare(definition, old.catalog_type.clone())
@@ -475,15 +446,13 @@ impl<'a> ScriptReader<'a> {
         at: usize,
         name: &ObjectName,
         parsed: &ParsedStatement,
-    ) -> Result<usize, SettingsError> {
+    ) -> SqlResult<usize> {
         let hints = parsed.hints.iter().filter(|hint| is_options_of(hint, name));
         let options: Vec<_> = hints.flat_map(|hint| hint.options.clone()).flatten().collect();
-        match options.is_empty() {
-            true => Ok(at),
-            false => {
-                self.redeclare(at, CreateTable { options, ..CreateTable::named(name.name.clone()) })
-            }
+        if options.is_empty() {
+            return Ok(at);
         }
+        self.redeclare(at, CreateTable { options, ..CreateTable::named(name.name.clone()) })
     }
 
     fn plan(
@@ -504,13 +473,10 @@ impl<'a> ScriptReader<'a> {
                 // The name can still be that of a common table expression.
                 Err(error) => Err(error),
             };
+            let offset = name.name.location.start;
             match &found {
-                Ok(SchemaObject::Table(at)) => {
-                    sources.insert(name.name.location.start, WrittenSource::Table(*at))
-                }
-                Ok(SchemaObject::View(_, written)) => {
-                    sources.insert(name.name.location.start, written.clone())
-                }
+                Ok(SchemaObject::Table(at)) => sources.insert(offset, WrittenSource::Table(*at)),
+                Ok(SchemaObject::View(_, written)) => sources.insert(offset, written.clone()),
                 _ => None,
             };
             let found = match found {
@@ -518,7 +484,7 @@ impl<'a> ScriptReader<'a> {
                 Err(error) => Err(error),
             };
             let is_qualified = !name.qualifiers.is_empty();
-            self.session.resolved.insert(name.name.location.start, (is_qualified, found));
+            self.session.resolved.insert(offset, (is_qualified, found));
         }
         let (tables, session) = (&self.tables, &self.session);
         let planner = Planner { tables, views: &BTreeMap::new(), is_bounded: false, session };

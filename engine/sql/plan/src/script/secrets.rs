@@ -1,6 +1,6 @@
 //! Removes passwords and other secrets from the text of a script.
 
-use regex_lite::Regex;
+use regex_lite::{Captures, Match, Regex};
 
 /// A key before its value, or the start or the end of a list of options. Values are not skipped,
 /// so a missing quote hides no key. Comments are searched too.
@@ -25,6 +25,11 @@ const COMMENT: &str = r"'[^']*'|`[^`]*`|/\*\+|--(.*)|/\*((?s:.*?))\*/";
 /// The rest of a secret's name in a comment, and its value up to the end of the line.
 const IN_PROSE: &str = r#"[\w.-]*['"`]?(?:[ \t]*[:=]|[ \t]+is\b)[ \t]*(?P<value>.*)"#;
 
+/// Returns the group of the alternative that has matched.
+fn first_group(captures: Captures<'_>) -> Option<Match<'_>> {
+    captures.iter().skip(1).flatten().next()
+}
+
 /// Replaces the values of secret options and settings by stars, also in comments. Byte offsets stay
 /// the same, and so does the job.
 pub fn redact_secrets(text: &str) -> String {
@@ -37,15 +42,10 @@ pub fn redact_secrets(text: &str) -> String {
         let hidden = bytes[start..start + length].iter_mut().filter(|byte| **byte != b'\n');
         hidden.for_each(|byte| *byte = b'*');
     };
-    for comment in
-        comment.captures_iter(text).filter_map(|captures| captures.get(1).or(captures.get(2)))
-    {
+    for comment in comment.captures_iter(text).filter_map(first_group) {
         let named = in_prose.captures_iter(comment.as_str()).map(|captures| captures.name("value"));
-        let addresses = in_address.captures_iter(comment.as_str());
-        for secret in named
-            .chain(addresses.map(|captures| captures.iter().skip(1).flatten().next()))
-            .flatten()
-        {
+        let addresses = in_address.captures_iter(comment.as_str()).map(first_group);
+        for secret in named.chain(addresses).flatten() {
             hide(comment.start() + secret.start(), secret.len());
         }
     }
@@ -72,18 +72,14 @@ pub fn redact_secrets(text: &str) -> String {
         }
         let range = match has("set") && !is_quoted {
             true => Some(0..rest.find(';').unwrap_or(rest.len())),
-            false => value
-                .captures(rest)
-                .and_then(|captures| Some(captures.iter().skip(1).flatten().next()?.range())),
+            false => value.captures(rest).and_then(first_group).map(|value| value.range()),
         };
         let Some(range) = range else { continue };
         if secret_key.is_match(key) {
             hide(start + range.start, range.len());
         }
-        for address in in_address.captures_iter(&rest[range.clone()]) {
-            for secret in address.iter().skip(1).flatten() {
-                hide(start + range.start + secret.start(), secret.len());
-            }
+        for secret in in_address.captures_iter(&rest[range.clone()]).filter_map(first_group) {
+            hide(start + range.start + secret.start(), secret.len());
         }
     }
     String::from_utf8_lossy(&bytes).into_owned()

@@ -135,7 +135,7 @@ impl Fold {
             }
             Aggregate::JsonArray => json::array(values.iter()).into(),
             Aggregate::JsonObject => {
-                let members = values.iter().map(cast::items);
+                let members = values.iter().map(Value::items);
                 json::object(members.filter_map(|pair| pair[0].as_str().zip(pair[1].as_str())))
                     .into()
             }

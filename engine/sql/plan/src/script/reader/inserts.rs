@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use stormglass_api::value::Value;
-use stormglass_sim::settings::SettingsError;
 use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
@@ -11,7 +9,7 @@ use stormglass_sql_functions::types::SqlType::{self, *};
 use stormglass_sql_operators::step::Step;
 use stormglass_sql_syntax::{
     ColumnDef, CreateTable, Expr, ExprKind, Ident, InsertInto, OnConflict, ParsedStatement,
-    TextRange, error_at,
+    SqlResult, TextRange, error_at, fail_at,
 };
 
 use super::{Refusal, ScriptReader};
@@ -138,7 +136,7 @@ impl ScriptReader<'_> {
         names: &[Ident],
         partition: &[(Ident, Expr)],
         location: &TextRange,
-    ) -> Result<Relation, SettingsError> {
+    ) -> SqlResult<Relation> {
         let table = &self.tables[target];
         let (written, table_name) = (table.written_columns(), &table.description.declared_name);
         let mut named = Vec::new();
@@ -147,7 +145,7 @@ impl ScriptReader<'_> {
             if !written.contains(&at) || named.contains(&at) {
                 let why = if named.contains(&at) { "given twice" } else { "computed or VIRTUAL" };
                 let message = format!("`{}` is {why}", name.name);
-                return Err(error_at(&name.location, message, "remove it from this list"));
+                return fail_at(&name.location, message, "remove it from this list");
             }
             named.push(at);
         }
@@ -160,7 +158,7 @@ impl ScriptReader<'_> {
             let (found, wanted) = (relation.width(), filled.len());
             let message =
                 format!("the query has {found} columns, and `{table_name}` takes {wanted}");
-            return Err(error_at(location, message, format!("select {}", names.join(", "))));
+            return fail_at(location, message, format!("select {}", names.join(", ")));
         }
         let (mut exprs, mut columns) = (Vec::new(), Vec::new());
         for at in written {
@@ -172,9 +170,9 @@ impl ScriptReader<'_> {
                 bind_over_columns(&cast_syntax(partition[from].1.clone(), *ty), &[])?
             } else if table.description.columns[at].is_not_null {
                 let message = format!("`{name}` of `{table_name}` is NOT NULL, but gets no value");
-                return Err(error_at(location, message, "add it to the columns and to the query"));
+                return fail_at(location, message, "add it to the columns and to the query");
             } else {
-                Expression::literal(Value::Null, *ty)
+                Expression::null(*ty)
             };
             let role = expr.as_column().map(|from| relation.columns[from].role);
             let role = role.filter(|role| *role != Role::Proctime).unwrap_or_default();
@@ -197,7 +195,7 @@ impl ScriptReader<'_> {
         from: usize,
         to: &Column,
         location: &TextRange,
-    ) -> Result<Expression, SettingsError> {
+    ) -> SqlResult<Expression> {
         // The target decides the type of NULL, and that of a user-defined function.
         if let Operator::Step(Step::Project(exprs)) = &mut relation.operator
             && exprs[from].ty == Null
@@ -210,11 +208,11 @@ impl ScriptReader<'_> {
             let message =
                 format!("column {} of the query is {ty}, and `{}` is {}", from + 1, to.name, to.ty);
             let help = format!("columns are matched by position; write CAST(... AS {})", to.ty);
-            return Err(error_at(location, message, help));
+            return fail_at(location, message, help);
         }
         let mut columns = vec![Column::new("", Null); from];
         columns.push(Column { name: to.name.clone(), ..relation.columns[from].clone() });
-        let name = Ident { name: to.name.clone(), location: location.clone() };
+        let name = Ident::new(&to.name, location);
         let column = Expr { kind: ExprKind::Name(vec![name]), location: location.clone() };
         let bind = |expr| bind_over_columns(expr, &columns);
         match (ty, to.ty) {
@@ -246,11 +244,8 @@ impl ScriptReader<'_> {
         // A hint without an effect does not make a second sink.
         let target = target.map(|at| {
             let mut earlier = self.inserts.iter().filter_map(|insert| insert.target);
-            earlier
-                .find(|other| {
-                    is_equivalent(&self.tables[*other].description, &self.tables[at].description)
-                })
-                .unwrap_or(at)
+            let table = |at: usize| &self.tables[at].description;
+            earlier.find(|other| is_equivalent(table(*other), table(at))).unwrap_or(at)
         });
         let insert = Insert {
             written,
