@@ -30,11 +30,12 @@ use stormglass_sim::time::Span;
 
 use crate::coordinator::rebalance::LoadCounter;
 use crate::recovery::acking;
-use crate::task::links::{Env, Failed, Links, TaskLocation};
-use crate::task::runtime::Role;
-use crate::task::states::foreign;
-use crate::task::timer_tokens::Token;
-use crate::task::{meter, timer_tokens};
+use crate::task::links::{Env, Links, TaskLocation, TaskResult};
+use crate::task::meter;
+use crate::task::runtime::{Role, TaskRuntime};
+use crate::task::source::Source;
+use crate::task::states::{States, foreign};
+use crate::task::timer_tokens::{TaskTimer, Token};
 
 #[doc(hidden)]
 pub mod bugs;
@@ -148,6 +149,24 @@ impl Worker {
         self.restoring_tasks > 0 || self.stage == DeployStage::Initializing
     }
 
+    fn tasks(&self) -> impl Iterator<Item = &TaskRuntime> {
+        self.regions.iter().flat_map(|region| &region.tasks).map(|task| &task.runtime)
+    }
+
+    fn sources(&self) -> impl Iterator<Item = &Source> {
+        self.tasks().filter_map(|task| match &task.role {
+            Role::Source(source) => Some(&**source),
+            _ => None,
+        })
+    }
+
+    fn bolt_states(&self) -> impl Iterator<Item = (TaskId, &States)> {
+        self.tasks().filter_map(|task| match &task.role {
+            Role::Bolt(bolt) => Some((task.id, &bolt.states)),
+            _ => None,
+        })
+    }
+
     /// Calls `on_blocked` for each task under back-pressure, and `on_backlog` with each channel's
     /// target task and the number of tuples queued for it.
     pub fn visit_backpressure(
@@ -155,10 +174,9 @@ impl Worker {
         mut on_blocked: impl FnMut(TaskId),
         mut on_backlog: impl FnMut(TaskId, u64),
     ) {
-        for task in self.regions.iter().flat_map(|region| &region.tasks) {
-            let outbox = &task.runtime.outbox;
+        for TaskRuntime { id, outbox, .. } in self.tasks() {
             if outbox.awaits_credit() {
-                on_blocked(task.runtime.id);
+                on_blocked(*id);
             }
             outbox
                 .backlogs(self.cluster.flow.credits)
@@ -178,24 +196,17 @@ impl Worker {
 
     /// Estimates the real memory in bytes of the tasks' state. Scans all of that state.
     pub fn state_footprint(&self) -> u64 {
-        let tasks = self.regions.iter().flat_map(|region| &region.tasks);
-        let bytes = tasks.map(|task| match &task.runtime.role {
-            Role::Bolt(bolt) => {
-                let keyed = bolt.states.keyed.iter().flat_map(|state| state.values());
-                let operator = bolt.states.operator.iter().map(|state| state.values());
-                keyed.chain(operator).map(meter::footprint).sum()
-            }
-            Role::Source(_) | Role::Sink(_) => 0,
+        let rows = self.bolt_states().flat_map(|(_, states)| {
+            let keyed = states.keyed.iter().flat_map(|state| state.values());
+            keyed.chain(states.operator.iter().map(|state| state.values()))
         });
-        bytes.sum()
+        rows.map(meter::footprint).sum()
     }
 
     /// Returns the watermark of each bolt task, and the simulated bytes of the state that it has in
     /// memory. Scans all of that state.
     pub fn bolt_gauges(&self) -> impl Iterator<Item = (TaskId, Option<i64>, u64)> {
-        self.regions.iter().flat_map(|region| &region.tasks).filter_map(|task| {
-            let Role::Bolt(bolt) = &task.runtime.role else { return None };
-            let (id, states) = (task.runtime.id, &bolt.states);
+        self.bolt_states().map(|(id, states)| {
             let clock_slot = self.cluster.topology.component_of(id).timing.watermark_slot;
             let cells = (0..).zip(states.operator.iter().flat_map(|state| state.values()));
             let operator: u64 = cells
@@ -203,45 +214,31 @@ impl Worker {
                 .map(|(_, value)| value.size())
                 .sum();
             let keyed = states.keyed.as_ref().map_or(0, |state| state.weight_of_rows());
-            Some((id, states.clock.as_ref().map(|clock| clock.watermark()), keyed + operator))
+            (id, states.clock.as_ref().map(|clock| clock.watermark()), keyed + operator)
         })
     }
 
     /// Returns a key whose state no timer will clear, for each task that promises such timers.
     pub fn leaked_keys(&self) -> impl Iterator<Item = (TaskId, &[Value])> {
-        self.regions.iter().flat_map(|region| &region.tasks).filter_map(|task| {
-            let (id, Role::Bolt(bolt)) = (task.runtime.id, &task.runtime.role) else { return None };
+        self.bolt_states().filter_map(|(id, states)| {
             let timing = &self.cluster.topology.component_of(id).timing;
             let timers = timing.timer_slot.filter(|_| timing.clears_by_timer)?;
-            Some((id, bolt.states.keyed.as_ref()?.key_without_timer(timers.into())?))
+            Some((id, states.keyed.as_ref()?.key_without_timer(timers.into())?))
         })
     }
 
     /// With acking: returns the number of pending tuple trees in the acker of each source task.
     pub fn pending_trees(&self) -> impl Iterator<Item = (TaskId, u64)> {
-        let tasks = self.regions.iter().flat_map(|region| &region.tasks);
-        tasks.filter_map(|task| match &task.runtime.role {
-            Role::Source(source) => Some((task.runtime.id, source.pending_trees())),
-            _ => None,
-        })
+        self.sources().map(|source| (source.task, source.pending_trees()))
     }
 
     /// Returns the event time of each partition, per source task.
     pub fn source_times(&self) -> impl Iterator<Item = (TaskId, &[PartitionTime])> {
-        let tasks = self.regions.iter().flat_map(|region| &region.tasks);
-        tasks.filter_map(|task| match &task.runtime.role {
-            Role::Source(source) => Some((task.runtime.id, source.partition_times())),
-            _ => None,
-        })
+        self.sources().map(|source| (source.task, source.partition_times()))
     }
 
     pub fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
-        let tasks = self.regions.iter().flat_map(|region| &region.tasks);
-        let sources = tasks.filter_map(|task| match &task.runtime.role {
-            Role::Source(source) => Some(source),
-            _ => None,
-        });
-        sources.flat_map(|source| source.aligned_partitions())
+        self.sources().flat_map(Source::aligned_partitions)
     }
 
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
@@ -286,11 +283,8 @@ impl Worker {
             Event::Received { conn, message: Message::SlowDown(request), .. } => {
                 if let Some(at) = self.region_answered_on(conn) {
                     let region = &mut self.regions[at];
-                    region.links.stores.on_throttled(
-                        &request,
-                        timer_tokens::resend(region.generation),
-                        cx,
-                    );
+                    let token = Token::Resend(region.generation).pack();
+                    region.links.stores.on_throttled(&request, token, cx);
                 }
             }
             Event::Received { message, .. } | Event::Posted { message } => {
@@ -305,7 +299,7 @@ impl Worker {
                 }
             }
             Event::Closed { conn, peer, .. } => self.on_closed(conn, peer, cx),
-            Event::Timer { token, .. } => self.on_timer(timer_tokens::unpack(token), cx),
+            Event::Timer { token, .. } => self.on_timer(Token::unpack(token), cx),
             _ => {}
         }
     }
@@ -314,7 +308,7 @@ impl Worker {
         let (node, incarnation) = (cx.me(), cx.incarnation());
         cx.observe(Observation::WorkerStarted { node, incarnation });
         self.find_leader(cx);
-        cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, timer_tokens::HEARTBEAT);
+        cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, Token::Heartbeat.pack());
     }
 
     /// Whether this is the connection to the coordinator.
@@ -370,7 +364,7 @@ impl Worker {
         link.is_open = false;
         match store {
             Some(store) => {
-                cx.set_timer(MAIN, RECONNECT_DELAY, timer_tokens::reconnect(store, generation));
+                cx.set_timer(MAIN, RECONNECT_DELAY, Token::Reconnect(store, generation).pack());
                 self.on_store_lost(index, store, cx);
             }
             // Tuples may have been lost, so a new generation is required.
@@ -402,11 +396,7 @@ impl Worker {
                 self.send_heartbeat(cx);
                 self.report_load(cx);
                 self.report_restore(cx);
-                cx.set_timer(
-                    MAIN,
-                    self.cluster.control.heartbeat_interval,
-                    timer_tokens::HEARTBEAT,
-                );
+                cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, token.pack());
             }
             Token::Restored => {
                 assert!(self.restoring_tasks > 0, "each restore ends once");
@@ -425,18 +415,6 @@ impl Worker {
                     self.find_leader(cx);
                 }
             }
-            Token::Flush(task, generation) => {
-                self.with_task(task, generation, cx, |task, env| {
-                    task.runtime.outbox.flush(env);
-                    Ok(())
-                });
-            }
-            Token::Poll(task, generation) => {
-                self.with_task(task, generation, cx, Task::on_poll_timer)
-            }
-            Token::ProcessingTime(task, generation) => {
-                self.with_task(task, generation, cx, Task::on_processing_timer)
-            }
             Token::Reconnect(store, generation) => self.reconnect(store, generation, cx),
             Token::Resend(generation) => {
                 for region in
@@ -445,29 +423,20 @@ impl Worker {
                     region.links.stores.resend_throttled(cx);
                 }
             }
-            Token::Reads(task, generation) => {
-                self.with_task(task, generation, cx, |task, env| {
-                    task.runtime.retry_state_reads(env);
-                    Ok(())
-                });
-            }
-            Token::Tick(executor, generation) if generation == self.generation() => {
+            Token::Task(TaskTimer::Tick, executor, generation)
+                if generation == self.generation() =>
+            {
                 self.with_tasks(cx, |tasks, env| on_timeout_tick(executor, tasks, env));
             }
-            Token::Tick(..) => {}
+            Token::Task(TaskTimer::Tick, ..) => {}
             Token::Client(task, generation, token) => {
                 let Some(region) = self.regions.first() else { return };
                 let lane = region.assignment.lane_of(task);
                 let client = ClientId { task, generation, lane, is_changelog: false };
                 self.on_client_event(client, ClientEvent::Timer(token), cx);
             }
-            Token::Alignment(task, generation)
-            | Token::Acks(task, generation)
-            | Token::BoltTick(task, generation)
-            | Token::Commit(task, generation) => {
-                self.with_task(task, generation, cx, |task, env| {
-                    task.on_recovery_timer(token, env)
-                });
+            Token::Task(timer, task, generation) => {
+                self.with_task(task, generation, cx, |task, env| task.on_timer(timer, env));
             }
         }
     }
@@ -701,7 +670,7 @@ impl Worker {
         });
         let region = self.regions.last_mut().expect("just made");
         for (at, task) in region.tasks.iter().enumerate() {
-            let index = &mut region.local_index[usize::from(task.runtime.id.0) - 1];
+            let index = &mut region.local_index[task.runtime.id.index()];
             assert!(index.is_none(), "a worker runs one copy of a task");
             *index = Some(at as u16);
         }
@@ -723,16 +692,13 @@ impl Worker {
         let init_time = self.cluster.control.replacement.init_time;
         if self.stage == DeployStage::Restoring && !init_time.is_zero() {
             self.stage = DeployStage::Initializing;
-            cx.set_timer(MAIN, init_time, timer_tokens::initialized(self.generation()));
+            cx.set_timer(MAIN, init_time, Token::Initialized(self.generation()).pack());
             return;
         }
         self.stage = DeployStage::Reported;
         let generation = self.generation();
-        if self
-            .regions
-            .iter()
-            .any(|region| region.is_spared() && !(region.is_running && region.links.is_intact()))
-        {
+        let is_healthy = |region: &Region| region.is_running && region.links.is_intact();
+        if self.regions.iter().any(|region| region.is_spared() && !is_healthy(region)) {
             self.report_spared_lost(generation, cx);
         } else if let Some(control) = &mut self.control {
             control.send(Message::Deployed { generation }, cx);
@@ -780,7 +746,7 @@ impl Worker {
         task: TaskId,
         generation: Generation,
         cx: &mut Cx,
-        f: impl FnOnce(&mut Task, &mut Env) -> Result<(), Failed>,
+        f: impl FnOnce(&mut Task, &mut Env) -> TaskResult,
     ) {
         if let Some((index, at)) = self.task_index(task, generation) {
             self.with_region(index, cx, |tasks, env| f(&mut tasks[at], env));
@@ -797,11 +763,7 @@ impl Worker {
     }
 
     /// Calls `f` on the tasks of each region.
-    fn with_tasks(
-        &mut self,
-        cx: &mut Cx,
-        f: impl Fn(&mut Vec<Task>, &mut Env) -> Result<(), Failed>,
-    ) {
+    fn with_tasks(&mut self, cx: &mut Cx, f: impl Fn(&mut Vec<Task>, &mut Env) -> TaskResult) {
         (0..self.regions.len()).for_each(|index| self.with_region(index, cx, &f));
     }
 
@@ -810,7 +772,7 @@ impl Worker {
         &mut self,
         index: usize,
         cx: &mut Cx,
-        f: impl FnOnce(&mut Vec<Task>, &mut Env) -> Result<(), Failed>,
+        f: impl FnOnce(&mut Vec<Task>, &mut Env) -> TaskResult,
     ) {
         let (tasks, mut env) = self.tasks_and_env(index, cx);
         if f(tasks, &mut env).is_err() {
@@ -851,20 +813,18 @@ impl Worker {
 }
 
 /// Advances the message timeout of an executor's source tasks, and schedules the next tick.
-fn on_timeout_tick(executor: TaskId, tasks: &mut [Task], env: &mut Env) -> Result<(), Failed> {
+fn on_timeout_tick(executor: TaskId, tasks: &mut [Task], env: &mut Env) -> TaskResult {
     let lane = env.lane(executor);
     let is_on_lane = |task: &Task, env: &Env| env.lane(task.runtime.id) == lane;
     let sources = tasks.iter().filter(|task| is_on_lane(task, env)).count();
     let turns = acking::rotations_per_tick(sources, env);
-    let token = Token::Tick(executor, env.generation);
     for task in tasks.iter_mut() {
         for _ in 0..if is_on_lane(task, env) { turns } else { 0 } {
-            task.on_recovery_timer(token, env)?;
+            task.on_timer(TaskTimer::Tick, env)?;
         }
     }
     if let Some(acking) = env.cluster.recovery.acking() {
-        let token = timer_tokens::tick(executor, env.generation);
-        env.cx.set_timer(lane, acking.message_timeout, token);
+        env.set_timer(executor, acking.message_timeout, TaskTimer::Tick);
     }
     Ok(())
 }

@@ -5,7 +5,6 @@
 //! lost. Data that must survive a failure belongs in declared state, see
 //! [`state`](crate::state).
 
-use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::any::Any;
@@ -482,47 +481,28 @@ pub trait CustomStreamGrouping: CustomStreamGroupingClone + fmt::Debug + Send + 
     }
 }
 
-/// Cloning behind the trait object; implemented for every `Clone` grouping.
-pub trait CustomStreamGroupingClone {
-    fn clone_box(&self) -> Box<dyn CustomStreamGrouping>;
-}
-impl<T: CustomStreamGrouping + Clone + 'static> CustomStreamGroupingClone for T {
-    fn clone_box(&self) -> Box<dyn CustomStreamGrouping> {
-        Box::new(self.clone())
-    }
-}
-impl Clone for Box<dyn CustomStreamGrouping> {
-    fn clone(&self) -> Self {
-        (**self).clone_box()
-    }
-}
-
-/// Cloning behind the trait object; implemented for every `Clone` spout.
-pub trait SpoutClone {
-    fn clone_box(&self) -> Box<dyn Spout>;
-}
-impl<T: Spout + Clone + 'static> SpoutClone for T {
-    fn clone_box(&self) -> Box<dyn Spout> {
-        Box::new(self.clone())
-    }
-}
-impl Clone for Box<dyn Spout> {
-    fn clone(&self) -> Self {
-        (**self).clone_box()
-    }
+/// Declares the supertrait `$clone` of `$object`, which makes boxed trait objects cloneable.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! cloneable {
+    ($visibility:vis $object:ident: $clone:ident) => {
+        /// Cloning behind the trait object; implemented for every `Clone` type.
+        $visibility trait $clone {
+            fn clone_box(&self) -> alloc::boxed::Box<dyn $object>;
+        }
+        impl<T: $object + Clone + 'static> $clone for T {
+            fn clone_box(&self) -> alloc::boxed::Box<dyn $object> {
+                alloc::boxed::Box::new(self.clone())
+            }
+        }
+        impl Clone for alloc::boxed::Box<dyn $object> {
+            fn clone(&self) -> Self {
+                (**self).clone_box()
+            }
+        }
+    };
 }
 
-/// Cloning behind the trait object; implemented for every `Clone` bolt.
-pub trait BoltClone {
-    fn clone_box(&self) -> Box<dyn Bolt>;
-}
-impl<T: Bolt + Clone + 'static> BoltClone for T {
-    fn clone_box(&self) -> Box<dyn Bolt> {
-        Box::new(self.clone())
-    }
-}
-impl Clone for Box<dyn Bolt> {
-    fn clone(&self) -> Self {
-        (**self).clone_box()
-    }
-}
+cloneable!(pub CustomStreamGrouping: CustomStreamGroupingClone);
+cloneable!(pub Spout: SpoutClone);
+cloneable!(pub Bolt: BoltClone);

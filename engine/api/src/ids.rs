@@ -74,6 +74,14 @@ number!(
     Child(u32), "."
 );
 
+impl TaskId {
+    /// Returns the position among all tasks, from 0.
+    #[inline(always)]
+    pub const fn index(self) -> usize {
+        self.0 as usize - 1
+    }
+}
+
 impl ServiceId {
     pub const fn index(self) -> usize {
         self.0 as usize

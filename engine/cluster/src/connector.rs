@@ -31,26 +31,6 @@ use crate::host::Cx;
 use crate::message::Message;
 use crate::observation::{Observation, Resource};
 
-/// Declares the supertrait `$clone` of `$object`, which makes boxed trait objects cloneable.
-macro_rules! cloneable {
-    ($object:ident: $clone:ident) => {
-        /// Cloning behind the trait object; implemented for every `Clone` type.
-        pub trait $clone {
-            fn clone_box(&self) -> alloc::boxed::Box<dyn $object>;
-        }
-        impl<T: $object + Clone + 'static> $clone for T {
-            fn clone_box(&self) -> alloc::boxed::Box<dyn $object> {
-                alloc::boxed::Box::new(self.clone())
-            }
-        }
-        impl Clone for alloc::boxed::Box<dyn $object> {
-            fn clone(&self) -> Self {
-                (**self).clone_box()
-            }
-        }
-    };
-}
-
 pub mod client;
 pub mod durable;
 pub mod lookup;
@@ -188,7 +168,7 @@ pub trait ServiceProcess: ServiceProcessClone + Any + fmt::Debug + Send + Sync {
         Vec::new()
     }
 }
-cloneable!(ServiceProcess: ServiceProcessClone);
+stormglass_api::cloneable!(pub ServiceProcess: ServiceProcessClone);
 
 /// Checks the rules of one service. Must share no code with the model of that service.
 pub trait ServiceChecker: ServiceCheckerClone + fmt::Debug + Send + Sync {
@@ -207,7 +187,7 @@ pub trait ServiceChecker: ServiceCheckerClone + fmt::Debug + Send + Sync {
         Ok(())
     }
 }
-cloneable!(ServiceChecker: ServiceCheckerClone);
+stormglass_api::cloneable!(pub ServiceChecker: ServiceCheckerClone);
 
 /// A kind of service, as scenarios name it in `services.NAME.kind`.
 #[derive(Clone, Copy, Debug)]

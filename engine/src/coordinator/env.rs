@@ -192,7 +192,7 @@ impl Env<'_, '_> {
         let components =
             cluster.topology.components().iter().filter(|component| is_target(component));
         let tasks = components.flat_map(|component| component.tasks());
-        for node in ascending(tasks.map(|task| assignment.tasks[usize::from(task.0) - 1])) {
+        for node in ascending(tasks.map(|task| assignment.tasks[task.index()])) {
             self.send(self.job.workers.get(&node).copied(), message.clone());
         }
     }

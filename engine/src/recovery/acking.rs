@@ -10,19 +10,17 @@ use stormglass_cluster::message::{Data, Deployment, Message, not_to};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_sim::time::Span;
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::stateful_bolts::bolt_commit::StepExecutor;
 use crate::recovery::interface::{TaskRecovery, Woken};
-use crate::task::links::{Env, Failed};
+use crate::task::links::{Env, TaskResult};
 use crate::task::restore::FileDownload;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::source::Source;
 use crate::task::states::States;
-use crate::task::timer_tokens;
-use crate::task::timer_tokens::Token;
+use crate::task::timer_tokens::TaskTimer;
 
 #[doc(hidden)]
 pub mod bugs;
@@ -59,18 +57,14 @@ impl AckingTask {
             !matches!(runtime.role, Role::Source(_)),
             "a source starts from offsets, not from state"
         );
-        if let (Role::Bolt(bolt), Some(stepping)) = (&mut runtime.role, &mut self.steps)
+        if let (Role::Bolt(bolt), Some(steps)) = (&mut runtime.role, &mut self.steps)
             && self.commits_state
             && !bolt.states.is_empty()
         {
             let completed = deployment.restore.as_ref().map(|(completed, _)| &**completed);
             bolt.states.init_backend(runtime.id, completed.zip(snapshot), env);
-            stepping.on_restored(
-                &mut bolt.states,
-                self.restored_checkpoint,
-                deployment.transaction,
-                env,
-            );
+            let version = self.restored_checkpoint;
+            steps.on_restored(&mut bolt.states, version, deployment.transaction, env);
         }
         runtime.become_ready(self.restored_checkpoint, env);
     }
@@ -86,8 +80,8 @@ impl AckingTask {
                 env.cx.post(records.lane, Message::Records(records));
             }
         } else if matches!(runtime.stage, RestoreStage::Recovering) {
-            let starts_over = env.cluster.topology.component_of(runtime.id).is_external
-                && env.cluster.recovery.tracks_tuples();
+            let starts_over =
+                env.component(runtime.id).is_external && env.cluster.recovery.tracks_tuples();
             let committed_or = |start: Root| {
                 let committed = offsets.positions.iter().find(|(p, _)| *p == start.partition());
                 committed
@@ -108,10 +102,6 @@ impl AckingTask {
 }
 
 impl TaskRecovery for AckingTask {
-    fn clone_box(&self) -> Box<dyn TaskRecovery> {
-        Box::new(self.clone())
-    }
-
     /// Requests a source's offsets or a keyed bolt's state files. Other tasks have no state.
     fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
         self.restored_checkpoint =
@@ -130,9 +120,8 @@ impl TaskRecovery for AckingTask {
             return sink.recover(&Snapshot::default(), env);
         }
         let restore = deployment.restore.as_ref();
-        let part = restore.map(|(completed, _)| &completed.parts[usize::from(runtime.id.0) - 1]);
-        let cluster = env.cluster;
-        let component = cluster.topology.component_of(runtime.id);
+        let part = restore.map(|(completed, _)| &completed.parts[runtime.id.index()]);
+        let component = env.component(runtime.id);
         match part.filter(|part| !part.files.is_empty()) {
             Some(_) if States::restores_lazily(component, env) => {
                 let snapshot = States::empty_snapshot(component);
@@ -154,8 +143,7 @@ impl TaskRecovery for AckingTask {
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool {
-        let cluster = env.cluster;
-        let component = cluster.topology.component_of(runtime.id);
+        let component = env.component(runtime.id);
         let fits = match &mut runtime.role {
             Role::Bolt(bolt) => bolt.states.restore(&snapshot, component, env),
             Role::Source(_) | Role::Sink(_) => false,
@@ -169,34 +157,22 @@ impl TaskRecovery for AckingTask {
     /// Starts a source's timers for offset commits and message timeouts, and a bolt's ticks.
     fn start(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Woken {
         let Some(acking) = env.cluster.recovery.acking() else { return false };
-        let component = env.cluster.topology.component_of(runtime.id);
+        let component = env.component(runtime.id);
         if self.steps.is_some() && (component.is_external || component.tick.is_some()) {
-            schedule_tick(runtime, Span::ZERO, env);
+            env.set_timer(runtime.id, Span::ZERO, TaskTimer::BoltTick);
         }
-        if let Role::Source(_) = &runtime.role {
-            let (lane, generation) = (env.lane(runtime.id), env.generation);
-            if !env.cluster.recovery.tracks_tuples() {
-                return false;
-            }
-            env.cx.set_timer(
-                lane,
-                acking.commit_interval,
-                timer_tokens::commit(runtime.id, generation),
-            );
+        if matches!(runtime.role, Role::Source(_)) && env.cluster.recovery.tracks_tuples() {
+            env.set_timer(runtime.id, acking.commit_interval, TaskTimer::Commit);
             // One task sets the tick for its whole executor.
-            if lane.0 == runtime.id.0 {
-                env.cx.set_timer(
-                    lane,
-                    acking.message_timeout,
-                    timer_tokens::tick(runtime.id, generation),
-                );
+            if env.lane(runtime.id).0 == runtime.id.0 {
+                env.set_timer(runtime.id, acking.message_timeout, TaskTimer::Tick);
             }
         }
         false
     }
 
     fn handles(&self, message: &Message, _: &TaskRuntime) -> bool {
-        let follows_spout = self.steps.as_ref().is_some_and(|stepping| stepping.follows_spout);
+        let follows_spout = self.steps.as_ref().is_some_and(|steps| steps.follows_spout);
         follows_spout && matches!(message, Message::Step(_))
     }
 
@@ -205,21 +181,16 @@ impl TaskRecovery for AckingTask {
         message: Message,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<Woken, Failed> {
+    ) -> TaskResult<Woken> {
         match message {
             Message::Step(step) => {
-                let Some(stepping) = &mut self.steps else { return Ok(false) };
+                let Some(steps) = &mut self.steps else { return Ok(false) };
                 let states = match &mut runtime.role {
                     Role::Bolt(bolt) => Some(&mut bolt.states).filter(|states| !states.is_empty()),
                     Role::Source(_) | Role::Sink(_) => None,
                 };
-                return Ok(stepping.on_checkpoint_tuple(
-                    step,
-                    states,
-                    &mut runtime.uploads,
-                    &mut runtime.outbox,
-                    env,
-                ));
+                let TaskRuntime { uploads, outbox, .. } = runtime;
+                return Ok(steps.on_checkpoint_tuple(step, states, uploads, outbox, env));
             }
             Message::Acks(acks) if self.steps.is_some() => {
                 acks.acks.iter().for_each(|ack| runtime.outbox.on_joined_ack(ack));
@@ -234,20 +205,21 @@ impl TaskRecovery for AckingTask {
 
     fn on_timer(
         &mut self,
-        token: Token,
+        timer: TaskTimer,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<Woken, Failed> {
-        match token {
-            Token::Acks(..) => {
-                if let Some(stepping) = &mut self.steps {
-                    stepping.flush(env);
+    ) -> TaskResult<Woken> {
+        match timer {
+            TaskTimer::Acks => {
+                if let Some(steps) = &mut self.steps {
+                    steps.flush(env);
                 }
             }
-            Token::BoltTick(..) => {
-                let cluster = env.cluster;
-                let component = cluster.topology.component_of(runtime.id);
-                component.tick.into_iter().for_each(|period| schedule_tick(runtime, period, env));
+            TaskTimer::BoltTick => {
+                let component = env.component(runtime.id);
+                if let Some(period) = component.tick {
+                    env.set_timer(runtime.id, period, TaskTimer::BoltTick);
+                }
                 if let Role::Bolt(bolt) = &mut runtime.role
                     && env.is_running
                     && self.may_execute()
@@ -256,9 +228,9 @@ impl TaskRecovery for AckingTask {
                     return Ok(true);
                 }
             }
-            Token::Commit(..) => commit_offsets(runtime, env),
+            TaskTimer::Commit => commit_offsets(runtime, env),
             // Advances the message timeout of an executor's source tasks.
-            Token::Tick(..) => {
+            TaskTimer::Tick => {
                 if let Role::Source(source) = &mut runtime.role {
                     source.on_timeout_tick(env);
                 }
@@ -274,7 +246,7 @@ impl TaskRecovery for AckingTask {
             (SinkProgress::Opened, _) if !runtime.is_ready() => {
                 runtime.become_ready(self.restored_checkpoint, env);
             }
-            (SinkProgress::Flushed(number), Some(stepping)) => stepping.on_confirmed(number, env),
+            (SinkProgress::Flushed(number), Some(steps)) => steps.on_confirmed(number, env),
             _ => {}
         }
     }
@@ -286,10 +258,10 @@ impl TaskRecovery for AckingTask {
 
     /// A sink acks a written batch once the receiver confirms it.
     fn on_batch_executed(&mut self, data: &Data, runtime: &mut TaskRuntime, env: &mut Env) {
-        if let (Some(stepping), Role::Sink(sink)) = (&mut self.steps, &mut runtime.role)
+        if let (Some(steps), Role::Sink(sink)) = (&mut self.steps, &mut runtime.role)
             && env.cluster.recovery.tracks_tuples()
         {
-            sink.request_confirmation(stepping.on_written(data), env);
+            sink.request_confirmation(steps.on_written(data), env);
         }
     }
 
@@ -328,16 +300,11 @@ impl TaskRecovery for AckingTask {
     }
 
     fn after_event(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
-        if let Some(stepping) = &mut self.steps {
-            runtime.outbox.take_acks().for_each(|ack| stepping.on_executed(ack));
-            stepping.schedule_flush(env);
+        if let Some(steps) = &mut self.steps {
+            runtime.outbox.take_acks().for_each(|ack| steps.on_executed(ack));
+            steps.schedule_flush(env);
         }
     }
-}
-
-fn schedule_tick(runtime: &TaskRuntime, after: Span, env: &mut Env) {
-    let token = timer_tokens::bolt_tick(runtime.id, env.generation);
-    env.cx.set_timer(env.lane(runtime.id), after, token);
 }
 
 fn request_start_offsets(source: &mut Source, env: &mut Env) {
@@ -356,8 +323,7 @@ fn commit_offsets(runtime: &mut TaskRuntime, env: &mut Env) {
     let acking = env.cluster.recovery.acking().filter(|_| !source.shares_queue());
     let Some(acking) = acking else { return };
     let Some(tracker) = &source.tracker else { return };
-    let (task, lane, generation) = (runtime.id, env.lane(runtime.id), env.generation);
-    env.cx.set_timer(lane, acking.commit_interval, timer_tokens::commit(task, generation));
+    env.set_timer(runtime.id, acking.commit_interval, TaskTimer::Commit);
     let (mut positions, read) = (tracker.pending.positions(), source.next_offsets());
     if positions != read && env.cx.bug(bugs::OFFSETS_AHEAD_OF_ACKS) {
         positions = read;

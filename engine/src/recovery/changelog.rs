@@ -11,7 +11,6 @@
 //! This is the task half; a service like Kafka stores the topics. The
 //! coordinator has no part in this mechanism.
 
-use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -30,11 +29,10 @@ use stormglass_sim::time::Span;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::task::changelog_progress::ChangelogProgress;
-use crate::task::links::{Env, Failed};
+use crate::task::links::{Env, TaskResult};
 use crate::task::local_changelog::{self, LocalChangelog};
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
-use crate::task::timer_tokens;
-use crate::task::timer_tokens::Token;
+use crate::task::timer_tokens::TaskTimer;
 
 #[doc(hidden)]
 pub mod bugs;
@@ -85,8 +83,7 @@ impl ChangelogTask {
             return self.commit(runtime, env);
         }
         self.is_timer_set = true;
-        let token = timer_tokens::commit(runtime.id, env.generation);
-        env.cx.set_timer(env.lane(runtime.id), interval, token);
+        env.set_timer(runtime.id, interval, TaskTimer::Commit);
     }
 
     /// Commits the task's input, state changes and output since its last transaction.
@@ -112,8 +109,7 @@ impl ChangelogTask {
                 changed.map(|group| group.data.size() / u64::from(group.keys.max(1))).max();
             progress.bytes_per_key = key_weight.or(largest).unwrap_or(progress.bytes_per_key);
             if !env.reserve(Site::TaskState, runtime.id, keyed.keys() * progress.bytes_per_key) {
-                let me = env.cx.me();
-                env.report_broken(me, Some(runtime.id));
+                env.report_failed(runtime.id);
                 return env.cx.exit();
             }
         }
@@ -126,7 +122,7 @@ impl ChangelogTask {
         progress.committed_positions = changes.positions.clone();
         let transaction = Arc::new(TaskTransaction {
             task: runtime.id,
-            component: env.cluster.topology.component_of(runtime.id).id,
+            component: env.component(runtime.id).id,
             number: progress.transactions,
             incarnation: progress.incarnation,
             inbox_offset: offset,
@@ -146,10 +142,6 @@ impl ChangelogTask {
 }
 
 impl TaskRecovery for ChangelogTask {
-    fn clone_box(&self) -> Box<dyn TaskRecovery> {
-        Box::new(self.clone())
-    }
-
     /// Subscribes to the task's inbox, and requests its state if the local one is missing or stale.
     /// Source replicas always reload, because only one is ahead. Stateless tasks need no standby.
     fn deploy(&mut self, runtime: &mut TaskRuntime, _: &Deployment, env: &mut Env) {
@@ -201,12 +193,7 @@ impl TaskRecovery for ChangelogTask {
         false
     }
 
-    fn on_message(
-        &mut self,
-        _: Message,
-        _: &mut TaskRuntime,
-        _: &mut Env,
-    ) -> Result<Woken, Failed> {
+    fn on_message(&mut self, _: Message, _: &mut TaskRuntime, _: &mut Env) -> TaskResult<Woken> {
         Ok(false)
     }
 
@@ -287,20 +274,16 @@ impl TaskRecovery for ChangelogTask {
             return client.fail_job();
         }
         self.refusals += 1;
-        env.cx.set_timer(
-            env.lane(task),
-            SUBSCRIBE_DELAY,
-            timer_tokens::commit(task, env.generation),
-        );
+        env.set_timer(task, SUBSCRIBE_DELAY, TaskTimer::Commit);
     }
 
     fn on_timer(
         &mut self,
-        token: Token,
+        timer: TaskTimer,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<Woken, Failed> {
-        if let Token::Commit(..) = token {
+    ) -> TaskResult<Woken> {
+        if let TaskTimer::Commit = timer {
             self.is_timer_set = false;
             match self.subscription.clone() {
                 Some(request) => self.send(runtime.id, request, env),
@@ -380,8 +363,7 @@ fn restore_state(durable: u64, state: &TopicState, runtime: &mut TaskRuntime, en
 
 /// Applies a transaction that another worker made for this task.
 fn apply_transaction(transaction: &TaskTransaction, runtime: &mut TaskRuntime, env: &mut Env) {
-    let cluster = env.cluster;
-    let component = cluster.topology.component_of(runtime.id);
+    let component = env.component(runtime.id);
     if let Role::Bolt(bolt) = &mut runtime.role {
         let fits = bolt.states.apply_changelog(&transaction.changes, component, env);
         assert!(fits, "a task's changelog has its own state");

@@ -1,6 +1,5 @@
 //! The two interfaces of a recovery mechanism: a coordinator half and a task half.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
@@ -18,9 +17,9 @@ use stormglass_cluster::model::snapshot::Snapshot;
 
 use crate::coordinator::env::Env as CoordinatorEnv;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
-use crate::task::links::{Env, Failed};
+use crate::task::links::{Env, TaskResult};
 use crate::task::runtime::TaskRuntime;
-use crate::task::timer_tokens::Token;
+use crate::task::timer_tokens::TaskTimer;
 
 /// Action that the coordinator must take after a call into the recovery mechanism.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,16 +33,17 @@ pub(crate) enum CoordinatorAction {
     FailOver,
 }
 
-pub(crate) trait CoordinatorRecovery: fmt::Debug + Send + Sync {
-    fn clone_box(&self) -> Box<dyn CoordinatorRecovery>;
-    fn on_generation_replaced(&mut self, _assignment: &Assignment, _env: &mut CoordinatorEnv) {}
+pub(crate) trait CoordinatorRecovery:
+    CoordinatorRecoveryClone + fmt::Debug + Send + Sync
+{
+    fn on_generation_replaced(&mut self, _assignment: &Assignment, _: &mut CoordinatorEnv) {}
     /// Called when all tasks of a generation are running.
     fn on_generation_started(&mut self, env: &mut CoordinatorEnv);
     /// Requests a checkpoint as soon as possible, because the generation is about to be replaced.
     fn request_checkpoint(&mut self, env: &mut CoordinatorEnv);
     /// Continues after the coordinator has executed a [`CoordinatorAction`].
     fn resume(&mut self, action: CoordinatorAction, env: &mut CoordinatorEnv);
-    fn on_monitor_tick(&mut self, _env: &mut CoordinatorEnv) {}
+    fn on_monitor_tick(&mut self, _: &mut CoordinatorEnv) {}
     /// Handles a message from a worker.
     fn on_message(&mut self, message: Message, env: &mut CoordinatorEnv) -> CoordinatorAction;
     /// Handles a timer that the mechanism has set.
@@ -69,22 +69,17 @@ pub(crate) trait CoordinatorRecovery: fmt::Debug + Send + Sync {
         let checkpoints = metadata.retained().iter().chain(metadata.savepoints());
         checkpoints.flat_map(|completed| completed.files()).collect()
     }
-    fn on_leadership_lost(&mut self, _env: &mut CoordinatorEnv) {}
+    fn on_leadership_lost(&mut self, _: &mut CoordinatorEnv) {}
 }
 
-impl Clone for Box<dyn CoordinatorRecovery> {
-    fn clone(&self) -> Self {
-        self.clone_box()
-    }
-}
+stormglass_api::cloneable!(pub(crate) CoordinatorRecovery: CoordinatorRecoveryClone);
 
 /// Whether a task may have been unblocked and should look for work.
 pub(crate) type Woken = bool;
 
 /// Task half of a recovery mechanism. `runtime` is the task's runtime: its component, channels and
 /// files.
-pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
-    fn clone_box(&self) -> Box<dyn TaskRecovery>;
+pub(crate) trait TaskRecovery: TaskRecoveryClone + fmt::Debug + Send + Sync {
     /// Starts loading the initial state of a new task, which becomes ready once the state is there.
     fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env);
     /// Restores the task once all files of its snapshot are read. Returns false if the snapshot
@@ -105,64 +100,55 @@ pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
         message: Message,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<Woken, Failed>;
+    ) -> TaskResult<Woken>;
     /// Handles a timer that the mechanism has set.
     fn on_timer(
         &mut self,
-        token: Token,
+        timer: TaskTimer,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<Woken, Failed>;
+    ) -> TaskResult<Woken>;
     /// Handles data from the task's topics: state, missed transactions and inbox batches.
-    fn on_topic_read(&mut self, _: &TopicRead, _body: &mut TaskRuntime, _env: &mut Env) -> Woken {
+    fn on_topic_read(&mut self, _: &TopicRead, _: &mut TaskRuntime, _: &mut Env) -> Woken {
         false
     }
     /// Handles the loss of the connection to the task's topics.
-    fn on_changelog_lost(&mut self, _: TaskId, _env: &mut Env) {}
+    fn on_changelog_lost(&mut self, _: TaskId, _: &mut Env) {}
     /// Called when a sink has completed a step.
-    fn on_sink_progress(&mut self, _: SinkProgress, _body: &mut TaskRuntime, _env: &mut Env) {}
+    fn on_sink_progress(&mut self, _: SinkProgress, _: &mut TaskRuntime, _: &mut Env) {}
     fn may_execute(&self) -> bool {
         true
     }
     /// Whether a source may process fetched records now. If not, the mechanism passes them on
     /// later.
-    fn accepts_records(
-        &mut self,
-        _records: &Arc<Records>,
-        _body: &mut TaskRuntime,
-        _env: &mut Env,
-    ) -> bool {
+    fn accepts_records(&mut self, _: &Arc<Records>, _: &mut TaskRuntime, _: &mut Env) -> bool {
         true
     }
     /// Called after a source has processed a fetch reply.
-    fn on_records_read(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
+    fn on_records_read(&mut self, _: &mut TaskRuntime, _: &mut Env) {}
     /// Called before the task's thread takes its next batch.
-    fn before_batch(&mut self, _body: &mut TaskRuntime, _env: &mut Env) -> Result<(), Failed> {
+    fn before_batch(&mut self, _: &mut TaskRuntime, _: &mut Env) -> TaskResult {
         Ok(())
     }
     /// Called after the tuples of a batch were executed.
-    fn on_batch_executed(&mut self, _data: &Data, _body: &mut TaskRuntime, _env: &mut Env) {}
+    fn on_batch_executed(&mut self, _data: &Data, _: &mut TaskRuntime, _: &mut Env) {}
     /// Called when a barrier follows an executed batch.
     fn on_barrier(
         &mut self,
         _barrier: Barrier,
         _from: TaskId,
-        _body: &mut TaskRuntime,
-        _env: &mut Env,
-    ) -> Result<(), Failed> {
+        _: &mut TaskRuntime,
+        _: &mut Env,
+    ) -> TaskResult {
         Ok(())
     }
     /// Called when batches or credit have arrived.
-    fn on_channel_progress(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
-    fn abort(&mut self, _checkpoint: CheckpointId, _body: &mut TaskRuntime, _env: &mut Env) {}
+    fn on_channel_progress(&mut self, _: &mut TaskRuntime, _: &mut Env) {}
+    fn abort(&mut self, _checkpoint: CheckpointId, _: &mut TaskRuntime, _: &mut Env) {}
     /// Called when the service of a source may be reachable again, to resend unanswered requests.
-    fn on_source_retry(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
+    fn on_source_retry(&mut self, _: &mut TaskRuntime, _: &mut Env) {}
     /// Called after every handler that may have executed tuples.
-    fn after_event(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
+    fn after_event(&mut self, _: &mut TaskRuntime, _: &mut Env) {}
 }
 
-impl Clone for Box<dyn TaskRecovery> {
-    fn clone(&self) -> Self {
-        self.clone_box()
-    }
-}
+stormglass_api::cloneable!(pub(crate) TaskRecovery: TaskRecoveryClone);

@@ -8,8 +8,6 @@
 //!
 //! The task half is that of stateful bolts, without state versions.
 
-use alloc::boxed::Box;
-
 use stormglass_cluster::message::Message;
 use stormglass_cluster::model::command::Request;
 use stormglass_sim::time::Span;
@@ -25,9 +23,6 @@ const REPLACE_TIMER: u64 = TimerKind::Covered.token();
 pub(crate) struct NoCommits;
 
 impl CoordinatorRecovery for NoCommits {
-    fn clone_box(&self) -> Box<dyn CoordinatorRecovery> {
-        Box::new(NoCommits)
-    }
     fn on_generation_started(&mut self, _: &mut Env) {}
     /// A generation can be replaced at any time.
     fn request_checkpoint(&mut self, env: &mut Env) {

@@ -18,14 +18,15 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::step::{StepKind, tuple_step};
 use stormglass_sim::time::{Instant, Span};
 
+use crate::task::bugs;
 use crate::task::emitter::Emitter;
 use crate::task::inputs::Inputs;
-use crate::task::links::{Env, Failed};
+use crate::task::links::{Env, TaskResult};
 use crate::task::lookups::TaskLookups;
 use crate::task::outbox::Outbox;
 use crate::task::states::States;
 use crate::task::states::foreign::ForeignReads;
-use crate::task::{bugs, timer_tokens};
+use crate::task::timer_tokens::TaskTimer;
 
 #[derive(Clone, Debug)]
 pub(crate) struct BoltTask {
@@ -63,11 +64,7 @@ impl BoltTask {
             let at = Instant(u64::try_from(next).unwrap_or(0).saturating_mul(1_000_000));
             let after = at.since(env.cx.wall_clock());
             let after = if stalled { after.max(STALLED_RETRY_DELAY) } else { after };
-            env.cx.set_timer(
-                env.lane(task),
-                after,
-                timer_tokens::processing_time(task, env.generation),
-            );
+            env.set_timer(task, after, TaskTimer::ProcessingTime);
         }
     }
 
@@ -80,7 +77,7 @@ impl BoltTask {
         component: &Component,
         outbox: &mut Outbox,
         env: &mut Env,
-    ) -> Result<(), Failed> {
+    ) -> TaskResult {
         let States { keyed, operator, clock, .. } = &mut self.states;
         let mut keyed = keyed.as_mut().map(Arc::make_mut);
         let first = keyed.as_mut().and_then(|keyed| keyed.first_timer(TimeDomain::Processing));
@@ -113,7 +110,7 @@ impl BoltTask {
         component: &Component,
         outbox: &mut Outbox,
         env: &mut Env,
-    ) -> Result<(), Failed> {
+    ) -> TaskResult {
         let mut cx =
             Emitter::new(task, component, None, self.states.operator.as_mut(), outbox, env);
         begin_round(&mut self.timer_rounds, &mut cx);
@@ -136,9 +133,8 @@ impl BoltTask {
         data: &Data,
         outbox: &mut Outbox,
         env: &mut Env,
-    ) -> Result<(), Failed> {
-        let cluster = env.cluster;
-        let emitter = cluster.topology.component_of(data.from);
+    ) -> TaskResult {
+        let emitter = env.component(data.from);
         let (from, source, generation) = (data.from, emitter.id, env.generation);
         let States { keyed, operator, clock, .. } = &mut self.states;
         if let Some(keyed) = keyed {
@@ -183,14 +179,7 @@ impl BoltTask {
                 let key = &mut self.key_buffer;
                 let group =
                     cx.state().map(|state| select_key(state, head.hash, grouping, values, key));
-                cx.env.buffer_observation(Observation::Executed {
-                    task,
-                    from: from.into(),
-                    generation,
-                    root,
-                    child,
-                    group,
-                });
+                cx.observe_executed(from.into(), group);
                 (tuple.values, tuple.root, tuple.id) = (values, root, cx.anchor_to(head));
                 let describe = || tuple_step(from, head.stream, grouping, values);
                 let outcome = cx.step(describe, |cx| self.bolt.execute(&tuple, cx));
@@ -229,8 +218,7 @@ fn begin_round(rounds: &mut u32, cx: &mut Emitter) {
     let (task, generation) = (cx.task(), cx.env.generation);
     let (root, child) = (Root::timer(generation, *rounds), Child::tick(task.0.into()));
     cx.begin(root, child, true);
-    let (from, group) = (task.into(), None);
-    cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
+    cx.observe_executed(task.into(), None);
     cx.outbox.begin_tree(Tree::NONE);
 }
 
@@ -245,18 +233,9 @@ fn on_time_mark(
     mark: WatermarkEvent,
     cx: &mut Emitter,
 ) -> Result<u64, ComponentError> {
-    let (task, generation, group) = (cx.task(), cx.env.generation, None);
-    let Head { root, child, tree, .. } = *head;
-    cx.begin_watermark(root, child);
-    cx.env.buffer_observation(Observation::Executed {
-        task,
-        from: from.into(),
-        generation,
-        root,
-        child,
-        group,
-    });
-    cx.outbox.begin_tree(tree);
+    cx.begin_watermark(head.root, head.child);
+    cx.observe_executed(from.into(), None);
+    cx.outbox.begin_tree(head.tree);
     let (now, status) = clock.on_event(from, mark, |bug| cx.env.cx.bug(bug));
     cx.store_clock(clock);
     let mut fired = 0;

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use stormglass_api::component::{BoltContext, Collector, ComponentError, SpoutContext, TaskHost};
-use stormglass_api::ids::{Child, Root, StreamId, TaskId, Tree};
+use stormglass_api::ids::{Child, KeyGroup, Root, Sender, StreamId, TaskId, Tree};
 use stormglass_api::operators::window::LATE;
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::state::ValueState;
@@ -103,18 +103,16 @@ struct Execution {
 impl Execution {
     #[inline]
     fn new(root: Root, parent: Child, is_broadcast: bool) -> Self {
-        let (next, used_streams, unanchored) = ((0, 1), 0, (0, 0));
-        let (wall_clock, number, verdict) = (None, 0, None);
         Execution {
             root,
             parent,
             is_broadcast,
-            next,
-            used_streams,
-            unanchored,
-            wall_clock,
-            number,
-            verdict,
+            next: (0, 1),
+            used_streams: 0,
+            unanchored: (0, 0),
+            wall_clock: None,
+            number: 0,
+            verdict: None,
         }
     }
 }
@@ -249,6 +247,15 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.input = Execution::new(root, parent, broadcast);
     }
 
+    /// Buffers the observation that the task executes the current input.
+    #[inline(always)]
+    pub(crate) fn observe_executed(&mut self, from: Sender, group: Option<KeyGroup>) {
+        let (task, generation) = (self.task, self.env.generation);
+        let Execution { root, parent: child, .. } = self.input;
+        let executed = Observation::Executed { task, from, generation, root, child, group };
+        self.env.buffer_observation(executed);
+    }
+
     /// Anchors subsequent emissions to the tuple that the bolt is about to execute, and returns its
     /// id.
     #[inline]
@@ -285,7 +292,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     #[cold]
     fn hold_or_fail(&mut self, head: &Head, from: TaskId) {
-        let Execution { next: (next, _), used_streams, unanchored, number, verdict, .. } =
+        let Execution { next: (next_child, _), used_streams, unanchored, number, verdict, .. } =
             self.input;
         let edges = self.outbox.edges_with(head, from);
         let used_streams = used_streams & !unanchored.0;
@@ -297,7 +304,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
         self.outbox
             .unacked
-            .hold(number, HeldTuple { head: *head, edges, next_child: next, used_streams });
+            .hold(number, HeldTuple { head: *head, edges, next_child, used_streams });
     }
 
     /// Reports a tuple that the bolt has failed to the acker.
@@ -437,11 +444,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
         self.options =
             (tasks.is_some() || !links.is_empty()).then(|| Box::new(EmitOptions { tasks, links }));
-        self.emit_anchored(
-            numbers.first().map(|&number| MessageId { number, ..self.current() }),
-            stream,
-            values,
-        );
+        let oldest = numbers.first().map(|&number| MessageId { number, ..self.current() });
+        self.emit_anchored(oldest, stream, values);
     }
 
     /// Records an emission on `stream`, and allocates its child id.
@@ -703,9 +707,8 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if let Some(cached) = self.input.wall_clock {
             return cached;
         }
-        let word = self.env.cx.wall_clock().nanos();
-        self.record_answer(word);
-        *self.input.wall_clock.insert(word as i64)
+        let now = self.wall_clock();
+        *self.input.wall_clock.insert(now)
     }
     fn horizon(&mut self, ttl: Ttl) -> i64 {
         let now = self.stamp();
@@ -786,10 +789,10 @@ impl BoltContext for Emitter<'_, '_, '_> {
             self.outbox.swap_tree(before);
             return;
         };
-        let HeldTuple { head, edges, next_child: next, used_streams } = held;
+        let HeldTuple { head, edges, next_child, used_streams } = held;
         self.note(|step| step.held.push((head.root, HeldUse::Anchored)));
         let anchor_execution = Execution::new(head.root, head.child, false);
-        let of_anchor = Execution { next: (next, 1), used_streams, ..anchor_execution };
+        let of_anchor = Execution { next: (next_child, 1), used_streams, ..anchor_execution };
         let current = core::mem::replace(&mut self.input, of_anchor);
         let before = self.outbox.swap_tree((head.tree, edges));
         self.emit_to(stream, values);
@@ -797,11 +800,9 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if self.env.cx.bug(bugs::LATE_ANCHOR_IGNORED) {
             sent = edges;
         }
-        let Execution { next: (next, _), used_streams, .. } =
+        let Execution { next: (next_child, _), used_streams, .. } =
             core::mem::replace(&mut self.input, current);
-        self.outbox
-            .unacked
-            .hold(number, HeldTuple { head, edges: sent, next_child: next, used_streams });
+        self.outbox.unacked.hold(number, HeldTuple { head, edges: sent, next_child, used_streams });
     }
     fn emit_with_anchors(&mut self, anchors: &[MessageId], stream: &str, values: &[Value]) {
         self.emit_joined(None, anchors, stream, values);

@@ -86,7 +86,7 @@ impl Inputs {
                 from_emitter.map(|input| &emitter.streams[usize::from(input.stream.0)]);
             let carries_state_writes = streams.all(|stream| stream.name == write_stream);
             for from in topology.senders(task, input) {
-                let slot = &mut channel_from[usize::from(from.0) - 1];
+                let slot = &mut channel_from[from.index()];
                 if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;
                     channels.push(Channel {
@@ -121,7 +121,7 @@ impl Inputs {
     }
 
     fn channel_index(&self, from: TaskId) -> usize {
-        usize::from(self.channel_from[usize::from(from.0) - 1])
+        usize::from(self.channel_from[from.index()])
     }
 
     /// Returns an arriving batch if it may be executed immediately, and queues it otherwise.
@@ -139,7 +139,7 @@ impl Inputs {
         if blocked {
             env.cx.probe(Probe::AlignmentBlocked);
         }
-        self.push(data);
+        self.enqueue(data);
         None
     }
 
@@ -178,10 +178,6 @@ impl Inputs {
 
     /// Queues a batch for later execution.
     pub(crate) fn enqueue(&mut self, data: Arc<Data>) {
-        self.push(data);
-    }
-
-    fn push(&mut self, data: Arc<Data>) {
         self.queued_bytes += data.batch.size();
         self.queue.push_back((self.next_sequence, data));
         self.next_sequence += 1;
@@ -291,12 +287,9 @@ impl Inputs {
         if arrived == 1 && self.channels.len() > 1 {
             env.observe_step(CheckpointStep::Aligning, self.task, checkpoint);
         }
+        let is_aligned = |channel: &Channel| channel.is_blocked || channel.carries_state_writes;
         assert!(
-            arrived < self.channels.len()
-                || self
-                    .channels
-                    .iter()
-                    .all(|channel| channel.is_blocked || channel.carries_state_writes),
+            arrived < self.channels.len() || self.channels.iter().all(is_aligned),
             "an aligned snapshot has a barrier from every channel"
         );
         (arrived == self.channels.len()).then_some(checkpoint)

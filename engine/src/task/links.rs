@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::mem::discriminant;
 
 use stormglass_api::ids::{Attempt, CheckpointId, Generation, ServiceId, TaskId};
+use stormglass_api::topology::Component;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::client::{ClientLinks, ServiceClient};
 use stormglass_cluster::host::Cx;
@@ -16,11 +17,11 @@ use stormglass_cluster::observation::{CheckpointStep, Observation};
 use stormglass_cluster::probes::Site;
 use stormglass_cluster::services::link::Link;
 use stormglass_cluster::store_client::Stores;
-use stormglass_sim::node::{ConnId, Lane, NodeId};
+use stormglass_sim::node::{ConnId, Lane, NodeId, TimerId};
 use stormglass_sim::time::Span;
 
 use crate::coordinator::rebalance::LoadCounter;
-use crate::task::timer_tokens;
+use crate::task::timer_tokens::{TaskTimer, Token};
 
 /// All connections of one generation.
 #[derive(Clone, Debug)]
@@ -108,7 +109,16 @@ impl Drop for Env<'_, '_> {
     }
 }
 
-impl Env<'_, '_> {
+impl<'a, 'b> Env<'a, 'b> {
+    pub(crate) fn component(&self, task: TaskId) -> &'a Component {
+        self.cluster.topology.component_of(task)
+    }
+
+    /// Sets a timer on the task's thread.
+    pub(crate) fn set_timer(&mut self, task: TaskId, after: Span, timer: TaskTimer) -> TimerId {
+        self.cx.set_timer(self.lane(task), after, Token::Task(timer, task, self.generation).pack())
+    }
+
     /// Calls user code of a task. A panic in it is reported as the user's; any other panic of a
     /// process is a failed assertion of the engine.
     pub(crate) fn call<T>(&mut self, task: TaskId, user_code: impl FnOnce(&mut Self) -> T) -> T {
@@ -158,7 +168,7 @@ impl Env<'_, '_> {
     }
 
     pub(crate) fn location(&self, task: TaskId) -> TaskLocation {
-        self.locations[usize::from(task.0) - 1]
+        self.locations[task.index()]
     }
 
     /// Reports that a task has reached a step of a checkpoint.
@@ -202,6 +212,11 @@ impl Env<'_, '_> {
         self.send_to_coordinator(Message::FailureReport { generation, peer, task });
     }
 
+    /// Reports that this process cannot run a task.
+    pub(crate) fn report_failed(&mut self, task: TaskId) {
+        self.report_broken(self.cx.me(), Some(task));
+    }
+
     /// Sends a message to the coordinator. The message is lost if none is connected; the next
     /// coordinator starts from durable state.
     pub(crate) fn send_to_coordinator(&mut self, message: Message) {
@@ -209,9 +224,7 @@ impl Env<'_, '_> {
             control.send(message, self.cx);
         }
     }
-}
 
-impl Env<'_, '_> {
     pub(crate) fn spend_cpu(&mut self, task: TaskId, cpu_each: Span, tuples: u64) {
         let cpu = cpu_each * tuples;
         let lane = self.lane(task);
@@ -220,22 +233,7 @@ impl Env<'_, '_> {
             tally.add(task, tuples, cpu);
         }
     }
-}
 
-/// Maximum time for which a task runs without checking for cancellation, unless a single tuple
-/// takes longer. Flink's mailbox similarly checks between records.
-const TIME_SLICE: Span = Span::millis(100);
-
-/// Returns the number of tuples that fit into a time slice: at least 1, at most `max`.
-pub(crate) fn tuples_per_slice(cpu_each: Span, max: u32) -> u32 {
-    let fit = TIME_SLICE.as_nanos() / cpu_each.as_nanos().max(1);
-    max.min(u32::try_from(fit).unwrap_or(u32::MAX)).max(1)
-}
-
-/// Marks that a user's spout or bolt returned an error, so that the worker must exit.
-pub(crate) struct Failed;
-
-impl<'b> Env<'_, 'b> {
     pub(crate) fn service_client(
         &mut self,
         task: TaskId,
@@ -265,6 +263,22 @@ impl<'b> Env<'_, 'b> {
         let id =
             ClientId { task, generation: self.generation, lane: self.lane(task), is_changelog };
         let (cx, links, control) = (&mut *self.cx, &mut self.links.clients, &mut *self.control);
-        ServiceClient { id, nodes, cx, cluster, links, control, timer_token: timer_tokens::client }
+        let timer_token = |id: ClientId, own| Token::Client(id.task, id.generation, own).pack();
+        ServiceClient { id, nodes, cx, cluster, links, control, timer_token }
     }
 }
+
+/// Maximum time for which a task runs without checking for cancellation, unless a single tuple
+/// takes longer. Flink's mailbox similarly checks between records.
+const TIME_SLICE: Span = Span::millis(100);
+
+/// Returns the number of tuples that fit into a time slice: at least 1, at most `max`.
+pub(crate) fn tuples_per_slice(cpu_each: Span, max: u32) -> u32 {
+    let fit = TIME_SLICE.as_nanos() / cpu_each.as_nanos().max(1);
+    max.min(u32::try_from(fit).unwrap_or(u32::MAX)).max(1)
+}
+
+/// Marks that a user's spout or bolt returned an error, so that the worker must exit.
+pub(crate) struct Failed;
+
+pub(crate) type TaskResult<T = ()> = Result<T, Failed>;

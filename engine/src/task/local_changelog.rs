@@ -25,6 +25,7 @@ use stormglass_sim::node::{DiskOp, FileName};
 use stormglass_sim::payload::Payload;
 
 use crate::task::links::Env;
+use crate::task::states::local::{read_file, replace_file};
 
 mod embedded;
 
@@ -87,12 +88,7 @@ impl LocalChangelog {
         let bytes_per_key = env.cluster.topology.bytes_per_key().map(|size| size.0);
         let data = local.encode_frame(state.inbox_offset, &state.snapshot, bytes_per_key);
         local.state_bytes = local.frames.offset;
-        let (lane, new) = (env.lane(task), FileName::from(format!("{}.new", local.file)));
-        let (from, to) = (new.clone(), local.file.clone());
-        env.cx.disk(lane, DiskOp::Write { file: new.clone(), data });
-        env.cx.disk(lane, DiskOp::Sync { file: new });
-        env.cx.disk(lane, DiskOp::Rename { from, to });
-        env.cx.disk(lane, DiskOp::SyncDir);
+        replace_file(task, &local.file, data, env);
         Some(local)
     }
 
@@ -156,9 +152,7 @@ fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
         Backend::Embedded(engine) => return embedded::read(&*engine, task, &file, env),
         Backend::Memory | Backend::File | Backend::Remote => return None,
     }
-    let disk = env.cx.blocking_disk(lane);
-    let mut bytes = alloc::vec![0; disk.len(&file).ok()? as usize];
-    disk.read_at(&file, 0, &mut bytes).ok()?;
+    let bytes = read_file(&file, lane, env).ok()?;
     let (mut at, mut last, mut changelog) = (0, None, Changelog::default());
     while let Some((written_at, body, end)) = read_frame(fingerprint(file.as_bytes()), &bytes, at) {
         let entry = FrameEntry::decode(body).filter(|_| written_at == at as u64);
@@ -172,6 +166,6 @@ fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
         }
         (last, at) = (Some((transactions, inbox_offset)), end);
     }
-    let (transactions, come) = last?;
-    Some((transactions, TopicState { inbox_offset: come, snapshot: changelog.compacted().clone() }))
+    let (transactions, inbox_offset) = last?;
+    Some((transactions, TopicState { inbox_offset, snapshot: changelog.compacted().clone() }))
 }

@@ -22,7 +22,8 @@ use super::links::{Env, TaskLocation, tuples_per_slice};
 use super::manual_acks::HeldTuples;
 use super::meter::Meter;
 use crate::acker::edge_id;
-use crate::task::{bugs, timer_tokens};
+use crate::task::bugs;
+use crate::task::timer_tokens::TaskTimer;
 
 mod firing;
 mod joins;
@@ -100,7 +101,7 @@ impl Outbox {
         let Env { cx, links, cluster, generation, locations, .. } = env;
         let (topology, flow, generation, me) =
             (&cluster.topology, &cluster.flow, *generation, cx.me());
-        let locality = |target: TaskId| match locations[usize::from(target.0) - 1] {
+        let locality = |target: TaskId| match locations[target.index()] {
             TaskLocation::Local => Locality::Worker,
             TaskLocation::Peer(peer)
                 if links.peers[usize::from(peer)].node.machine == me.machine =>
@@ -118,7 +119,7 @@ impl Outbox {
             routers.push(Router::new(topology, subscriber, input, &mut emitting));
             for index in topology.reachable(task, subscriber, input) {
                 let to = TaskId(subscriber.first_task.0 + index);
-                let slot = &mut channel_to[usize::from(to.0) - 1];
+                let slot = &mut channel_to[to.index()];
                 if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;
                     let batch_size = tuples_per_slice(subscriber.cpu, flow.batch) as usize;
@@ -246,7 +247,7 @@ impl Outbox {
             self.next_refresh = Some(env.cx.now() + LOAD_REFRESH);
             let Outbox { routers, channels, channel_to, .. } = self;
             let places = env.locations;
-            let is_local = |to: TaskId| places[usize::from(to.0) - 1] == TaskLocation::Local;
+            let is_local = |to: TaskId| places[to.index()] == TaskLocation::Local;
             let ignores_local =
                 channels.iter().any(|channel| channel.has_stalled && is_local(channel.to))
                     && env.cx.bug(bugs::LOCAL_LOAD_IGNORED);
@@ -254,7 +255,7 @@ impl Outbox {
                 if ignores_local && is_local(to) {
                     return 0;
                 }
-                let at = channel_to[usize::from(to.0) - 1];
+                let at = channel_to[to.index()];
                 channels[usize::from(at)].load(env.cluster.flow.credits)
             };
             routers.iter_mut().for_each(|router| router.refresh_load(load));
@@ -301,11 +302,7 @@ impl Outbox {
             }
             if let Some((index, hash)) = router.route_common(values) {
                 let (to, child) = (router.target(index), router.common_child(child));
-                self.add(
-                    self.channel_to[usize::from(to.0) - 1],
-                    Head { hash, child, ..head },
-                    values,
-                );
+                self.add(self.channel_to[to.index()], Head { hash, child, ..head }, values);
                 continue;
             }
             match router.route(values) {
@@ -326,7 +323,7 @@ impl Outbox {
     #[inline(never)]
     fn add_for(&mut self, router: usize, to: TaskId, head: Head, values: &[Value]) {
         let head = Head { child: self.routers[router].child_at(head.child, to), ..head };
-        self.add(self.channel_to[usize::from(to.0) - 1], head, values);
+        self.add(self.channel_to[to.index()], head, values);
     }
 
     /// Adds a tuple to the open batch of a channel.
@@ -398,9 +395,8 @@ impl Outbox {
             if env.cx.rare(RareEvent::BatchLeavesEarly) {
                 return self.flush(env);
             }
-            let token = timer_tokens::flush(self.task, self.generation);
-            let after = env.cluster.flow.flush;
-            self.flush_timer = Some(env.cx.set_timer(env.lane(self.task), after, token));
+            self.flush_timer =
+                Some(env.set_timer(self.task, env.cluster.flow.flush, TaskTimer::Flush));
         }
     }
 
@@ -421,9 +417,7 @@ impl Outbox {
 
     /// Cancels the flush timer and sends all open batches.
     pub(crate) fn flush_now(&mut self, env: &mut Env) {
-        if let Some(timer) = self.flush_timer {
-            env.cx.cancel_timer(timer);
-        }
+        self.cancel_flush(env);
         self.flush(env);
     }
 
@@ -472,10 +466,10 @@ impl Outbox {
     fn send(&mut self, at: usize, batch: Batch, barrier: Option<Barrier>, env: &mut Env) {
         let (generation, from) = (self.generation, self.task);
         let channel = &mut self.channels[at];
-        let to = channel.to;
+        let (to, lane) = (channel.to, env.data_lane(channel.to));
         if let Some(sent) = &mut self.topic_output {
             assert!(barrier.is_none(), "topics carry no barriers");
-            let (credits, lane) = (Vec::new(), env.data_lane(to));
+            let credits = Vec::new();
             sent.push(Arc::new(Data { generation, from, to, batch, barrier, credits, lane }));
             return;
         }
@@ -488,15 +482,7 @@ impl Outbox {
             }
             _ => Vec::new(),
         };
-        let data = Arc::new(Data {
-            generation,
-            from,
-            to,
-            batch,
-            barrier,
-            credits,
-            lane: env.data_lane(to),
-        });
+        let data = Arc::new(Data { generation, from, to, batch, barrier, credits, lane });
         if waits {
             env.cx.probe(Probe::CreditExhausted);
             self.stalled_channels += u16::from(channel.queue.is_empty());
@@ -508,7 +494,7 @@ impl Outbox {
 
     /// Adds credit to a channel. Returns whether queued batches can now be sent.
     pub(crate) fn add_credit(&mut self, to: TaskId, tuples: u32) -> bool {
-        let at = self.channel_to[usize::from(to.0) - 1];
+        let at = self.channel_to[to.index()];
         let channel = &mut self.channels[usize::from(at)];
         channel.credit += i64::from(tuples);
         !channel.queue.is_empty() && channel.credit > 0
@@ -544,10 +530,8 @@ impl Channel {
     /// Allocates the next batch.
     #[inline(never)]
     fn open_batch(&mut self, arity: usize) {
-        self.open = OpenBatch::with_capacity(
-            (self.recent_batch_len + self.recent_batch_len / 4 + 1).next_multiple_of(4),
-            arity,
-        );
+        let tuples = (self.recent_batch_len + self.recent_batch_len / 4 + 1).next_multiple_of(4);
+        self.open = OpenBatch::with_capacity(tuples, arity);
     }
 
     /// Returns the target's load, up to [`FULL_LOAD`]: the fraction of the credit window that it

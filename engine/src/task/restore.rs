@@ -11,7 +11,7 @@ use stormglass_api::ids::{Partition, Root, TaskId};
 use stormglass_api::state_table::insert_group;
 use stormglass_api::state_table::operator::repartition;
 use stormglass_cluster::message::Message;
-use stormglass_cluster::message::store::{Get, PacketNumber};
+use stormglass_cluster::message::store::{Get, GetDone, PacketNumber};
 use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
 use stormglass_cluster::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
 use stormglass_cluster::model::snapshot::Snapshot;
@@ -108,24 +108,19 @@ impl FileDownload {
     }
 
     /// Handles a packet of a file, or the store's error.
-    pub(crate) fn on_packet(
-        &mut self,
-        id: FileId,
-        packet: PacketNumber,
-        data: Result<Payload, FileReadError>,
-        env: &mut Env,
-    ) -> DownloadStatus {
+    pub(crate) fn on_packet(&mut self, reply: &GetDone, env: &mut Env) -> DownloadStatus {
+        let id = reply.id;
         let is_pending = |file: &&mut File| file.file.id == id && file.contents.is_none();
         let Some(file) = self.files.iter_mut().find(is_pending) else {
             return DownloadStatus::InProgress;
         };
         let Some(store) = file.requested_from else { return DownloadStatus::InProgress };
-        let flaw = match data {
-            Ok(data) => file.add(packet, data),
-            Err(flaw) => Some(flaw),
+        let error = match &reply.data {
+            Ok(data) => file.add(reply.packet, data.clone()),
+            Err(error) => Some(*error),
         };
-        if let Some(flaw) = flaw {
-            return self.on_read_error(id, store, flaw, env);
+        if let Some(error) = error {
+            return self.on_read_error(id, store, error, env);
         }
         let all: Option<Vec<Payload>> =
             self.files.iter().map(|file| file.contents.clone()).collect();
@@ -137,13 +132,13 @@ impl FileDownload {
         &mut self,
         id: FileId,
         store: u16,
-        flaw: FileReadError,
+        error: FileReadError,
         env: &mut Env,
     ) -> DownloadStatus {
         let file = self.files.iter_mut().find(|file| file.file.id == id).expect("it was asked for");
         file.packets.clear();
         file.requested_from = None;
-        if flaw == FileReadError::Unknown {
+        if error == FileReadError::Unknown {
             // An immediate retry would fail again, so try another store. If there is none, the next
             // generation retries.
             file.order.retain(|other| *other != store);

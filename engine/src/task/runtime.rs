@@ -7,18 +7,16 @@ use stormglass_api::state_table::Key;
 use stormglass_api::topology::ComponentKind;
 use stormglass_api::value::Value;
 use stormglass_cluster::message::Message;
-use stormglass_cluster::message::store::PacketNumber;
+use stormglass_cluster::message::store::GetDone;
 use stormglass_cluster::model::checkpoint::Barrier;
-use stormglass_cluster::model::files::{FileId, FileReadError};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_cluster::probes::Probe;
-use stormglass_sim::payload::Payload;
 
 use super::bolt::BoltTask;
 use super::inputs::Inputs;
-use super::links::{Env, Failed};
+use super::links::{Env, TaskResult};
 use super::lookups::TaskLookups;
 use super::outbox::Outbox;
 use super::restore::FileDownload;
@@ -185,9 +183,8 @@ impl TaskRuntime {
     }
 
     /// Fires all timers of a bolt that flushes its buffers before a snapshot.
-    pub(crate) fn flush_bolt(&mut self, env: &mut Env) -> Result<(), Failed> {
-        let cluster = env.cluster;
-        let component = cluster.topology.component_of(self.id);
+    pub(crate) fn flush_bolt(&mut self, env: &mut Env) -> TaskResult {
+        let component = env.component(self.id);
         if let Role::Bolt(bolt) = &mut self.role
             && component.timing.flushes
         {
@@ -217,19 +214,10 @@ impl TaskRuntime {
     }
 
     /// Handles a packet of a base file that is downloaded for a merge, or the store's error.
-    pub(crate) fn on_merge_packet(
-        &mut self,
-        id: FileId,
-        packet: PacketNumber,
-        data: Result<Payload, FileReadError>,
-        env: &mut Env,
-    ) {
+    pub(crate) fn on_merge_packet(&mut self, reply: &GetDone, env: &mut Env) {
         let Role::Bolt(bolt) = &mut self.role else { return };
-        let merged = bolt
-            .states
-            .remote_mut()
-            .and_then(|(remote, _)| remote.merges.on_packet(id, packet, data, env));
-        match merged {
+        let Some((remote, _)) = bolt.states.remote_mut() else { return };
+        match remote.merges.on_packet(reply, env) {
             Some((barrier, Some(whole))) => {
                 env.cx.probe(Probe::FilesMerged);
                 self.uploads.upload(barrier, &whole, None, env);

@@ -20,9 +20,8 @@ use stormglass_cluster::observation::Observation;
 use stormglass_cluster::probes::Probe;
 
 use super::inputs::Inputs;
-use super::links::Env;
+use super::links::{Env, TaskResult};
 use crate::task::bugs;
-use crate::task::links::Failed;
 
 mod connector;
 
@@ -141,7 +140,7 @@ impl Sink {
     }
 
     /// Commits all transactions up to a completed checkpoint.
-    pub(crate) fn commit(&mut self, checkpoint: CheckpointId, env: &mut Env) -> Result<(), Failed> {
+    pub(crate) fn commit(&mut self, checkpoint: CheckpointId, env: &mut Env) -> TaskResult {
         self.connector().map_or(Ok(()), |sink| sink.on_checkpoint_completed(checkpoint, env))
     }
 

@@ -97,7 +97,7 @@ impl SnapshotUploads {
         }
         let (task, generation, attempt) = (self.task, env.generation, env.attempt);
         // The barrier is already forwarded. The upload starts after this synchronous phase.
-        let pause = env.cluster.topology.component_of(task).snapshot_cpu;
+        let pause = env.component(task).snapshot_cpu;
         if !pause.is_zero() {
             env.cx.spend(env.lane(task), pause);
         }

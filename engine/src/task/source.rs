@@ -23,12 +23,12 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 use super::emitter::Emitter;
-use super::links::{Env, tuples_per_slice};
+use super::links::{Env, TaskResult, tuples_per_slice};
 use super::outbox::Outbox;
 use crate::acker::TreeVerdict;
 use crate::acker::tracker::SourceTracker;
-use crate::task::links::Failed;
-use crate::task::{bugs, timer_tokens};
+use crate::task::bugs;
+use crate::task::timer_tokens::TaskTimer;
 
 mod reader;
 pub(crate) mod state;
@@ -76,25 +76,21 @@ pub(crate) struct Source {
 impl Source {
     pub(crate) fn new(task: TaskId, spout: Box<dyn Spout>, cluster: &Cluster) -> Self {
         let component = cluster.topology.component_of(task);
-        let index = task.0 - component.first_task.0;
-        let (positions, last_checkpoint, tracker) = (Vec::new(), CheckpointId(0), None);
-        let (is_fetching, is_poll_timer_set) = (false, false);
-        let (lost_partitions, is_stopped) = (Vec::new(), false);
         Source {
             task,
             spout,
-            index,
-            positions,
-            lost_partitions,
-            is_fetching,
-            is_poll_timer_set,
+            index: task.0 - component.first_task.0,
+            positions: Vec::new(),
+            lost_partitions: Vec::new(),
+            is_fetching: false,
+            is_poll_timer_set: false,
             is_inactive: false,
             reader: HostedReader::new(task, component, cluster),
             kind: component.source.kind,
             awaits_checkpoints: component.source.awaits_checkpoints,
-            last_checkpoint,
-            is_stopped,
-            tracker,
+            last_checkpoint: CheckpointId(0),
+            is_stopped: false,
+            tracker: None,
             time: SourceTime::new(component),
             partition_states: SortedMap::new(),
             batch_started_at: None,
@@ -109,7 +105,7 @@ impl Source {
 
     /// Returns offset 0 of each of the task's partitions.
     pub(crate) fn initial_positions(&self, env: &Env) -> Vec<Root> {
-        let component = env.cluster.topology.component_of(self.task);
+        let component = env.component(self.task);
         let all = component.partitions.start..component.partitions.end.min(env.cluster.partitions);
         let owned = all.map(Partition).filter(|p| component.reader_of(*p) == Some(self.index));
         owned.map(|partition| Root::new(partition, 0)).collect()
@@ -284,7 +280,7 @@ impl Source {
     /// most are empty, so a few records are allowed to avoid one fetch per record.
     fn fetch_limit(&self, env: &Env) -> u32 {
         let (partitions, fetch) = (self.positions.len() as u64, env.cluster.flow.fetch);
-        let cpu = env.cluster.topology.component_of(self.task).cpu;
+        let cpu = env.component(self.task).cpu;
         let minimum = if partitions > 100 { fetch.min(8) } else { 1 };
         tuples_per_slice(cpu * partitions, fetch).max(minimum)
     }
@@ -314,8 +310,7 @@ impl Source {
 
     fn set_poll_timer(&mut self, env: &mut Env) {
         if !core::mem::replace(&mut self.is_poll_timer_set, true) {
-            let token = timer_tokens::poll(self.task, env.generation);
-            env.cx.set_timer(env.lane(self.task), env.cluster.flow.poll, token);
+            env.set_timer(self.task, env.cluster.flow.poll, TaskTimer::Poll);
         }
     }
 
@@ -340,7 +335,7 @@ impl Source {
         records: &Records,
         outbox: &mut Outbox,
         env: &mut Env,
-    ) -> Result<(), Failed> {
+    ) -> TaskResult {
         self.is_fetching = false;
         if self.is_stopped {
             return Ok(());
@@ -354,7 +349,7 @@ impl Source {
         if let Some(time) = &mut self.time
             && let Some(next) = time.on_fetch_reply(records, &self.positions, &mut cx)
         {
-            time.tick(next, self.task, &mut cx);
+            time.tick(next, &mut cx);
         }
         for &(partition, from, to) in &records.ranges {
             let log = &records.log.partitions[usize::from(partition.0)];
@@ -389,7 +384,7 @@ impl Source {
             }
         }
         if let Some(time) = &mut self.time {
-            time.end_sealed_partitions(records, &self.positions, self.task, &mut cx);
+            time.end_sealed_partitions(records, &self.positions, &mut cx);
         }
         env.flush_observations();
         self.report_outcomes(env);
@@ -416,7 +411,7 @@ impl Source {
     }
 
     /// Reads a record again. A replay fetches single records at arbitrary offsets.
-    fn replay(&mut self, root: Root, log: &PartitionLog, cx: &mut Emitter) -> Result<(), Failed> {
+    fn replay(&mut self, root: Root, log: &PartitionLog, cx: &mut Emitter) -> TaskResult {
         if !self.tracker.as_ref().is_some_and(|tracker| tracker.pending.awaits_replay(root)) {
             cx.env.cx.probe(Probe::OldRecordsSkipped);
             return Ok(());
@@ -442,10 +437,7 @@ impl Source {
     ) -> Option<(usize, u64)> {
         let at = self.positions.iter().position(|root| root.partition() == partition)?;
         let next = self.fetch_positions()[at].offset();
-        if from == next {
-            return Some((at, from));
-        }
-        if env.cx.bug(bugs::FETCHED_OFFSET_UNCHECKED) {
+        if from == next || env.cx.bug(bugs::FETCHED_OFFSET_UNCHECKED) {
             return Some((at, from));
         }
         env.cx.probe(Probe::OldRecordsSkipped);
@@ -488,34 +480,21 @@ impl Source {
     }
 
     #[inline(never)]
-    fn read_cold(
-        &mut self,
-        root: Root,
-        log: &PartitionLog,
-        cx: &mut Emitter,
-    ) -> Result<(), Failed> {
+    fn read_cold(&mut self, root: Root, log: &PartitionLog, cx: &mut Emitter) -> TaskResult {
         self.read(root, &log.record(root.offset()).expect("a reply has its records"), cx)
     }
 
     /// Passes one record to the spout.
     #[inline(always)]
-    fn read(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> Result<(), Failed> {
+    fn read(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> TaskResult {
         let (task, generation, child) = (self.task, cx.env.generation, Child::ROOT);
         let number = self.tracker.as_mut().map(|tracker| tracker.pending.on_emitted(root));
         if let Some(number) = number {
             let follows = cx.env.cluster.recovery.tracks_tuples();
             cx.outbox.begin_tree(if follows { Tree::new(task, number) } else { Tree::NONE });
         }
-        let (from, group) = (Sender::BROKER, None);
-        cx.env.buffer_observation(Observation::Executed {
-            task,
-            from,
-            generation,
-            root,
-            child,
-            group,
-        });
         cx.begin(root, child, false);
+        cx.observe_executed(Sender::BROKER, None);
         if let Some(time) = &mut self.time {
             time.before_record(root, cx);
         }
@@ -554,13 +533,13 @@ impl Source {
         let verdict = if is_wanted { TreeVerdict::Failed } else { verdict };
         let (is_new, event) = match verdict {
             TreeVerdict::Acked => {
-                let told = AckingEvent::Acked { task, generation, root };
-                (tracker.pending.on_acked(root, number), told)
+                let event = AckingEvent::Acked { task, generation, root };
+                (tracker.pending.on_acked(root, number), event)
             }
             TreeVerdict::Failed => {
                 let timed_out = false;
-                let told = AckingEvent::Failed { task, generation, root, timed_out };
-                (tracker.pending.on_failed(root, number), told)
+                let event = AckingEvent::Failed { task, generation, root, timed_out };
+                (tracker.pending.on_failed(root, number), event)
             }
         };
         if !is_new {
@@ -661,7 +640,7 @@ impl Source {
         let batch_ends =
             self.batch_ends.as_ref().map_or_else(Vec::new, |ends| ends.next_end().to_vec());
         let state = SourceState { partitions: self.partition_states.clone(), time, batch_ends };
-        let component = env.cluster.topology.component_of(self.task);
+        let component = env.component(self.task);
         let operator = state.encode(component, &env.cluster.recovery);
         Snapshot { positions: self.positions.clone(), operator, ..Snapshot::default() }
     }

@@ -102,11 +102,8 @@ impl States {
         component: &Component,
         env: &mut Env,
     ) -> bool {
-        let cluster = env.cluster;
-        let origin = cluster
-            .origin
-            .as_ref()
-            .filter(|origin| Some(origin.completed.checkpoint) == env.restored);
+        let origin = env.cluster.origin.as_ref();
+        let origin = origin.filter(|origin| Some(origin.completed.checkpoint) == env.restored);
         let drops_unclaimed = origin.is_some_and(|origin| origin.drops_unclaimed);
         let (keyed, operator) = match mappings(&snapshot.states, component, drops_unclaimed) {
             Ok(mappings) => mappings,
@@ -160,7 +157,7 @@ impl States {
     ) {
         let Some(state) = self.keyed.as_mut().map(Arc::make_mut) else { return };
         // Migrated rows differ from those in the files, so the files cannot serve as a base.
-        let declared = declared_schemas(env.cluster.topology.component_of(task));
+        let declared = declared_schemas(env.component(task));
         let restored = restored.filter(|(_, snapshot)| snapshot.states == declared);
         self.backing = Backing::new(task, state, restored, env);
     }
@@ -239,7 +236,7 @@ impl States {
         saved: Option<&Snapshot>,
         env: &mut Env,
     ) {
-        let component = env.cluster.topology.component_of(task);
+        let component = env.component(task);
         let groups = env.cluster.topology.groups();
         let changed = self.remote_ref().and_then(RemoteState::last_partial_snapshot);
         // A local store can return other rows than the heap has.
@@ -276,7 +273,7 @@ impl States {
         env: &mut Env,
     ) {
         let generation = env.generation;
-        snapshot.states = declared_schemas(env.cluster.topology.component_of(task));
+        snapshot.states = declared_schemas(env.component(task));
         snapshot.operator = self.operator.as_mut().map(OperatorState::snapshot);
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {
             self.backing.snapshot_state(checkpoint, state, snapshot, env);

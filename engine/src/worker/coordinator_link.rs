@@ -10,7 +10,8 @@ use stormglass_cluster::raft::Term;
 use stormglass_cluster::services::link::Link;
 use stormglass_sim::node::NodeId;
 
-use crate::task::timer_tokens;
+use crate::task::runtime::TaskRuntime;
+use crate::task::timer_tokens::Token;
 use crate::worker::{MAIN, RECONNECT_DELAY, Worker, bugs};
 
 impl Worker {
@@ -31,13 +32,12 @@ impl Worker {
 
     /// Reports that tasks are still restoring, so that a slow restore is not mistaken for a stall.
     pub(crate) fn report_restore(&mut self, cx: &mut Cx) {
-        let is_loading = self.is_loading_state();
+        let is_restoring = self.is_loading_state() || self.tasks().any(TaskRuntime::is_downloading);
         let generation = self.generation();
-        let Some(control) = self.control.as_mut().filter(|_| !self.regions.is_empty()) else {
-            return;
-        };
-        let mut tasks = self.regions.iter().flat_map(|region| &region.tasks);
-        if is_loading || tasks.any(|task| task.runtime.is_downloading()) {
+        if is_restoring
+            && !self.regions.is_empty()
+            && let Some(control) = &mut self.control
+        {
             control.send(Message::Restoring { generation }, cx);
         }
     }
@@ -57,7 +57,7 @@ impl Worker {
         self.send_heartbeat(cx);
         if !self.is_finding_leader {
             self.is_finding_leader = true;
-            cx.set_timer(MAIN, RECONNECT_DELAY, timer_tokens::FIND_LEADER);
+            cx.set_timer(MAIN, RECONNECT_DELAY, Token::FindLeader.pack());
         }
     }
 

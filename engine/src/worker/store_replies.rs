@@ -18,13 +18,7 @@ impl Worker {
                 };
                 let deployment = self.regions[index].deployment.clone();
                 self.with_task(reply.task, reply.generation, cx, |task, env| {
-                    if !task.on_file_packet(
-                        reply.id,
-                        reply.packet,
-                        reply.data.clone(),
-                        &deployment,
-                        env,
-                    ) {
+                    if !task.on_file_packet(&reply, &deployment, env) {
                         report_unreadable(task, env);
                     }
                     Ok(())

@@ -14,23 +14,20 @@ use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::message::fetch::Records;
 use stormglass_cluster::message::lookup::LookupResponse;
-use stormglass_cluster::message::store::PacketNumber;
+use stormglass_cluster::message::store::GetDone;
 use stormglass_cluster::message::{Data, Deployment, Message};
-use stormglass_cluster::model::files::{FileId, FileReadError};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::AbortReason;
 use stormglass_cluster::probes::Site;
-use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::recovery::task_recovery;
-use crate::task::links::{Env, Failed};
+use crate::task::links::{Env, TaskResult};
 use crate::task::restore::DownloadStatus;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::states::prefetch::batch_keys;
-use crate::task::timer_tokens;
-use crate::task::timer_tokens::Token;
+use crate::task::timer_tokens::{TaskTimer, Token};
 use crate::worker::bugs;
 
 #[derive(Clone, Debug)]
@@ -63,32 +60,30 @@ impl Task {
     #[must_use]
     pub(crate) fn on_file_packet(
         &mut self,
-        id: FileId,
-        packet: PacketNumber,
-        data: Result<Payload, FileReadError>,
+        reply: &GetDone,
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool {
         let RestoreStage::Reading(download) = &mut self.runtime.stage else {
             if let Role::Bolt(_) = &self.runtime.role {
-                self.runtime.on_merge_packet(id, packet, data, env);
+                self.runtime.on_merge_packet(reply, env);
                 return true;
             }
             if let Role::Source(source) = &mut self.runtime.role
-                && source.on_file_packet(id, packet, data, env)
+                && source.on_file_packet(reply, env)
             {
                 self.runtime.poll(env);
             }
             return true;
         };
-        match download.on_packet(id, packet, data, env) {
+        match download.on_packet(reply, env) {
             DownloadStatus::InProgress => true,
             DownloadStatus::Complete(files) => {
                 let load_time = download.remaining_load_time(&files, env);
                 if !load_time.is_zero() {
                     let lane = env.lane(self.runtime.id);
                     env.cx.spend(lane, load_time);
-                    env.cx.set_timer(lane, Span::ZERO, timer_tokens::RESTORED);
+                    env.cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
                     *env.restoring_tasks += 1;
                 }
                 let files: Option<Vec<_>> = files.iter().map(Snapshot::decode).collect();
@@ -103,8 +98,8 @@ impl Task {
 
     /// Handles a store's reply to a row lookup. Returns false if state is known to be lost.
     #[must_use]
-    pub(crate) fn on_state_reply(&mut self, looked: &LookupResponse, env: &mut Env) -> bool {
-        let is_readable = self.runtime.on_state_reply(looked, env);
+    pub(crate) fn on_state_reply(&mut self, reply: &LookupResponse, env: &mut Env) -> bool {
+        let is_readable = self.runtime.on_state_reply(reply, env);
         self.wake(env);
         is_readable
     }
@@ -142,29 +137,29 @@ impl Task {
         self.recovery.handles(message, &self.runtime)
     }
 
-    pub(crate) fn on_recovery_message(
-        &mut self,
-        message: Message,
-        env: &mut Env,
-    ) -> Result<(), Failed> {
+    pub(crate) fn on_recovery_message(&mut self, message: Message, env: &mut Env) -> TaskResult {
         let was_ready = self.runtime.is_ready();
         let woken = self.recovery.on_message(message, &mut self.runtime, env)?;
         self.after_recovery_event(was_ready, woken, env);
         Ok(())
     }
 
-    pub(crate) fn on_recovery_timer(&mut self, token: Token, env: &mut Env) -> Result<(), Failed> {
-        let was_ready = self.runtime.is_ready();
-        let woken = self.recovery.on_timer(token, &mut self.runtime, env)?;
-        self.after_recovery_event(was_ready, woken, env);
+    pub(crate) fn on_timer(&mut self, timer: TaskTimer, env: &mut Env) -> TaskResult {
+        match timer {
+            TaskTimer::Flush => self.runtime.outbox.flush(env),
+            TaskTimer::Poll => self.on_poll_timer(env),
+            TaskTimer::ProcessingTime => self.on_processing_timer(env)?,
+            TaskTimer::Reads => self.runtime.retry_state_reads(env),
+            _ => {
+                let was_ready = self.runtime.is_ready();
+                let woken = self.recovery.on_timer(timer, &mut self.runtime, env)?;
+                self.after_recovery_event(was_ready, woken, env);
+            }
+        }
         Ok(())
     }
 
-    pub(crate) fn on_client_event(
-        &mut self,
-        event: ClientEvent<'_>,
-        env: &mut Env,
-    ) -> Result<(), Failed> {
+    pub(crate) fn on_client_event(&mut self, event: ClientEvent<'_>, env: &mut Env) -> TaskResult {
         match &mut self.runtime.role {
             Role::Sink(sink) => {
                 if let Some(progress) = sink.on_client_event(event, env) {
@@ -188,7 +183,7 @@ impl Task {
         &mut self,
         event: ClientEvent<'_>,
         env: &mut Env,
-    ) -> Result<(), Failed> {
+    ) -> TaskResult {
         let ClientEvent::Reply { message, .. } = event else {
             self.recovery.on_changelog_lost(self.runtime.id, env);
             return Ok(());
@@ -218,7 +213,7 @@ impl Task {
         }
     }
 
-    pub(crate) fn on_poll_timer(&mut self, env: &mut Env) -> Result<(), Failed> {
+    fn on_poll_timer(&mut self, env: &mut Env) {
         match &mut self.runtime.role {
             Role::Source(source) => {
                 source.on_poll_timer();
@@ -228,7 +223,6 @@ impl Task {
             Role::Sink(_) => {}
         }
         self.runtime.poll(env);
-        Ok(())
     }
 
     pub(crate) fn activate(&mut self, active: bool, env: &mut Env) {
@@ -246,7 +240,7 @@ impl Task {
     }
 
     /// Fires the bolt's due processing-time timers, or tries again later under back-pressure.
-    pub(crate) fn on_processing_timer(&mut self, env: &mut Env) -> Result<(), Failed> {
+    fn on_processing_timer(&mut self, env: &mut Env) -> TaskResult {
         // Until it is ready, a task can hold local state that is behind its changelog.
         let may_execute = env.is_running && self.runtime.is_ready() && self.may_execute(env);
         let TaskRuntime { id, role: Role::Bolt(bolt), outbox, .. } = &mut self.runtime else {
@@ -257,9 +251,8 @@ impl Task {
         }
         bolt.armed_for = None;
         if may_execute {
-            let cluster = env.cluster;
             let now = (env.cx.wall_clock().nanos() / 1_000_000) as i64;
-            bolt.fire_processing_timers(now, *id, cluster.topology.component_of(*id), outbox, env)?;
+            bolt.fire_processing_timers(now, *id, env.component(*id), outbox, env)?;
             bolt.states.after_batch(env);
         }
         bolt.arm_timer(*id, !may_execute, env);
@@ -271,11 +264,7 @@ impl Task {
     }
 
     /// Handles the reply to a fetch.
-    pub(crate) fn on_records(
-        &mut self,
-        records: &Arc<Records>,
-        env: &mut Env,
-    ) -> Result<(), Failed> {
+    pub(crate) fn on_records(&mut self, records: &Arc<Records>, env: &mut Env) -> TaskResult {
         if !self.recovery.accepts_records(records, &mut self.runtime, env) {
             return Ok(());
         }
@@ -300,7 +289,7 @@ impl Task {
 
     /// Handles an arriving batch. With unaligned checkpoints this runs on the main thread, which
     /// only queues the batch for the task's own thread.
-    pub(crate) fn on_data(&mut self, data: Arc<Data>, env: &mut Env) -> Result<(), Failed> {
+    pub(crate) fn on_data(&mut self, data: Arc<Data>, env: &mut Env) -> TaskResult {
         let needs_prefetch = self.runtime.needs_prefetch();
         let stalled =
             !env.cluster.barriers.may_overtake() && (needs_prefetch || !self.may_execute(env));
@@ -370,7 +359,7 @@ impl Task {
     }
 
     /// Executes the next batch on the task's own thread.
-    pub(crate) fn on_wake(&mut self, env: &mut Env) -> Result<(), Failed> {
+    pub(crate) fn on_wake(&mut self, env: &mut Env) -> TaskResult {
         assert!(self.is_wake_pending, "a task has one wake-up at a time");
         self.is_wake_pending = false;
         self.recovery.before_batch(&mut self.runtime, env)?;
@@ -390,7 +379,7 @@ impl Task {
     }
 
     /// Resumes sending after credit has arrived for a stalled channel.
-    pub(crate) fn resume(&mut self, env: &mut Env) -> Result<(), Failed> {
+    pub(crate) fn resume(&mut self, env: &mut Env) -> TaskResult {
         let resumed = self.runtime.outbox.resume(env);
         self.recovery.on_channel_progress(&mut self.runtime, env);
         if resumed {
@@ -405,16 +394,16 @@ impl Task {
         Ok(())
     }
 
-    fn execute(&mut self, data: &Arc<Data>, env: &mut Env) -> Result<(), Failed> {
+    fn execute(&mut self, data: &Arc<Data>, env: &mut Env) -> TaskResult {
         let TaskRuntime { id, role, outbox, .. } = &mut self.runtime;
         if !data.batch.is_empty() {
-            let cluster = env.cluster;
-            let component = cluster.topology.component_of(*id);
+            let topology = &env.cluster.topology;
+            let component = topology.component_of(*id);
             outbox.refresh_loads(env);
             env.spend_cpu(*id, component.cpu, data.batch.len() as u64);
             match role {
                 Role::Bolt(bolt) => {
-                    bolt.states.load_rows(|| batch_keys(data, component, &cluster.topology), env);
+                    bolt.states.load_rows(|| batch_keys(data, component, topology), env);
                     bolt.execute(*id, component, data, outbox, env)?;
                     bolt.states.after_batch(env);
                     if component.timing.has_processing_timers {

@@ -32,7 +32,7 @@ impl FailoverRegions {
         for to in (1..=topology.tasks()).map(TaskId) {
             let inputs = topology.component_of(to).inputs.iter();
             for from in inputs.flat_map(|input| topology.senders(to, input)) {
-                let [first, other] = [from, to].map(|task| lowest[usize::from(task.0) - 1]);
+                let [first, other] = [from, to].map(|task| lowest[task.index()]);
                 if first != other {
                     lowest
                         .iter_mut()
@@ -55,7 +55,7 @@ impl FailoverRegions {
 
     /// Returns the region of a task, named by its lowest task.
     pub fn of(&self, task: TaskId) -> TaskId {
-        self.lowest.get(usize::from(task.0) - 1).copied().unwrap_or(TaskId(1))
+        self.lowest.get(task.index()).copied().unwrap_or(TaskId(1))
     }
 
     /// Returns the other workers that have tasks of a region.

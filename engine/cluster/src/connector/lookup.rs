@@ -64,7 +64,7 @@ pub trait AsyncLookup: AsyncLookupClone + fmt::Debug + Send + Sync {
         Span::millis(500)
     }
 }
-cloneable!(AsyncLookup: AsyncLookupClone);
+stormglass_api::cloneable!(pub AsyncLookup: AsyncLookupClone);
 
 /// A look-up that is not answered yet.
 #[derive(Clone, Debug)]

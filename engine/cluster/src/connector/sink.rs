@@ -101,7 +101,7 @@ pub trait SinkWriter: SinkWriterClone + fmt::Debug + Send + Sync {
         None
     }
 }
-cloneable!(SinkWriter: SinkWriterClone);
+stormglass_api::cloneable!(pub SinkWriter: SinkWriterClone);
 
 /// Commits the transactions of a sink task in two phases.
 pub trait SinkCommitter {

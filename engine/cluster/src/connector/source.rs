@@ -81,7 +81,7 @@ pub trait SourceReader: SourceReaderClone + fmt::Debug + Send + Sync {
     /// Returns records to a shared queue, because they failed or the task could not take them.
     fn fail(&mut self, _records: &[Root], _cx: &mut SourceContext) {}
 }
-cloneable!(SourceReader: SourceReaderClone);
+stormglass_api::cloneable!(pub SourceReader: SourceReaderClone);
 
 /// Keeps the positions of a job that has acking instead of checkpoints.
 pub trait OffsetCommitter {

@@ -28,10 +28,10 @@ pub struct Assignment {
 
 impl Assignment {
     pub fn lane_of(&self, task: TaskId) -> Lane {
-        Lane(self.executors[usize::from(task.0) - 1].0)
+        Lane(self.executors[task.index()].0)
     }
     pub fn worker_of(&self, task: TaskId) -> NodeId {
-        self.tasks[usize::from(task.0) - 1]
+        self.tasks[task.index()]
     }
     /// The tasks of a worker, ascending.
     pub fn tasks_of(&self, worker: NodeId) -> impl Iterator<Item = TaskId> {

@@ -126,15 +126,8 @@ impl CheckpointRegistry {
     /// Resets the registry for a new generation, or for a new coordinator of the current one.
     /// Returns the checkpoints that this aborts. Queued requests are dropped; operators retry them.
     pub fn restart(&mut self, now: Instant) -> Vec<AbortedCheckpoint> {
-        let pending = core::mem::take(&mut self.pending);
-        let failures = core::mem::take(&mut self.failures);
-        let reused_files = self.reused_files.take();
-        *self = CheckpointRegistry {
-            last_trigger: now,
-            failures,
-            reused_files,
-            ..CheckpointRegistry::default()
-        };
+        let CheckpointRegistry { pending, failures, reused_files, .. } = core::mem::take(self);
+        *self = Self { last_trigger: now, failures, reused_files, ..Self::default() };
         pending.iter().map(|pending| pending.to_aborted(AbortReason::Superseded, false)).collect()
     }
 
@@ -322,7 +315,7 @@ impl CheckpointRegistry {
         retained: &[Arc<CompletedCheckpoint>],
     ) -> bool {
         // Fast path: the shared files usually belong to the task's snapshot in the last checkpoint.
-        let last = retained.last().and_then(|last| last.parts.get(usize::from(part.task.0) - 1));
+        let last = retained.last().and_then(|last| last.parts.get(part.task.index()));
         let last = last.map_or(&[][..], |last| &last.files);
         let unknown = |file: &&FileRef| {
             file.id.checkpoint() != Some(checkpoint)

@@ -1,11 +1,10 @@
 //! Checkpoint coordinator: triggers checkpoints, collects acknowledgements, completes and notifies.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Addressee, Attempt, CheckpointId, Generation, TaskId};
 use stormglass_api::planted::RareEvent;
-use stormglass_api::topology::ComponentKind;
+use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
@@ -38,20 +37,16 @@ pub(crate) struct CheckpointCoordinator {
 }
 
 impl CoordinatorRecovery for CheckpointCoordinator {
-    fn clone_box(&self) -> Box<dyn CoordinatorRecovery> {
-        Box::new(self.clone())
-    }
-
     fn on_generation_replaced(&mut self, assignment: &Assignment, env: &mut Env) {
         if env.cx.bug(bugs::ACKNOWLEDGED_BY_ANY_ATTEMPT) {
             self.checkpoints.carry_over(assignment);
         } else {
             self.discard_late(env);
             let aborted = self.checkpoints.restart(env.cx.now());
-            for given_up in &aborted {
-                observe_aborted(given_up, env);
+            for aborted in &aborted {
+                observe_aborted(aborted, env);
                 if !env.job.survivors.healthy.is_empty() {
-                    send_abort(given_up, env);
+                    send_abort(aborted, env);
                 }
             }
         }
@@ -85,10 +80,10 @@ impl CoordinatorRecovery for CheckpointCoordinator {
 
     /// While the job is stopping, notifies the sinks again until all have committed.
     fn on_monitor_tick(&mut self, env: &mut Env) {
-        let Some(ending) = env.metadata().final_savepoint().cloned() else { return };
+        let Some(savepoint) = env.metadata().final_savepoint().cloned() else { return };
         if env.is_running() && !env.job.checkpoints_failed {
-            notify_complete(&ending, env);
-            self.stop_if_finished(&ending, env);
+            notify_complete(&savepoint, env);
+            self.stop_if_finished(&savepoint, env);
         }
     }
 
@@ -156,12 +151,12 @@ impl CoordinatorRecovery for CheckpointCoordinator {
     fn on_savepoint_request(
         &mut self,
         kind: CheckpointKind,
-        asker: ClientRequestId,
+        requester: ClientRequestId,
         env: &mut Env,
     ) {
         let is_stopping = env.metadata().final_savepoint().is_some();
-        if is_stopping || env.is_running() && !self.checkpoints.request_savepoint(kind, asker) {
-            return env.refuse(asker);
+        if is_stopping || env.is_running() && !self.checkpoints.request_savepoint(kind, requester) {
+            return env.refuse(requester);
         }
         self.trigger_if_due(env);
     }
@@ -254,12 +249,9 @@ impl CheckpointCoordinator {
         }
         match result {
             AcknowledgeResult::Accepted => {}
-            AcknowledgeResult::Last(completed, asker) => {
-                let completed = CompletedCheckpoint {
-                    running_time: env.take_running_time(env.cx.now()),
-                    ..completed
-                };
-                env.propose_for(asker, Command::Complete(completed));
+            AcknowledgeResult::Last(mut completed, requester) => {
+                completed.running_time = env.take_running_time(env.cx.now());
+                env.propose_for(requester, Command::Complete(completed));
             }
             AcknowledgeResult::MissingBase => {
                 let reason = AbortReason::Declined;
@@ -384,11 +376,11 @@ impl CheckpointCoordinator {
         let any_reason =
             !failures::counts_as_failure(reason, kind) && env.cx.bug(bugs::ANY_REASON_COUNTS);
         let aborted = self.checkpoints.abort(checkpoint, reason, tolerated, any_reason);
-        let Some(mut given_up) = aborted else { return (false, CoordinatorAction::Nothing) };
+        let Some(mut aborted) = aborted else { return (false, CoordinatorAction::Nothing) };
         if kind.stops_job() && env.cx.bug(bugs::STOP_FAILURE_IGNORED) {
-            given_up.fails_job = false;
+            aborted.fails_job = false;
         }
-        let action = notify_aborted(given_up, env);
+        let action = notify_aborted(aborted, env);
         if action == CoordinatorAction::Nothing {
             self.schedule(env);
         }
@@ -403,20 +395,17 @@ impl CheckpointCoordinator {
         task: TaskId,
         env: &mut Env,
     ) {
-        let Some(ending) = env.metadata().final_savepoint().cloned() else { return };
-        let expected = (ending.checkpoint, env.generation());
+        let Some(savepoint) = env.metadata().final_savepoint().cloned() else { return };
+        let expected = (savepoint.checkpoint, env.generation());
         if (checkpoint, generation) == expected && self.finished_sinks.insert(task) {
-            self.stop_if_finished(&ending, env);
+            self.stop_if_finished(&savepoint, env);
         }
     }
 
-    fn stop_if_finished(&self, ending: &CompletedCheckpoint, env: &mut Env) {
-        let topology = &env.cluster().topology;
-        let sinks =
-            topology.components().iter().filter(|c| matches!(c.kind, ComponentKind::Sink(_)));
-        let mut sinks = sinks.flat_map(|component| component.tasks());
+    fn stop_if_finished(&self, savepoint: &CompletedCheckpoint, env: &mut Env) {
+        let mut sinks = env.cluster().topology.sinks().flat_map(|component| component.tasks());
         if sinks.all(|task| self.finished_sinks.contains(&task)) {
-            let (generation, checkpoint) = (env.generation(), ending.checkpoint);
+            let (generation, checkpoint) = (env.generation(), savepoint.checkpoint);
             env.propose(Command::Stop { generation, checkpoint });
         }
     }
@@ -445,13 +434,10 @@ fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
     let permit = CommitPermit::mint(checkpoint, generation, attempt);
     for _ in 0..if env.cx.rare(RareEvent::NoticeTwice) { 2 } else { 1 } {
         let complete = Message::Complete { permit, to: Addressee::AllTasks };
-        env.send_to_tasks(
-            |component| {
-                matches!(component.kind, ComponentKind::Sink(_))
-                    || component.source.awaits_checkpoints
-            },
-            &complete,
-        );
+        let awaits = |component: &Component| {
+            matches!(component.kind, ComponentKind::Sink(_)) || component.source.awaits_checkpoints
+        };
+        env.send_to_tasks(awaits, &complete);
     }
 }
 
@@ -464,8 +450,8 @@ fn notify_aborted(aborted: AbortedCheckpoint, env: &mut Env) -> CoordinatorActio
     );
     observe_aborted(&aborted, env);
     send_abort(&aborted, env);
-    if let Some(asker) = aborted.requester {
-        env.refuse(asker);
+    if let Some(requester) = aborted.requester {
+        env.refuse(requester);
     }
     if aborted.fails_job && env.is_running() {
         env.cx.probe(Probe::FailuresNotTolerated);

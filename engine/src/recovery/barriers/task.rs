@@ -6,7 +6,6 @@
 //! only when all of its in-flight data has arrived. A batch cannot be interrupted, like a record in
 //! Flink.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -25,12 +24,12 @@ use stormglass_sim::node::TimerId;
 
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::task::inputs::unaligned::InFlightCollection;
-use crate::task::links::{Env, Failed};
+use crate::task::links::{Env, Failed, TaskResult};
+use crate::task::restore;
 use crate::task::restore::FileDownload;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::states::{States, local};
-use crate::task::timer_tokens::Token;
-use crate::task::{restore, timer_tokens};
+use crate::task::timer_tokens::TaskTimer;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TaskCheckpointer {
@@ -56,10 +55,6 @@ struct PendingSnapshot {
 }
 
 impl TaskRecovery for TaskCheckpointer {
-    fn clone_box(&self) -> Box<dyn TaskRecovery> {
-        Box::new(self.clone())
-    }
-
     /// Restores the task from an inline or local snapshot if possible, and otherwise from the
     /// stores.
     fn deploy(&mut self, runtime: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
@@ -73,13 +68,12 @@ impl TaskRecovery for TaskCheckpointer {
             return;
         }
         self.restored_from = Some(completed.clone());
-        let cluster = env.cluster;
-        let component = cluster.topology.component_of(runtime.id);
+        let component = env.component(runtime.id);
         if States::restores_lazily(component, env) {
             self.initialize(States::empty_snapshot(component), Some(*permit), runtime, env);
             return;
         }
-        let part = &completed.parts[usize::from(runtime.id.0) - 1];
+        let part = &completed.parts[runtime.id.index()];
         let inline = part.inline.as_ref().and_then(Snapshot::decode);
         let keyed = matches!(&runtime.role, Role::Bolt(bolt) if bolt.states.keyed.is_some());
         // The local copy lacks in-flight data, which arrives after the state is snapshotted.
@@ -130,7 +124,7 @@ impl TaskRecovery for TaskCheckpointer {
         message: Message,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<Woken, Failed> {
+    ) -> TaskResult<Woken> {
         match message {
             Message::Trigger { barrier, .. } => self.on_trigger(barrier, runtime, env),
             Message::AbortCheckpoint { checkpoint, .. } => {
@@ -173,11 +167,11 @@ impl TaskRecovery for TaskCheckpointer {
     /// Switches a checkpoint to unaligned after its alignment timeout.
     fn on_timer(
         &mut self,
-        token: Token,
+        timer: TaskTimer,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<Woken, Failed> {
-        let Token::Alignment(..) = token else { return Ok(false) };
+    ) -> TaskResult<Woken> {
+        let TaskTimer::Alignment = timer else { return Ok(false) };
         let Some((checkpoint, _)) = self.alignment_timer.take() else { return Ok(false) };
         env.cx.probe(Probe::AlignmentTimedOut);
         let waiting = runtime.inputs().and_then(|inputs| inputs.time_out_alignment(checkpoint));
@@ -201,7 +195,7 @@ impl TaskRecovery for TaskCheckpointer {
     }
 
     /// Takes an unaligned snapshot if one is due.
-    fn before_batch(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> Result<(), Failed> {
+    fn before_batch(&mut self, runtime: &mut TaskRuntime, env: &mut Env) -> TaskResult {
         match runtime.due_barrier(env) {
             Some(barrier) => self.snapshot_unaligned(barrier, runtime, env),
             None => Ok(()),
@@ -215,7 +209,7 @@ impl TaskRecovery for TaskCheckpointer {
         from: TaskId,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<(), Failed> {
+    ) -> TaskResult {
         let inputs = runtime.inputs().expect("only bolts and sinks execute batches");
         if inputs.on_barrier(from, barrier.checkpoint, env).is_none() {
             return Ok(());
@@ -276,16 +270,14 @@ impl TaskCheckpointer {
         match &mut runtime.role {
             Role::Source(source) => source.restore(&snapshot, permit.is_some(), env),
             Role::Bolt(bolt) => {
-                let cluster = env.cluster;
-                let component = cluster.topology.component_of(id);
+                let component = env.component(id);
                 if !bolt.states.restore(&snapshot, component, env) {
                     return false;
                 }
                 let from = self.restored_from.as_deref().map(|completed| (completed, &snapshot));
                 bolt.states.init_backend(id, from, env);
                 if reserve_state_memory(id, bolt.states.memory(&snapshot), env).is_err() {
-                    let me = env.cx.me();
-                    env.report_broken(me, Some(id));
+                    env.report_failed(id);
                     env.cx.exit();
                     return true;
                 }
@@ -349,7 +341,7 @@ impl TaskCheckpointer {
         barrier: Barrier,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<PendingSnapshot, Failed> {
+    ) -> TaskResult<PendingSnapshot> {
         assert!(runtime.is_ready(), "only a restored task takes a snapshot");
         let (task, checkpoint) = (runtime.id, barrier.checkpoint);
         self.stop_savepoint = barrier.kind.stops_job().then_some(checkpoint);
@@ -378,7 +370,7 @@ impl TaskCheckpointer {
         barrier: Barrier,
         runtime: &mut TaskRuntime,
         env: &mut Env,
-    ) -> Result<(), Failed> {
+    ) -> TaskResult {
         runtime.flush_bolt(env)?;
         let (task, generation, checkpoint) = (runtime.id, env.generation, barrier.checkpoint);
         env.cx.observe(Observation::Cut { task, generation, checkpoint });
@@ -401,12 +393,8 @@ impl TaskCheckpointer {
             self.pending = Some(pending);
             self.on_channel_progress(runtime, env);
         } else {
-            runtime.save_snapshot(
-                pending.barrier,
-                pending.snapshot,
-                pending.awaited_precommit,
-                env,
-            );
+            let PendingSnapshot { barrier, snapshot, awaited_precommit, .. } = pending;
+            runtime.save_snapshot(barrier, snapshot, awaited_precommit, env);
         }
     }
 
@@ -418,11 +406,8 @@ impl TaskCheckpointer {
         if runtime.outbox.has_queued_barrier(checkpoint) {
             return;
         }
-        let late = match runtime
-            .inputs()
-            .filter(|_| collects_input)
-            .map(|inputs| inputs.take_collected(checkpoint))
-        {
+        let inputs = runtime.inputs().filter(|_| collects_input);
+        let late = match inputs.map(|inputs| inputs.take_collected(checkpoint)) {
             None => Vec::new(),
             Some(InFlightCollection::Complete(late)) => late,
             Some(InFlightCollection::Waiting) => return,
@@ -434,12 +419,9 @@ impl TaskCheckpointer {
         };
         let Some(mut pending) = self.pending.take() else { return };
         pending.snapshot.in_flight.extend(late);
+        let is_own = |piece: &InFlight| piece.from == runtime.id || piece.to == runtime.id;
         assert!(
-            pending
-                .snapshot
-                .in_flight
-                .iter()
-                .all(|piece| piece.from == runtime.id || piece.to == runtime.id),
+            pending.snapshot.in_flight.iter().all(is_own),
             "a task saves the in-flight data of its own channels"
         );
         if !reserve_in_flight(&pending, runtime, env) {
@@ -467,9 +449,8 @@ impl TaskCheckpointer {
         }
         if let Some((checkpoint, at)) = due {
             let after = at.since(env.cx.now());
-            let token = timer_tokens::alignment(runtime.id, env.generation);
-            self.alignment_timer =
-                Some((checkpoint, env.cx.set_timer(env.lane(runtime.id), after, token)));
+            let timer = env.set_timer(runtime.id, after, TaskTimer::Alignment);
+            self.alignment_timer = Some((checkpoint, timer));
         }
     }
 
@@ -489,7 +470,7 @@ impl TaskCheckpointer {
 }
 
 /// Reserves memory for a task's state. The task fails if it is refused.
-fn reserve_state_memory(task: TaskId, bytes: u64, env: &mut Env) -> Result<(), Failed> {
+fn reserve_state_memory(task: TaskId, bytes: u64, env: &mut Env) -> TaskResult {
     if env.reserve(Site::TaskState, task, bytes) {
         return Ok(());
     }
@@ -531,18 +512,17 @@ fn reserve_in_flight(pending: &PendingSnapshot, runtime: &mut TaskRuntime, env: 
 
 /// Emits one observation per channel for a snapshot's in-flight data.
 fn observe_in_flight(task: TaskId, checkpoint: CheckpointId, pieces: &[InFlight], env: &mut Env) {
-    let mut channels: Vec<(TaskId, TaskId, TupleIdHasher, u64)> = Vec::new();
-    for InFlight { from, to, batch } in pieces {
-        let known = channels.iter().position(|(a, b, ..)| (a, b) == (from, to));
-        let at = known.unwrap_or_else(|| {
-            channels.push((*from, *to, TupleIdHasher::default(), 0));
-            channels.len() - 1
-        });
-        batch.iter().for_each(|(head, _)| channels[at].2.add(head.root, head.child));
-        channels[at].3 += batch.size();
-    }
     let generation = env.generation;
-    for (from, to, names, bytes) in channels {
+    for (at, &InFlight { from, to, .. }) in pieces.iter().enumerate() {
+        let is_on_channel = |piece: &InFlight| (piece.from, piece.to) == (from, to);
+        if pieces[..at].iter().rev().any(is_on_channel) {
+            continue;
+        }
+        let (mut names, mut bytes) = (TupleIdHasher::default(), 0);
+        for InFlight { batch, .. } in pieces[at..].iter().filter(|piece| is_on_channel(piece)) {
+            batch.iter().for_each(|(head, _)| names.add(head.root, head.child));
+            bytes += batch.size();
+        }
         let (tuples, print) = (names.tuples(), names.fingerprint());
         env.cx.probe(Probe::InFlightPersisted);
         env.cx.observe(Observation::InFlight {

@@ -33,7 +33,7 @@ use crate::task::links::{Env, TaskLocation};
 use crate::task::outbox::Outbox;
 use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::States;
-use crate::task::timer_tokens;
+use crate::task::timer_tokens::TaskTimer;
 
 mod txids;
 pub mod versions;
@@ -106,7 +106,7 @@ impl StepExecutor {
         env: &mut Env,
     ) {
         // Exclude the watermark from the fingerprint if a restore forgets it.
-        let clock = env.cluster.topology.component_of(self.task).timing.watermark_slot;
+        let clock = env.component(self.task).timing.watermark_slot;
         let print = states.fingerprint(clock.filter(|_| !env.cluster.checkpoint.event_time));
         let (task, generation) = (self.task, env.generation);
         if let Some(version) = version
@@ -159,8 +159,7 @@ impl StepExecutor {
     pub(crate) fn schedule_flush(&mut self, env: &mut Env) {
         if !self.outgoing.is_empty() && !self.timer_set {
             self.timer_set = true;
-            let token = timer_tokens::acks(self.task, env.generation);
-            env.cx.set_timer(env.lane(self.task), env.cluster.flow.flush, token);
+            env.set_timer(self.task, env.cluster.flow.flush, TaskTimer::Acks);
         }
     }
 
@@ -170,10 +169,7 @@ impl StepExecutor {
         for (to, acks) in self.outgoing.take() {
             let (generation, lane) = (env.generation, env.lane(to));
             let message = Message::Acks(Arc::new(Acks { generation, to, lane, acks }));
-            match env.location(to) {
-                TaskLocation::Local => env.cx.post(lane, message),
-                TaskLocation::Peer(peer) => env.send(peer, self.task, message),
-            }
+            self.send(to, message, env);
         }
     }
 
@@ -183,7 +179,7 @@ impl StepExecutor {
         &mut self,
         step: CheckpointTuple,
         states: Option<&mut States>,
-        parts: &mut SnapshotUploads,
+        uploads: &mut SnapshotUploads,
         outbox: &mut Outbox,
         env: &mut Env,
     ) -> bool {
@@ -207,7 +203,7 @@ impl StepExecutor {
                 self.forward(&step, outbox, env);
                 self.report(&step, true, env);
             }
-            Some(states) => self.execute_step(step, states, parts, outbox, env),
+            Some(states) => self.execute_step(step, states, uploads, outbox, env),
         }
         self.last_txid = match step.action {
             CheckpointAction::Rollback if !env.cx.bug(bugs::ROLLBACK_KEEPS_TXID) => {
@@ -223,7 +219,7 @@ impl StepExecutor {
         &mut self,
         step: CheckpointTuple,
         states: &mut States,
-        parts: &mut SnapshotUploads,
+        uploads: &mut SnapshotUploads,
         outbox: &mut Outbox,
         env: &mut Env,
     ) {
@@ -253,9 +249,9 @@ impl StepExecutor {
                     base,
                     alignment: BarrierAlignment::Aligned,
                 };
-                states.make_incremental(&barrier, parts, &mut snapshot, env);
-                parts.forget_before(base.unwrap_or(version));
-                states.save(barrier, snapshot, parts, env);
+                states.make_incremental(&barrier, uploads, &mut snapshot, env);
+                uploads.forget_before(base.unwrap_or(version));
+                states.save(barrier, snapshot, uploads, env);
                 return self.forward(&step, outbox, env);
             }
             CheckpointAction::Commit => {
@@ -275,8 +271,8 @@ impl StepExecutor {
                 for ack in lost {
                     self.outgoing.push(if acks_lost { ack } else { Ack { edges: None, ..ack } });
                 }
-                parts.abort(version, env);
-                states.on_rolled_back(restored, parts);
+                uploads.abort(version, env);
+                states.on_rolled_back(restored, uploads);
                 env.cx.probe(Probe::RolledBack);
                 self.observe_version(restored, StateVersionChange::RolledBack, states, env);
                 true
@@ -300,10 +296,14 @@ impl StepExecutor {
             let (from, lane) = (ControlSender::Task(self.task), env.lane(to));
             let message =
                 Message::Step(CheckpointTuple { from, to: Addressee::Task(to), lane, ..*step });
-            match env.location(to) {
-                TaskLocation::Local => env.cx.post(lane, message),
-                TaskLocation::Peer(peer) => env.send(peer, self.task, message),
-            }
+            self.send(to, message, env);
+        }
+    }
+
+    fn send(&self, to: TaskId, message: Message, env: &mut Env) {
+        match env.location(to) {
+            TaskLocation::Local => env.cx.post(env.lane(to), message),
+            TaskLocation::Peer(peer) => env.send(peer, self.task, message),
         }
     }
 

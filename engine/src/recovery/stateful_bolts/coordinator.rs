@@ -1,7 +1,6 @@
 //! Executes the steps of the checkpoint spout: persists each, emits it, and awaits every bolt and
 //! sink.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -10,7 +9,6 @@ use stormglass_api::topology::ComponentKind;
 use stormglass_cluster::cluster::AckingSettings;
 use stormglass_cluster::message::acking::{CheckpointTuple, Emission};
 use stormglass_cluster::message::{Message, not_to};
-use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::model::command::{Command, Request, TransactionProgress};
 use stormglass_cluster::model::files::SnapshotHandle;
@@ -45,12 +43,6 @@ impl CommitCoordinator {
 }
 
 impl CoordinatorRecovery for CommitCoordinator {
-    fn clone_box(&self) -> Box<dyn CoordinatorRecovery> {
-        Box::new(self.clone())
-    }
-
-    fn on_generation_replaced(&mut self, _: &Assignment, _: &mut Env) {}
-
     /// Reopens the checkpoint spout, which starts in recovery.
     fn on_generation_started(&mut self, env: &mut Env) {
         self.spout.reopen(env.cx.now());

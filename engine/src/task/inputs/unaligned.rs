@@ -81,7 +81,7 @@ impl Inputs {
         }
         let (lane, credits) = (env.data_lane(to), Vec::new());
         let data = Data { generation: RESTORED, from, to, batch, barrier: None, credits, lane };
-        self.push(Arc::new(data));
+        self.enqueue(Arc::new(data));
         true
     }
 
@@ -90,10 +90,9 @@ impl Inputs {
         let at = self.channel_index(data.from);
         let (from, to, barrier) = (data.from, data.to, data.barrier);
         let delivered = self.channels[at].barrier.map(|(checkpoint, _)| checkpoint);
-        if let Some(UnalignedCheckpoint {
-            barrier: pending, stage: Stage::Collecting(pieces), ..
-        }) = &mut self.unaligned
-            && delivered != Some(pending.checkpoint)
+        if let Some(pending) = &mut self.unaligned
+            && let Stage::Collecting(pieces) = &mut pending.stage
+            && delivered != Some(pending.barrier.checkpoint)
             && !data.batch.is_empty()
         {
             pieces.push(InFlight { from, to, batch: data.batch.clone() });
@@ -101,7 +100,7 @@ impl Inputs {
         let overtakes =
             barrier.is_some_and(|barrier| barrier.alignment == BarrierAlignment::Unaligned);
         if !data.batch.is_empty() || !overtakes {
-            self.push(data);
+            self.enqueue(data);
         }
         if let Some(barrier) = barrier {
             self.on_unaligned_barrier(at, barrier, env);

@@ -18,7 +18,7 @@ impl Outbox {
     }
 
     pub(crate) fn spend_timer_slice(&mut self, env: &mut Env) {
-        let cpu = env.cluster.topology.component_of(self.task).cpu;
+        let cpu = env.component(self.task).cpu;
         let slice = self.firing_timers.min(tuples_per_slice(cpu, u32::MAX).into());
         self.firing_timers -= slice;
         env.spend_cpu(self.task, cpu, slice);

@@ -7,7 +7,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use stormglass_api::grouping::Route;
+use stormglass_api::grouping::{Route, Router};
 use stormglass_api::ids::{Child, Root, StreamId, TaskId, Tree};
 use stormglass_api::tuple::Head;
 use stormglass_api::value::Value;
@@ -73,11 +73,8 @@ impl Outbox {
         });
         let (arity, tree) = (values.len() as u16, self.tree);
         for to in tasks.unwrap_or_else(|| self.choose_tasks(stream, values)) {
-            if let Some(at) = self
-                .routers
-                .iter()
-                .position(|router| router.stream == stream && router.has_target(to))
-            {
+            let leads_there = |router: &Router| router.stream == stream && router.has_target(to);
+            if let Some(at) = self.routers.iter().position(leads_there) {
                 let hash = self.routers[at].key_hash(values);
                 self.add_for(at, to, Head { root, child, hash, stream, arity, tree }, values);
             }

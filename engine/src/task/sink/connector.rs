@@ -30,7 +30,7 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
 use crate::task::bugs;
-use crate::task::links::{Env, Failed};
+use crate::task::links::{Env, Failed, TaskResult};
 
 /// Token of the timer that opens the sink again, or repeats a commit.
 const RETRY: u8 = u8::MAX;
@@ -233,7 +233,7 @@ impl ConnectorSink {
         &mut self,
         checkpoint: CheckpointId,
         env: &mut Env,
-    ) -> Result<(), Failed> {
+    ) -> TaskResult {
         self.completed = self.completed.max(checkpoint);
         let is_transactional = self.delivery.is_transactional();
         if is_transactional

@@ -13,15 +13,15 @@ use stormglass_cluster::connector::source::{BoundReader, FetchEnd, SourceContext
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
 use stormglass_cluster::message::fetch::{Fetch, Records};
-use stormglass_cluster::message::store::PacketNumber;
-use stormglass_cluster::model::files::{FileId, FileReadError};
-use stormglass_sim::payload::Payload;
+use stormglass_cluster::message::store::GetDone;
+use stormglass_cluster::model::files::FileId;
 use stormglass_sim::sorted::SortedMap;
 
 use super::Source;
+use crate::task::bugs;
 use crate::task::links::Env;
 use crate::task::restore::{DownloadStatus, FileDownload};
-use crate::task::{bugs, timer_tokens};
+use crate::task::timer_tokens::TaskTimer;
 
 /// A reader, and the state that the task keeps for it during one generation.
 #[derive(Clone, Debug)]
@@ -83,7 +83,7 @@ impl Source {
             }
             FetchEnd::RetryAfter(delay) => {
                 (self.is_fetching, self.is_poll_timer_set) = (false, true);
-                env.cx.set_timer(env.lane(task), delay, timer_tokens::poll(task, env.generation));
+                env.set_timer(task, delay, TaskTimer::Poll);
             }
             FetchEnd::Download(partition, file) => {
                 let download = FileDownload::begin(task, &[file], env);
@@ -126,7 +126,7 @@ impl Source {
         env: &mut Env,
     ) {
         let (task, generation, lane) = (self.task, env.generation, env.lane(self.task));
-        let component = env.cluster.topology.component_of(task).id;
+        let component = env.component(task).id;
         let offsets = Offsets { task, generation, component, positions, request, lane };
         self.request(env, |reader, cx| {
             reader.committer().expect("the scenario was validated").request(offsets, cx);
@@ -184,21 +184,15 @@ impl Source {
 
     /// Handles a packet of an input file, or the store's error. Returns whether the file is now
     /// loaded.
-    pub(crate) fn on_file_packet(
-        &mut self,
-        id: FileId,
-        packet: PacketNumber,
-        data: Result<Payload, FileReadError>,
-        env: &mut Env,
-    ) -> bool {
+    pub(crate) fn on_file_packet(&mut self, reply: &GetDone, env: &mut Env) -> bool {
         let Some((partition, download)) = self.reader.download.as_deref_mut() else { return false };
-        let is_complete = match download.on_packet(id, packet, data, env) {
+        let is_complete = match download.on_packet(reply, env) {
             DownloadStatus::InProgress => return false,
             DownloadStatus::Complete(_) => true,
             DownloadStatus::Unreadable => false,
         };
         if is_complete {
-            self.reader.downloaded.insert(*partition, id);
+            self.reader.downloaded.insert(*partition, reply.id);
         } else {
             self.set_poll_timer(env);
         }

@@ -10,7 +10,6 @@ use stormglass_api::time::{END, WatermarkStrategy};
 use stormglass_api::topology::Component;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::fetch::Records;
-use stormglass_cluster::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::task::bugs;
@@ -36,15 +35,13 @@ impl SourceTime {
     /// Returns `None` unless the component generates watermarks.
     pub(super) fn new(component: &Component) -> Option<Box<Self>> {
         let (_, _, strategy) = component.timing.source?;
-        let (progress, log, last_record_at) = (SourceProgress::default(), None, Vec::new());
-        let (slowest, last_report_at) = (END, None);
         Some(Box::new(SourceTime {
             strategy,
-            progress,
-            log,
-            last_record_at,
-            slowest,
-            last_report_at,
+            progress: SourceProgress::default(),
+            log: None,
+            last_record_at: Vec::new(),
+            slowest: END,
+            last_report_at: None,
         }))
     }
 
@@ -102,10 +99,8 @@ impl SourceTime {
             progress.init_partitions(positions, |next| self.is_end(next));
             self.progress = progress;
             let all_ended = self.progress.partitions.iter().all(|progress| progress.has_ended);
-            return positions
-                .first()
-                .copied()
-                .filter(|_| all_ended && !self.progress.has_sent_end());
+            let must_announce = all_ended && !self.progress.has_sent_end();
+            return positions.first().copied().filter(|_| must_announce);
         }
         for (partition, last_record_at) in &mut self.last_record_at {
             if records.ranges.iter().any(|(other, ..)| other == partition) {
@@ -123,8 +118,8 @@ impl SourceTime {
     }
 
     /// Marks the partition of `next` as idle, and emits the resulting marks without a record.
-    pub(super) fn tick(&mut self, next: Root, task: TaskId, cx: &mut Emitter) {
-        self.begin_tick(next, Child::tick, task, cx);
+    pub(super) fn tick(&mut self, next: Root, cx: &mut Emitter) {
+        self.begin_tick(next, Child::tick, cx);
         self.progress.mark_idle(next.partition());
         self.emit_marks(cx);
     }
@@ -134,14 +129,13 @@ impl SourceTime {
         &mut self,
         records: &Records,
         positions: &[Root],
-        task: TaskId,
         cx: &mut Emitter,
     ) {
         for next in positions.iter().filter(|_| !records.log.is_unbounded) {
             let partition = next.partition();
             let end = records.log.partitions[usize::from(partition.0)].sealed_end();
             if end == Some(next.offset()) && !self.progress.has_ended(partition) {
-                self.begin_tick(*next, Child::end_tick, task, cx);
+                self.begin_tick(*next, Child::end_tick, cx);
                 self.before_record(*next, cx);
                 self.progress.on_record(partition, None, true);
                 self.emit_marks(cx);
@@ -149,19 +143,10 @@ impl SourceTime {
         }
     }
 
-    fn begin_tick(&mut self, next: Root, id: fn(u32) -> Child, task: TaskId, cx: &mut Emitter) {
+    fn begin_tick(&mut self, next: Root, id: fn(u32) -> Child, cx: &mut Emitter) {
         self.progress.ticks += 1;
-        let (generation, from, group) = (cx.env.generation, Sender::BROKER, None);
-        let (root, child) = (next, id(self.progress.ticks));
-        cx.env.buffer_observation(Observation::Executed {
-            task,
-            from,
-            generation,
-            root,
-            child,
-            group,
-        });
-        cx.begin(root, child, false);
+        cx.begin(next, id(self.progress.ticks), false);
+        cx.observe_executed(Sender::BROKER, None);
         // No record is read, so no acker expects these marks.
         cx.outbox.begin_tree(Tree::NONE);
     }

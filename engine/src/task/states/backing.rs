@@ -74,7 +74,7 @@ impl Backing {
         }
         let increments = incremental.then(|| {
             let origin = restored.map(|(completed, _)| {
-                let part = &completed.parts[usize::from(task.0) - 1];
+                let part = &completed.parts[task.index()];
                 (completed.checkpoint, part.files.clone())
             });
             Increments { origin, ..Increments::default() }

@@ -22,7 +22,7 @@ use stormglass_sim::time::Span;
 use crate::clients::query::owner_of;
 use crate::task::bugs;
 use crate::task::links::Env;
-use crate::task::timer_tokens;
+use crate::task::timer_tokens::TaskTimer;
 
 /// Time after which an unanswered query is resent.
 const REPLY_TIMEOUT: Span = Span::millis(300);
@@ -89,7 +89,7 @@ impl ForeignReads {
         component: &Component,
         env: &mut Env,
     ) {
-        let emitter = env.cluster.topology.component_of(data.from).id;
+        let emitter = env.component(data.from).id;
         let (mut queries, mut query_indexes): (Vec<RowQuery>, _) = (Vec::new(), Vec::new());
         for (head, values) in data.batch.iter() {
             let input = component.input(emitter, head.stream);
@@ -133,8 +133,7 @@ impl ForeignReads {
         if let Some(timer) = self.timer.take() {
             env.cx.cancel_timer(timer);
         }
-        let token = timer_tokens::reads(task, env.generation);
-        self.timer = after.map(|after| env.cx.set_timer(env.lane(task), after, token));
+        self.timer = after.map(|after| env.set_timer(task, after, TaskTimer::Reads));
     }
 
     /// Handles an owner's reply. A reply without a row is a refusal.
@@ -157,15 +156,9 @@ impl ForeignReads {
         let Some(row) = row else {
             return self.reset_timer(Some(REFUSED_RETRY_DELAY), task, env);
         };
-        let (generation, number, fingerprint) =
-            (env.generation, query.number, value::fingerprint(&row));
-        query.row = Some(row);
-        env.cx.observe(Observation::StateRead {
-            task,
-            generation,
-            question: number,
-            row: fingerprint,
-        });
+        let row = value::fingerprint(query.row.insert(row));
+        let (generation, question) = (env.generation, query.number);
+        env.cx.observe(Observation::StateRead { task, generation, question, row });
         if self.current_batch().is_some_and(|next| self.is_ready(next)) {
             self.reset_timer(None, task, env);
         }

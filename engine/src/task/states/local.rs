@@ -49,7 +49,7 @@ enum Kind {
 
 /// Returns the path of a task's local store in a generation.
 fn file_name(task: TaskId, generation: Generation, env: &mut Env) -> FileName {
-    let component = env.cluster.topology.component_of(task).id;
+    let component = env.component(task).id;
     let directory = &env.cluster.directory;
     if env.cx.bug(bugs::LOCAL_PATH_SHARED) {
         return format!("{directory}state/{component}/{generation}").into();
@@ -151,7 +151,17 @@ fn read_store(
     }))
 }
 
-fn read_file(file: &str, lane: Lane, env: &mut Env) -> Result<Vec<u8>, StorageError> {
+/// Nothing waits for these writes. An incomplete file is rejected when it is read, and the state is
+/// then downloaded.
+pub(crate) fn replace_file(task: TaskId, file: &FileName, data: Payload, env: &mut Env) {
+    let (lane, new) = (env.lane(task), FileName::from(format!("{file}.new")));
+    env.cx.disk(lane, DiskOp::Write { file: new.clone(), data });
+    env.cx.disk(lane, DiskOp::Sync { file: new.clone() });
+    env.cx.disk(lane, DiskOp::Rename { from: new, to: file.clone() });
+    env.cx.disk(lane, DiskOp::SyncDir);
+}
+
+pub(crate) fn read_file(file: &str, lane: Lane, env: &mut Env) -> Result<Vec<u8>, StorageError> {
     let to_storage_error = |error| match error {
         DiskError::NotFound => StorageError::Missing,
         other => StorageError::Disk(other),
@@ -207,14 +217,7 @@ impl LocalStore {
                 let marker = checkpoint.map(|(mark, head)| (mark, head.encode().bytes().to_vec()));
                 let (log, data) = Log::begin(&self.file, marker, entries, weight);
                 self.kind = Kind::Log(log);
-                let new = FileName::from(format!("{}.new", self.file));
-                let (from, to) = (new.clone(), self.file.clone());
-                // Nothing waits for these writes. An incomplete file is rejected when it is read,
-                // and the state is then downloaded from the stores.
-                env.cx.disk(lane, DiskOp::Write { file: new.clone(), data });
-                env.cx.disk(lane, DiskOp::Sync { file: new });
-                env.cx.disk(lane, DiskOp::Rename { from, to });
-                env.cx.disk(lane, DiskOp::SyncDir);
+                replace_file(self.task, &self.file, data, env);
             }
         }
     }
@@ -318,7 +321,6 @@ impl LocalStore {
     fn fail(&mut self, env: &mut Env) {
         self.kind = Kind::Broken;
         env.cx.probe(Probe::LocalStoreFailed);
-        let me = env.cx.me();
-        env.report_broken(me, Some(self.task));
+        env.report_failed(self.task);
     }
 }

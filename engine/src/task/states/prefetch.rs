@@ -37,8 +37,8 @@ pub(crate) fn batch_keys(
 }
 
 impl BoltTask {
-    fn prefetch(&mut self, task: TaskId, parts: &SnapshotUploads, env: &mut Env) {
-        self.prefetch_own_rows(task, parts, env);
+    fn prefetch(&mut self, task: TaskId, uploads: &SnapshotUploads, env: &mut Env) {
+        self.prefetch_own_rows(task, uploads, env);
         self.prefetch_foreign_rows(task, env);
         if let Some(lookups) = &mut self.lookups {
             lookups.request(&mut *self.bolt, &self.inputs, env);
@@ -46,7 +46,7 @@ impl BoltTask {
     }
 
     /// Requests from the stores the rows of this task's state that queued batches need.
-    fn prefetch_own_rows(&mut self, task: TaskId, parts: &SnapshotUploads, env: &mut Env) {
+    fn prefetch_own_rows(&mut self, task: TaskId, uploads: &SnapshotUploads, env: &mut Env) {
         let Some((remote, _)) = self.states.remote_mut() else { return };
         let topology = &env.cluster.topology;
         let component = topology.component_of(task);
@@ -56,7 +56,7 @@ impl BoltTask {
                 env.cx.probe(Probe::RowsAwaited);
             }
         }
-        remote.send_lookups(parts, env);
+        remote.send_lookups(uploads, env);
     }
 
     /// Requests from other tasks the rows of their state that the next batch reads.
@@ -67,8 +67,7 @@ impl BoltTask {
         if reads.current_batch().is_some_and(may_be_next) {
             return;
         }
-        let cluster = env.cluster;
-        let component = cluster.topology.component_of(task);
+        let component = env.component(task);
         if let Some((number, data)) =
             inputs.find_ready(has_rows, false).and_then(|at| inputs.queued_at(at))
         {
@@ -96,7 +95,7 @@ impl BoltTask {
     /// Retries row lookups at stores that could not answer.
     pub(crate) fn retry_lookups(&mut self, env: &mut Env) {
         if let Some((remote, _)) = self.states.remote_mut() {
-            remote.retry_lookups(env);
+            remote.lookups.retry(env);
         }
     }
 
@@ -138,17 +137,17 @@ impl TaskRuntime {
             && bolt.needs_fetch(hash, key)
             && let Some((remote, state)) = bolt.states.remote_mut()
         {
-            remote.queue_lookup(&(state.group_of(hash), key.to_vec()));
+            remote.lookups.enqueue(&(state.group_of(hash), key.to_vec()));
             remote.send_lookups(&self.uploads, env);
         }
     }
 
     /// Handles a store's reply to a row lookup. Returns false if state is known to be lost.
-    pub(crate) fn on_state_reply(&mut self, looked: &LookupResponse, env: &mut Env) -> bool {
+    pub(crate) fn on_state_reply(&mut self, reply: &LookupResponse, env: &mut Env) -> bool {
         let Role::Bolt(bolt) = &mut self.role else { return true };
         let Some((remote, state)) = bolt.states.remote_mut() else { return true };
-        remote.on_state_reply(looked, &self.uploads, Arc::make_mut(state), env);
-        !remote.has_lost_file()
+        remote.on_state_reply(reply, &self.uploads, Arc::make_mut(state), env);
+        !remote.lookups.is_lost()
     }
 
     /// Returns the queue index of the next executable batch of a task that prefetches.

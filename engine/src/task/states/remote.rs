@@ -71,7 +71,7 @@ pub(crate) struct RemoteState {
     /// snapshot.
     changes: Vec<(CheckpointId, Keys)>,
     recent_changes: Keys,
-    lookups: RowLookups,
+    pub(crate) lookups: RowLookups,
     pub(crate) merges: Merges,
 }
 
@@ -103,7 +103,7 @@ impl RemoteState {
     ) -> Box<Self> {
         state.track_changes();
         let origin = restored.map(|(completed, _)| {
-            let part = &completed.parts[usize::from(task.0) - 1];
+            let part = &completed.parts[task.index()];
             (completed.checkpoint, part.files.clone())
         });
         let is_partial = restored.is_some_and(|(_, snapshot)| snapshot.groups.is_empty());
@@ -188,19 +188,9 @@ impl RemoteState {
         self.is_partial && !self.cached.contains_key(key)
     }
 
-    /// Queues a lookup for a row that no batch is waiting for.
-    pub(crate) fn queue_lookup(&mut self, key: &GroupedKey) {
-        self.lookups.enqueue(key);
-    }
-
     pub(crate) fn send_lookups(&mut self, uploads: &SnapshotUploads, env: &mut Env) {
         self.lookups.update_files(uploads.newest_files(), env);
         self.lookups.send(env);
-    }
-
-    /// Retries lookups at stores that had disk errors.
-    pub(crate) fn retry_lookups(&mut self, env: &mut Env) {
-        self.lookups.retry(env);
     }
 
     /// Redirects lookups away from an unreachable store.
@@ -235,10 +225,6 @@ impl RemoteState {
     pub(crate) fn is_origin_lost(&self) -> bool {
         let origin = self.origin.as_ref().map_or(&[][..], |(_, files)| files);
         self.lookups.is_lost() && self.lookups.uses_files(origin)
-    }
-
-    pub(crate) fn has_lost_file(&self) -> bool {
-        self.lookups.is_lost()
     }
 
     /// Whether all rows of a batch are cached.

@@ -16,14 +16,15 @@ use stormglass_cluster::message::lookup::{Lookup, LookupOutcome, LookupResponse}
 use stormglass_cluster::model::files::{FileReadError, FileRef, Replicas};
 use stormglass_sim::time::Span;
 
+use crate::task::bugs;
 use crate::task::links::Env;
-use crate::task::{bugs, timer_tokens};
+use crate::task::timer_tokens::TaskTimer;
 
 /// Delay before retrying a lookup that no store could answer.
 const RETRY_DELAY: Span = Span::millis(100);
 
 #[derive(Clone, Debug)]
-pub(super) struct RowLookups {
+pub(crate) struct RowLookups {
     task: TaskId,
     /// Files of the task's state, newest first.
     files: Arc<[FileRef]>,
@@ -49,7 +50,7 @@ struct RowLookup {
 }
 
 impl RowLookups {
-    pub(super) fn new(task: TaskId, files: &[FileRef]) -> Self {
+    pub(crate) fn new(task: TaskId, files: &[FileRef]) -> Self {
         let files = files.iter().rev().copied().collect();
         RowLookups {
             task,
@@ -63,16 +64,16 @@ impl RowLookups {
     }
 
     /// Whether lookups read exactly these files, given oldest first.
-    pub(super) fn uses_files(&self, files: &[FileRef]) -> bool {
+    pub(crate) fn uses_files(&self, files: &[FileRef]) -> bool {
         self.files.iter().rev().map(|file| file.id).eq(files.iter().map(|file| file.id))
     }
 
-    pub(super) fn is_lost(&self) -> bool {
+    pub(crate) fn is_lost(&self) -> bool {
         self.is_lost
     }
 
     /// Directs new lookups to the files of the task's newest durable snapshot.
-    pub(super) fn update_files(&mut self, newest: Option<&[FileRef]>, env: &mut Env) {
+    pub(crate) fn update_files(&mut self, newest: Option<&[FileRef]>, env: &mut Env) {
         let Some(newest) = newest.filter(|newest| !self.uses_files(newest)) else { return };
         if self.files.is_empty() || !env.cx.bug(bugs::OUTDATED_ROWS_READ) {
             self.files = newest.iter().rev().copied().collect();
@@ -80,14 +81,14 @@ impl RowLookups {
     }
 
     /// Queues a lookup, unless one for this key is already queued or active.
-    pub(super) fn enqueue(&mut self, key: &GroupedKey) {
+    pub(crate) fn enqueue(&mut self, key: &GroupedKey) {
         if !self.active.contains_key(key) && self.queued_keys.insert(key.clone()) {
             self.queue.push_back(key.clone());
         }
     }
 
     /// Activates queued lookups up to the limit, and sends those without a request in flight.
-    pub(super) fn send(&mut self, env: &mut Env) {
+    pub(crate) fn send(&mut self, env: &mut Env) {
         while self.active.len() < env.cluster.state.in_flight as usize
             && let Some(key) = self.queue.pop_front()
         {
@@ -101,21 +102,18 @@ impl RowLookups {
             needs_retry |= lookup.store.is_none() && lookup.failed_replicas.count() > 0;
         }
         if needs_retry && !core::mem::replace(&mut self.is_retry_scheduled, true) {
-            let token = timer_tokens::poll(self.task, env.generation);
-            env.cx.set_timer(env.lane(self.task), RETRY_DELAY, token);
+            env.set_timer(self.task, RETRY_DELAY, TaskTimer::Poll);
         }
     }
 
     /// Retries lookups at stores that had disk errors.
-    pub(super) fn retry(&mut self, env: &mut Env) {
+    pub(crate) fn retry(&mut self, env: &mut Env) {
         self.is_retry_scheduled = false;
-        self.active
-            .values_mut()
-            .for_each(|question| question.failed_replicas = Replicas::default());
+        self.active.values_mut().for_each(|lookup| lookup.failed_replicas = Replicas::default());
         self.send(env);
     }
 
-    pub(super) fn on_store_lost(&mut self, store: u16) {
+    pub(crate) fn on_store_lost(&mut self, store: u16) {
         for lookup in self.active.values_mut() {
             lookup.store.take_if(|asked| *asked == store);
         }
@@ -123,16 +121,16 @@ impl RowLookups {
 
     /// Handles a store's reply. Returns `None` while the lookup is incomplete, and `Some(None)` if
     /// the key has no row.
-    pub(super) fn on_reply(
+    pub(crate) fn on_reply(
         &mut self,
-        looked: &LookupResponse,
+        reply: &LookupResponse,
         env: &mut Env,
     ) -> Option<Option<Vec<Value>>> {
-        let lookup = self.active.get_mut(&looked.key)?;
+        let lookup = self.active.get_mut(&reply.key)?;
         let awaited =
-            lookup.files.get(lookup.next_file).map(|file| file.id) == Some(looked.first_file);
+            lookup.files.get(lookup.next_file).map(|file| file.id) == Some(reply.first_file);
         let store = lookup.store.filter(|_| awaited)?;
-        let row = match &looked.result {
+        let row = match &reply.result {
             LookupOutcome::Row(row) => {
                 Some(decode_row(row.bytes()).expect("the file was verified"))
             }
@@ -145,24 +143,24 @@ impl RowLookups {
                 }
                 None
             }
-            LookupOutcome::Unreadable(id, flaw) => {
+            LookupOutcome::Unreadable(id, error) => {
                 let failed_file = lookup.files.iter().position(|file| file.id == *id)?;
                 lookup.skip_files(failed_file - lookup.next_file);
-                self.on_read_error(&looked.key, store, *flaw, env);
+                self.on_read_error(&reply.key, store, *error, env);
                 return None;
             }
         };
-        self.active.remove(&looked.key);
+        self.active.remove(&reply.key);
         self.send(env);
         Some(row)
     }
 
     /// Handles a store's reply that its copy is missing, corrupt or unreadable.
-    fn on_read_error(&mut self, key: &GroupedKey, store: u16, flaw: FileReadError, env: &mut Env) {
+    fn on_read_error(&mut self, key: &GroupedKey, store: u16, error: FileReadError, env: &mut Env) {
         let Some(lookup) = self.active.get_mut(key) else { return };
         let file = lookup.files[lookup.next_file];
         lookup.store = None;
-        if flaw == FileReadError::Unknown {
+        if error == FileReadError::Unknown {
             lookup.failed_replicas = lookup.failed_replicas.with(store);
         } else if !self.files.iter().any(|newer| newer.id == file.id) {
             // The file was deleted because a newer checkpoint completed.

@@ -6,9 +6,9 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
-use stormglass_cluster::message::store::PacketNumber;
+use stormglass_cluster::message::store::GetDone;
 use stormglass_cluster::model::checkpoint::Barrier;
-use stormglass_cluster::model::files::{FileId, FileReadError, FileRef};
+use stormglass_cluster::model::files::FileRef;
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
 
@@ -70,12 +70,10 @@ impl Merges {
     /// barrier and the full snapshot, which is `None` if a file is unreadable.
     pub(crate) fn on_packet(
         &mut self,
-        id: FileId,
-        packet: PacketNumber,
-        data: Result<Payload, FileReadError>,
+        reply: &GetDone,
         env: &mut Env,
     ) -> Option<(Barrier, Option<Snapshot>)> {
-        let files = match self.download.as_mut()?.on_packet(id, packet, data, env) {
+        let files = match self.download.as_mut()?.on_packet(reply, env) {
             DownloadStatus::InProgress => return None,
             DownloadStatus::Complete(files) => Some(files),
             DownloadStatus::Unreadable => None,
