@@ -1,11 +1,10 @@
 //! Metadata columns: properties of a record, or of the change event in its value.
 
-use stormglass_api::component::{ComponentError, Outcome, Record};
+use stormglass_api::component::{ComponentError, Record};
 use stormglass_api::ids::Root;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sql_functions::cast;
-use stormglass_sql_functions::datetime::FOUR_DIGIT_YEARS;
 use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::types::SqlType;
 
@@ -25,13 +24,14 @@ enum Property {
     Constant(Value),
 }
 
+/// A column that is declared with `METADATA`.
 #[derive(Clone, Debug)]
 pub(super) struct MetadataColumn {
     /// Position in the table.
     pub(super) at: usize,
     property: Property,
-    property_type: SqlType,
-    column_type: SqlType,
+    /// The type of the property, and that of the column.
+    types: (SqlType, SqlType),
     zone: Option<Zone>,
 }
 
@@ -85,13 +85,16 @@ fn properties(table: &TableDescription) -> Vec<(String, Property, SqlType)> {
     let prefix = if table.connector == TableConnector::Cdc { "" } else { "value." };
     let in_events =
         in_events.into_iter().map(|(key, metadata, ty)| (format!("{prefix}{key}"), metadata, ty));
-    let in_records = in_records.map(|(key, metadata, ty)| (key.into(), metadata, ty));
-    in_records.into_iter().chain(in_events).collect()
+    in_records
+        .into_iter()
+        .map(|(key, metadata, ty)| (key.into(), metadata, ty))
+        .chain(in_events)
+        .collect()
 }
 
 /// Returns the field of a change event at a path, as it is written.
 fn event_field<'a>(event: &'a str, path: &str) -> Option<&'a str> {
-    let field = |json, name| find_fields(json, [name]).ok()?[0];
+    let field = |json, name| find_fields(json, [name].into_iter()).ok()?.pop()?;
     let payload = field(event, "payload").filter(|_| path != "schema");
     path.split('.').try_fold(payload.unwrap_or(event), field)
 }
@@ -103,13 +106,15 @@ impl MetadataColumn {
         table: &TableDescription,
         zone: Option<Zone>,
     ) -> Result<Vec<MetadataColumn>, SettingsError> {
+        let is_kafka =
+            matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka);
         let mut all = Vec::new();
         for (at, column) in table.columns.iter().enumerate() {
             let ColumnOrigin::Metadata { key, .. } = &column.origin else { continue };
             let (known, name, ty) = (properties(table), &column.name, column.ty);
             let (property, from) = match known.iter().find(|(known, ..)| known == key) {
                 Some((_, property, from)) => (property.clone(), *from),
-                None if table.connector.is_kafka() && table.stand_ins.is_empty() => {
+                None if is_kafka && table.stand_ins.is_empty() => {
                     let help = suggest(key, known.iter().map(|entry| entry.0.as_str()), "keys");
                     let message = format!("`{name}` has the unknown metadata key '{key}'");
                     return Err(SettingsError::new(table.location.clone(), message, help));
@@ -122,19 +127,21 @@ impl MetadataColumn {
             let is_epoch = from == INSTANT && ty == SqlType::BigInt;
             if !(cast::can_cast(from, ty) || is_epoch || is_text_map(from) && is_text_map(ty)) {
                 let message = format!("`{name}` is {ty}, but the metadata '{key}' is {from}");
-                let help = format!("declare it as {from}");
-                return Err(SettingsError::new(table.location.clone(), message, help));
+                return Err(SettingsError::new(
+                    table.location.clone(),
+                    message,
+                    format!("declare it as {from}"),
+                ));
             }
             let is_local = from == INSTANT && !is_epoch && !matches!(ty, SqlType::TimestampLtz(_));
-            let property_type = if is_epoch { ty } else { from };
-            let zone = zone.filter(|_| is_local);
-            all.push(MetadataColumn { at, property, property_type, column_type: ty, zone });
+            let types = (if is_epoch { ty } else { from }, ty);
+            all.push(MetadataColumn { at, property, types, zone: zone.filter(|_| is_local) });
         }
         Ok(all)
     }
 
-    pub(super) fn read(&self, record: &Record, position: Root) -> Outcome<Value> {
-        let (from, to) = (self.property_type, self.column_type);
+    pub(super) fn read(&self, record: &Record, position: Root) -> Result<Value, ComponentError> {
+        let (from, to) = self.types;
         let mut value = match &self.property {
             Property::Timestamp => record.timestamp().into(),
             Property::Partition => i64::from(position.partition().0).into(),
@@ -161,7 +168,7 @@ impl MetadataColumn {
 
     /// Returns the value of the property for a value of the column, unless it is null.
     fn property_value(&self, value: &Value) -> Option<Value> {
-        match (cast::cast(value, self.column_type, self.property_type)?, self.zone) {
+        match (cast::cast(value, self.types.1, self.types.0)?, self.zone) {
             (Value::Null, _) => None,
             (Value::Int(time), Some(zone)) => Some(zone.to_instant(time).into()),
             (value, _) => Some(value),
@@ -177,13 +184,14 @@ impl MetadataColumn {
     pub(super) fn parse(&self, json: &str) -> Option<Value> {
         let parse = |has_iso_timestamps| {
             JsonFormat { has_iso_timestamps, ..JsonFormat::default() }
-                .parse_field(json, self.column_type)
+                .parse_field(json, self.types.1)
         };
         parse(false).or_else(|| parse(true)).or_else(|| {
-            let time = json.parse().ok().filter(|time| FOUR_DIGIT_YEARS.contains(time))?;
+            let time = json.parse().ok().filter(|time| {
+                stormglass_sql_functions::datetime::FOUR_DIGIT_YEARS.contains(time)
+            })?;
             let time = self.zone.map_or(time, |zone| zone.to_local(time));
-            (self.property_type == INSTANT)
-                .then(|| cast::cast(&time.into(), INSTANT, self.column_type))?
+            (self.types.0 == INSTANT).then(|| cast::cast(&time.into(), INSTANT, self.types.1))?
         })
     }
 

@@ -4,7 +4,7 @@ use stormglass_api::ids::Root;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sim::sorted::SortedMap;
 
-use super::description::TableDescription;
+use super::description::{TableConnector, TableDescription};
 
 #[derive(Clone, Debug)]
 enum ScanLimit {
@@ -16,10 +16,7 @@ enum ScanLimit {
 /// The first record that is read, and the first that is not. All records are written after the job
 /// has started, so the modes without a value set no limit.
 #[derive(Clone, Debug)]
-pub(super) struct ScanRange {
-    start: Option<ScanLimit>,
-    end: Option<ScanLimit>,
-}
+pub(super) struct ScanRange([Option<ScanLimit>; 2]);
 
 /// Parses `partition:0,offset:42;partition:1,offset:300`.
 fn parse_offsets(text: &str) -> Option<SortedMap<u16, u64>> {
@@ -65,34 +62,32 @@ impl ScanLimit {
 impl ScanRange {
     /// Returns `None` if the table reads all records.
     pub(super) fn of(table: &TableDescription) -> Result<Option<ScanRange>, SettingsError> {
-        if !table.connector.is_kafka() {
+        if !matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka) {
             return Ok(None);
         }
         let modes = ["earliest-offset", "latest-offset", "group-offsets", "unbounded"];
         let start = ScanLimit::of(table, "scan.startup", &modes[..3])?;
         let end = ScanLimit::of(table, "scan.bounded", &modes[1..])?;
-        Ok((start.is_some() || end.is_some()).then_some(ScanRange { start, end }))
+        Ok((start.is_some() || end.is_some()).then_some(ScanRange([start, end])))
     }
 
     /// Whether a record is read. A limit in time applies to each record's own timestamp.
     pub(super) fn contains(&self, position: Root, timestamp: i64) -> bool {
-        let is_reached =
-            |limit: &Option<ScanLimit>| limit.as_ref()?.is_reached(position, timestamp);
-        is_reached(&self.start) != Some(false) && is_reached(&self.end) != Some(true)
+        let is_reached = |at: usize| self.0[at].as_ref()?.is_reached(position, timestamp);
+        is_reached(0) != Some(false) && is_reached(1) != Some(true)
     }
 }
 
 impl TableDescription {
     /// Returns the timestamps at which the scan starts and ends, if it has such limits.
     pub fn scan_times(&self) -> [Option<i64>; 2] {
-        let Ok(Some(ScanRange { start, end })) = ScanRange::of(self) else { return [None; 2] };
-        [start, end]
-            .map(|limit| if let Some(ScanLimit::Timestamp(at)) = limit { Some(at) } else { None })
+        let limits = ScanRange::of(self).ok().flatten().map(|range| range.0).unwrap_or_default();
+        limits.map(|limit| if let Some(ScanLimit::Timestamp(at)) = limit { Some(at) } else { None })
     }
 
     /// Returns the offset at which the scan of the first partition starts, if one is given.
     pub fn first_offset(&self) -> Option<u64> {
-        match &ScanRange::of(self).ok()??.start {
+        match &ScanRange::of(self).ok()??.0[0] {
             Some(ScanLimit::Offsets(offsets)) => offsets.get(&0).copied(),
             _ => None,
         }
