@@ -318,51 +318,46 @@ impl TopologyHarness {
     fn propagate(&mut self, from: ComponentId, elements: Vec<StreamElement>) -> Outcome {
         let mut queue = elements.into_iter().map(|sent| ((from, 0), sent)).collect();
         while let Some(((from, _), element)) = self.take_next(&mut queue) {
+            let tuple = match &element {
+                StreamElement::Tuple(tuple) => Some(tuple),
+                StreamElement::Watermark(_) => None,
+            };
+            let streams = &self.topology.component(from).streams;
             for component in &self.topology.components {
                 for (at, input) in component.inputs.iter().enumerate() {
-                    let stream = usize::from(input.stream.0);
                     let is_subscribed = input.from == from
-                        && match &element {
-                            StreamElement::Tuple(tuple) => {
-                                self.topology.component(from).streams[stream].name == tuple.stream
+                        && match tuple {
+                            Some(tuple) => {
+                                streams[usize::from(input.stream.0)].name == tuple.stream
                             }
-                            StreamElement::Watermark(_) => self.topology.is_watermark_input(input),
+                            None => self.topology.is_watermark_input(input),
                         };
                     if !is_subscribed {
                         continue;
                     }
-                    let foreign_rows = match &element {
-                        StreamElement::Tuple(tuple) => {
-                            self.read_foreign_rows(component, at, &tuple.values)
-                        }
-                        StreamElement::Watermark(_) => Vec::new(),
-                    };
+                    let rows = tuple.map(|it| self.read_foreign_rows(component, at, &it.values));
                     let Some(bolt) = &mut self.bolts[usize::from(component.id.0)] else {
-                        if let StreamElement::Tuple(tuple) = &element {
-                            self.published.push((component.id, tuple.values.clone()));
-                        }
+                        self.published.extend(tuple.map(|it| (component.id, it.values.clone())));
                         continue;
                     };
                     let old_watermark = bolt.current_watermark();
-                    bolt.foreign_rows = foreign_rows;
+                    bolt.foreign_rows = rows.unwrap_or_default();
                     match &element {
                         StreamElement::Tuple(tuple) => bolt.execute(at, &tuple.values)?,
                         StreamElement::Watermark(time) => bolt.watermark((at, 0), *time)?,
                     }
                     let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple);
-                    let key: Key = match (&element, &input.grouping) {
-                        (StreamElement::Tuple(tuple), Grouping::Fields(keys)) => {
+                    let key: Key = match (tuple, &input.grouping) {
+                        (Some(tuple), Grouping::Fields(keys)) => {
                             keys.iter().map(|at| tuple.values[usize::from(*at)].clone()).collect()
                         }
                         _ => Key::default(),
                     };
                     let sender = (component.id, fingerprint(&key));
                     queue.extend(emitted.map(|sent| (sender, sent)));
-                    if bolt.current_watermark() > old_watermark {
-                        queue.push_back((
-                            sender,
-                            StreamElement::Watermark(bolt.current_watermark()),
-                        ));
+                    let watermark = bolt.current_watermark();
+                    if watermark > old_watermark {
+                        queue.push_back((sender, StreamElement::Watermark(watermark)));
                     }
                 }
             }

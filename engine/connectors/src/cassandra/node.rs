@@ -114,7 +114,6 @@ impl TableNode {
 
 impl ServiceProcess for TableNode {
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
-        let table = &*Arc::clone(&self.table);
         match event {
             Event::Start => {
                 self.rows.start(cx);
@@ -131,15 +130,15 @@ impl ServiceProcess for TableNode {
                 if self.rows.is_ready() =>
             {
                 cx.spend(MAIN, MESSAGE_CPU);
-                self.check_for_lost_disk(table, cx);
+                self.check_for_lost_disk(cx);
                 if let Some(call) = message.body() {
-                    self.on_request(from, message.client, call, table, cx);
+                    self.on_request(from, message.client, call, cx);
                 } else if let Some(reply) = message.body() {
-                    self.on_reply(from, reply, table, cx);
+                    self.on_reply(from, reply, cx);
                 }
             }
             Event::Timer { .. } => {
-                self.tick(table, cx);
+                self.tick(cx);
                 cx.set_timer(MAIN, TICK, 0);
             }
             _ => {}
@@ -149,35 +148,29 @@ impl ServiceProcess for TableNode {
 
 impl TableNode {
     /// Starts a bootstrap if the disk was lost, that is, if the node has restarted and has no rows.
-    fn check_for_lost_disk(&mut self, table: &TableCluster, cx: &mut Cx) {
+    fn check_for_lost_disk(&mut self, cx: &mut Cx) {
         if self.bootstrap_from.is_none() {
             let is_lost = cx.incarnation() > 1 && self.durable_rows().is_empty();
-            let at = table.nodes.iter().position(|(node, _)| *node == cx.me());
-            let others = all_nodes(table).without(at.unwrap_or_default() as u16);
+            let others =
+                self.table.all_nodes().without(self.table.index_of(cx.me()).unwrap_or_default());
             let lost = is_lost && !cx.bug(bugs::EMPTY_REPLICA_ANSWERS);
             self.bootstrap_from = Some(if lost { others } else { Replicas::default() });
             self.is_bootstrapped = !lost;
         }
     }
 
-    fn on_request(
-        &mut self,
-        from: NodeId,
-        client: ClientId,
-        call: &TableCall,
-        table: &TableCluster,
-        cx: &mut Cx,
-    ) {
+    fn on_request(&mut self, from: NodeId, client: ClientId, call: &TableCall, cx: &mut Cx) {
         let reply_to = ((from, client), call.request);
+        let settings = &self.table.settings;
         match &call.operation {
             TableRequest::Write(rows) => {
-                let write = ReplicaRequest::new(Some(reply_to), rows.clone(), table.settings.write);
-                self.send_to_replicas(write, table, cx);
+                let write = ReplicaRequest::new(Some(reply_to), rows.clone(), settings.write);
+                self.send_to_replicas(write, cx);
             }
             TableRequest::Read(key) => {
                 let read =
-                    ReplicaRequest::new(Some(reply_to), LatestRows::default(), table.settings.read);
-                self.send_to_replicas(ReplicaRequest { read_key: Some(*key), ..read }, table, cx);
+                    ReplicaRequest::new(Some(reply_to), LatestRows::default(), settings.read);
+                self.send_to_replicas(ReplicaRequest { read_key: Some(*key), ..read }, cx);
             }
             TableRequest::Replicate(rows) => {
                 self.queued.0.merge(rows);
@@ -197,11 +190,11 @@ impl TableNode {
                         key: row.key,
                         number: *amount,
                     });
-                    self.increment(reply_to, *row, *amount, table, cx);
+                    self.increment(reply_to, *row, *amount, cx);
                 }
             }
             TableRequest::WriteIf { row, from, to } => {
-                self.write_if(reply_to, *row, (from.clone(), Arc::clone(to)), table, cx);
+                self.write_if(reply_to, *row, (from.clone(), Arc::clone(to)), cx);
             }
             TableRequest::Prepare(row, ballot) if self.is_bootstrapped => {
                 self.on_ballot(reply_to, *row, *ballot, None, cx);
@@ -217,57 +210,52 @@ impl TableNode {
             TableRequest::Compare(fingerprint) => {
                 if *fingerprint != self.durable_rows().fingerprint() {
                     let request = TableRequest::Replicate(self.durable_rows().clone());
-                    let epoch = cx.incarnation();
-                    send(from, TableRequestId { epoch, number: NO_REPLY }, request, cx);
+                    send(from, NO_REPLY, request, cx);
                 }
             }
         }
     }
 
-    fn send_to_replicas(&mut self, mut pending: ReplicaRequest, table: &TableCluster, cx: &mut Cx) {
-        pending.deadline = cx.now() + table.settings.timeout;
+    fn send_to_replicas(&mut self, mut pending: ReplicaRequest, cx: &mut Cx) {
+        pending.deadline = cx.now() + self.table.settings.timeout;
         if pending.targets == Replicas::default() {
-            pending.targets = all_nodes(table);
+            pending.targets = self.table.all_nodes();
         }
         self.last_request += 1;
         let request = TableRequestId { epoch: cx.incarnation(), number: self.last_request };
-        let to_request = |pending: &ReplicaRequest| match pending.read_key {
+        let operation = match pending.read_key {
             Some(key) => TableRequest::Fetch(key),
             None => TableRequest::Replicate(pending.rows.clone()),
         };
-        let call = TableCall { request, operation: to_request(&pending) };
-        let call = Message::service(ClientId::SERVICE, call);
-        if pending.rows.partitions().len() > 1 && cx.bug(bugs::BATCH_IN_PARTS) {
-            let to = (0..).zip(&table.nodes).filter(|(at, _)| pending.targets.contains(*at));
-            for (_, (node, _)) in to {
+        let call = Message::service(ClientId::SERVICE, TableCall { request, operation });
+        let is_split = pending.rows.partitions().len() > 1 && cx.bug(bugs::BATCH_IN_PARTS);
+        for node in self.table.nodes_in(pending.targets) {
+            if is_split {
                 for key in pending.rows.partitions() {
-                    send(*node, request, TableRequest::Replicate(pending.rows.select(key)), cx);
+                    let part = TableRequest::Replicate(pending.rows.select(key));
+                    send(node, self.last_request, part, cx);
                 }
-            }
-            self.requests.insert(self.last_request, pending);
-            return;
-        }
-        for (at, (node, _)) in (0..).zip(&table.nodes) {
-            if pending.targets.contains(at) {
-                cx.send(*node, call.clone());
+            } else {
+                cx.send(node, call.clone());
             }
         }
         self.requests.insert(self.last_request, pending);
     }
 
-    fn on_reply(&mut self, from: NodeId, reply: &TableReply, table: &TableCluster, cx: &mut Cx) {
+    fn on_reply(&mut self, from: NodeId, reply: &TableReply, cx: &mut Cx) {
         let TableRequestId { epoch, number } = reply.request;
-        let mut nodes = (0..).zip(&table.nodes);
-        let Some((at, _)) = nodes.find(|(_, (node, _))| *node == from) else { return };
-        if number == BOOTSTRAP && epoch == cx.incarnation() {
+        let Some(at) = self.table.index_of(from).filter(|_| epoch == cx.incarnation()) else {
+            return;
+        };
+        if number == BOOTSTRAP {
             self.queued.0.merge(&reply.rows);
             self.bootstrap_from = self.bootstrap_from.map(|lacks| lacks.without(at));
             return self.flush(cx);
         }
-        if epoch == cx.incarnation() && self.conditional.get(&number).is_some() {
-            return self.on_vote(at, number, &reply.rows, table, cx);
+        if self.conditional.get(&number).is_some() {
+            return self.on_vote(at, number, &reply.rows, cx);
         }
-        let pending = self.requests.get_mut(&number).filter(|_| epoch == cx.incarnation());
+        let pending = self.requests.get_mut(&number);
         let Some(pending) = pending.filter(|pending| !pending.replied.contains(at)) else { return };
         if pending.read_key.is_some() {
             pending.merge_reply(&reply.rows, cx);
@@ -275,20 +263,20 @@ impl TableNode {
         if pending.is_local_first {
             let Some(local) = self.requests.remove(&number) else { return };
             let everywhere = ReplicaRequest::new(local.client, local.rows, local.level);
-            return self.send_to_replicas(everywhere, table, cx);
+            return self.send_to_replicas(everywhere, cx);
         }
         pending.replied = pending.replied.with(at);
         if pending.client.is_some()
-            && table.meets_consistency(pending.level, pending.replied, cx.me())
+            && self.table.meets_consistency(pending.level, pending.replied, cx.me())
         {
-            self.on_consistency_met(number, table, cx);
+            self.on_consistency_met(number, cx);
         } else if pending.replied == pending.targets {
             self.requests.remove(&number);
         }
     }
 
     /// Replies to the client, or starts a read repair, once the consistency level is met.
-    fn on_consistency_met(&mut self, number: u32, table: &TableCluster, cx: &mut Cx) {
+    fn on_consistency_met(&mut self, number: u32, cx: &mut Cx) {
         let Some(pending) = self.requests.get_mut(&number) else { return };
         let Some(client) = pending.client.take() else { return };
         if pending.read_key.is_none() {
@@ -302,17 +290,13 @@ impl TableNode {
         let Some(read) = self.requests.remove(&number) else { return };
         if read.has_mismatch && !cx.bug(bugs::READ_REPAIR_SKIPPED) {
             let repair = ReplicaRequest::new(Some(client), read.rows, read.level);
-            return self.send_to_replicas(
-                ReplicaRequest { returns_rows: true, ..repair },
-                table,
-                cx,
-            );
+            return self.send_to_replicas(ReplicaRequest { returns_rows: true, ..repair }, cx);
         }
         reply(client, read.rows, cx);
     }
 
     /// Expires requests, retries refused ballots, sends hints, and runs bootstrap and repair.
-    fn tick(&mut self, table: &TableCluster, cx: &mut Cx) {
+    fn tick(&mut self, cx: &mut Cx) {
         let now = cx.now();
         let if_expired = |(number, request): (&u32, &ReplicaRequest)| {
             (request.deadline <= now).then_some(*number)
@@ -331,38 +315,31 @@ impl TableNode {
                 reply(client, LatestRows::default(), cx);
             }
         }
-        self.retry_ballots(table, cx);
+        self.retry_ballots(cx);
         for at in 0..self.hints.len() {
             let mut rows = core::mem::take(&mut self.hints[at]);
             if !rows.is_empty() {
                 if cx.bug(bugs::HINT_STAMPED_ANEW) {
                     rows.restamp((cx.wall_clock().nanos() / 1_000) as i64);
                 }
-                let hint = ReplicaRequest::new(None, rows, table.settings.write);
-                self.send_to_replicas(
-                    ReplicaRequest { targets: Replicas::one(at as u16), ..hint },
-                    table,
-                    cx,
-                );
+                let hint = ReplicaRequest::new(None, rows, self.table.settings.write);
+                let targets = Replicas::one(at as u16);
+                self.send_to_replicas(ReplicaRequest { targets, ..hint }, cx);
             }
         }
         if !self.rows.is_ready() {
             return;
         }
-        self.check_for_lost_disk(table, cx);
-        for (at, (node, _)) in (0..).zip(&table.nodes) {
-            if self.bootstrap_from.is_some_and(|lacks| lacks.contains(at)) {
-                let request = TableRequestId { epoch: cx.incarnation(), number: BOOTSTRAP };
-                send(*node, request, TableRequest::FetchAll, cx);
-            }
+        self.check_for_lost_disk(cx);
+        for node in self.table.nodes_in(self.bootstrap_from.unwrap_or_default()) {
+            send(node, BOOTSTRAP, TableRequest::FetchAll, cx);
         }
         if self.is_bootstrapped && self.next_repair <= now {
-            self.next_repair = now + table.settings.repair_interval;
-            self.repair_peer = (self.repair_peer + 1) % table.nodes.len();
-            let (node, _) = table.nodes[self.repair_peer];
+            self.next_repair = now + self.table.settings.repair_interval;
+            self.repair_peer = (self.repair_peer + 1) % self.table.nodes.len();
+            let (node, _) = self.table.nodes[self.repair_peer];
             if node != cx.me() {
-                let request = TableRequestId { epoch: cx.incarnation(), number: NO_REPLY };
-                send(node, request, TableRequest::Compare(self.durable_rows().fingerprint()), cx);
+                send(node, NO_REPLY, TableRequest::Compare(self.durable_rows().fingerprint()), cx);
             }
         }
     }
@@ -394,12 +371,9 @@ impl TableNode {
     }
 }
 
-const fn all_nodes(table: &TableCluster) -> Replicas {
-    Replicas((1 << table.nodes.len()) - 1)
-}
-
-fn send(to: NodeId, request: TableRequestId, body: TableRequest, cx: &mut Cx) {
-    cx.send(to, Message::service(ClientId::SERVICE, TableCall { request, operation: body }));
+fn send(to: NodeId, number: u32, operation: TableRequest, cx: &mut Cx) {
+    let request = TableRequestId { epoch: cx.incarnation(), number };
+    cx.send(to, Message::service(ClientId::SERVICE, TableCall { request, operation }));
 }
 
 fn reply(((to, client), request): ReplyTo, rows: LatestRows, cx: &mut Cx) {

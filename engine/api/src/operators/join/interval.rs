@@ -70,10 +70,8 @@ impl Bolt for IntervalJoin {
         for side in self.reader.join.sides(tuple) {
             let input = self.reader.read(tuple, side)?;
             if input.time < cx.watermark() {
-                cx.emit_to(
-                    LATE,
-                    &self.reader.join.output_row(&input.key, &[input.time], input.unmatched(side)),
-                );
+                let sides = input.unmatched(side);
+                cx.emit_to(LATE, &self.reader.join.output_row(&input.key, &[input.time], sides));
                 continue;
             }
             let (from, to) = self.bounds[side];
@@ -117,15 +115,11 @@ impl Bolt for IntervalJoin {
             };
             let mut expired = Vec::new();
             cx.update(tuples, &mut |cell| expired = drain_while::<3>(cell, is_expired));
-            let is_unmatched = |entry: &&[Value]| entry[2] == Value::Bool(false);
-            for entry in expired
-                .chunks(3)
-                .filter(is_unmatched)
-                .filter(|_| self.reader.join.kind.is_outer(side))
-            {
-                let sides =
-                    if side == 0 { [Some(&entry[1]), None] } else { [None, Some(&entry[1])] };
-                cx.emit(&self.reader.join.output_row(timer.key, &[timer.at], sides));
+            for [_, fields, matched] in expired.as_chunks::<3>().0 {
+                if *matched == Value::Bool(false) && self.reader.join.kind.is_outer(side) {
+                    let sides = if side == 0 { [Some(fields), None] } else { [None, Some(fields)] };
+                    cx.emit(&self.reader.join.output_row(timer.key, &[timer.at], sides));
+                }
             }
         }
         Ok(())

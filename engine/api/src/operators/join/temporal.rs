@@ -45,10 +45,8 @@ impl Bolt for VersionJoin {
         for side in self.reader.join.sides(tuple) {
             let input = self.reader.read(tuple, side)?;
             if input.time <= cx.watermark() {
-                cx.emit_to(
-                    LATE,
-                    &self.reader.join.output_row(&input.key, &[input.time], input.unmatched(side)),
-                );
+                let sides = input.unmatched(side);
+                cx.emit_to(LATE, &self.reader.join.output_row(&input.key, &[input.time], sides));
                 continue;
             }
             let entry = [Value::Int(input.time), input.fields];
@@ -64,12 +62,8 @@ impl Bolt for VersionJoin {
         cx.update(&BUFFERS[0], &mut |cell| due = drain_while::<2>(cell, is_due));
         let use_newest = cx.bug(bugs::NEWEST_VERSION_JOINED);
         cx.update(&BUFFERS[1], &mut |cell| {
-            let last = cell
-                .items()
-                .chunks(2)
-                .rfind(|entry| use_newest || is_due(entry))
-                .map(<[Value]>::to_vec);
-            let Some(last) = last else { return };
+            let last = cell.items().chunks(2).rfind(|entry| use_newest || is_due(entry));
+            let Some(last) = last.map(<[Value]>::to_vec) else { return };
             // A deleted row needs no version.
             let has_values = last[1].items().iter().any(|field| *field != Value::Null);
             drain_while::<2>(cell, |entry| is_due(entry) && (entry[..] != last[..] || !has_values));
@@ -78,9 +72,8 @@ impl Bolt for VersionJoin {
         for entry in due.chunks(2) {
             let version = version.as_ref().map(|version| &version[1]);
             if version.is_some() || self.reader.join.kind.is_outer(0) {
-                let row =
-                    self.reader.join.output_row(timer.key, &[timer.at], [Some(&entry[1]), version]);
-                cx.emit(&row);
+                let sides = [Some(&entry[1]), version];
+                cx.emit(&self.reader.join.output_row(timer.key, &[timer.at], sides));
             }
         }
         Ok(())

@@ -16,6 +16,18 @@ pub(super) struct TableCluster {
 }
 
 impl TableCluster {
+    pub(super) const fn all_nodes(&self) -> Replicas {
+        Replicas((1 << self.nodes.len()) - 1)
+    }
+
+    pub(super) fn index_of(&self, node: NodeId) -> Option<u16> {
+        self.nodes.iter().position(|(other, _)| *other == node).map(|at| at as u16)
+    }
+
+    pub(super) fn nodes_in(&self, set: Replicas) -> impl Iterator<Item = NodeId> {
+        (0..).zip(&self.nodes).filter_map(move |(at, (node, _))| set.contains(at).then_some(*node))
+    }
+
     /// Whether the replies of `replied` satisfy `level`, for a request coordinated by
     /// `coordinator`.
     pub(super) fn meets_consistency(

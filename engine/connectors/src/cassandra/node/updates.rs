@@ -21,7 +21,6 @@ use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::model::files::Replicas;
 use stormglass_sim::time::{Instant, Span};
 
-use super::members::TableCluster;
 use super::pending::ReplicaRequest;
 use super::{ReplyTo, TableNode, reply};
 use crate::cassandra::bugs;
@@ -83,10 +82,6 @@ fn cell(timestamp: i64, value: Option<Arc<[u8]>>) -> StoredCell {
     StoredCell { written: WriteTime { timestamp, expires: None }, value }
 }
 
-fn own_index(table: &TableCluster, cx: &Cx) -> u16 {
-    table.nodes.iter().position(|(node, _)| *node == cx.me()).unwrap_or_default() as u16
-}
-
 impl TableNode {
     /// Returns this node's latest version of a partition, durable or not.
     fn latest(&self, key: StorageKey) -> LatestRows {
@@ -96,27 +91,17 @@ impl TableNode {
     }
 
     /// Adds to this node's shard of a counter.
-    pub(super) fn increment(
-        &mut self,
-        client: ReplyTo,
-        counter: RowKey,
-        amount: i64,
-        table: &TableCluster,
-        cx: &mut Cx,
-    ) {
-        let me = own_index(table, cx);
+    pub(super) fn increment(&mut self, client: ReplyTo, counter: RowKey, amount: i64, cx: &mut Cx) {
+        let me = self.table.index_of(cx.me()).unwrap_or_default();
         let mut rows = match cx.bug(bugs::COUNTER_UNLOCKED) {
             true => self.durable_rows().select(&counter.counter()),
             false => self.latest(counter.counter()),
         };
         rows.add(counter, me, amount);
         self.queued.0.merge(&rows);
-        let local = ReplicaRequest::new(Some(client), rows, table.settings.write);
-        self.send_to_replicas(
-            ReplicaRequest { targets: Replicas::one(me), is_local_first: true, ..local },
-            table,
-            cx,
-        );
+        let local = ReplicaRequest::new(Some(client), rows, self.table.settings.write);
+        let targets = Replicas::one(me);
+        self.send_to_replicas(ReplicaRequest { targets, is_local_first: true, ..local }, cx);
     }
 
     /// Starts a conditional write, which changes a row only if it has the expected value.
@@ -125,7 +110,6 @@ impl TableNode {
         client: ReplyTo,
         row: RowKey,
         change: (Option<Arc<[u8]>>, Arc<[u8]>),
-        table: &TableCluster,
         cx: &mut Cx,
     ) {
         let write = ConditionalWrite {
@@ -138,32 +122,26 @@ impl TableNode {
             newest: None,
             refused: None,
             refusals: 0,
-            deadline: cx.now() + table.settings.timeout,
+            deadline: cx.now() + self.table.settings.timeout,
         };
-        self.prepare(write, 0, table, cx);
+        self.prepare(write, 0, cx);
     }
 
     /// Starts the prepare phase with a ballot higher than `above`.
-    fn prepare(&mut self, write: ConditionalWrite, above: i64, table: &TableCluster, cx: &mut Cx) {
+    fn prepare(&mut self, write: ConditionalWrite, above: i64, cx: &mut Cx) {
         let now = (cx.wall_clock().nanos() / 1_000) as i64;
         let ballot = now.max(above / BALLOTS_PER_MICRO + 1) * BALLOTS_PER_MICRO
-            + i64::from(own_index(table, cx));
+            + i64::from(self.table.index_of(cx.me()).unwrap_or_default());
         let body = TableRequest::Prepare(write.row, ballot);
         let next = ConditionalWrite { ballot, proposed: None, newest: None, ..write };
-        self.ask_for_votes(next, body, table, cx);
+        self.ask_for_votes(next, body, cx);
     }
 
-    fn ask_for_votes(
-        &mut self,
-        write: ConditionalWrite,
-        body: TableRequest,
-        table: &TableCluster,
-        cx: &mut Cx,
-    ) {
+    fn ask_for_votes(&mut self, write: ConditionalWrite, body: TableRequest, cx: &mut Cx) {
         self.last_request += 1;
         let request = TableRequestId { epoch: cx.incarnation(), number: self.last_request };
         let call = Message::service(ClientId::SERVICE, TableCall { request, operation: body });
-        for (node, _) in &table.nodes {
+        for (node, _) in &self.table.nodes {
             cx.send(*node, call.clone());
         }
         let next = ConditionalWrite { votes: Replicas::default(), refused: None, ..write };
@@ -200,14 +178,7 @@ impl TableNode {
     }
 
     /// Handles a replica's reply with its promised ballot and accepted value.
-    pub(super) fn on_vote(
-        &mut self,
-        at: u16,
-        number: u32,
-        rows: &LatestRows,
-        table: &TableCluster,
-        cx: &mut Cx,
-    ) {
+    pub(super) fn on_vote(&mut self, at: u16, number: u32, rows: &LatestRows, cx: &mut Cx) {
         let Some(write) = self.conditional.get_mut(&number) else { return };
         let promised = rows.get(write.row.promise()).map_or(0, |cell| cell.written.timestamp);
         if promised != write.ballot {
@@ -224,19 +195,15 @@ impl TableNode {
                 write.newest = Some(accepted.clone());
             }
         }
-        if !table.meets_consistency(Consistency::Quorum, write.votes, cx.me()) {
+        if !self.table.meets_consistency(Consistency::Quorum, write.votes, cx.me()) {
             return;
         }
         let Some(mut write) = self.conditional.remove(&number) else { return };
         if let Some(chosen) = write.proposed {
             let mut rows = LatestRows::default();
             rows.write(write.row, chosen);
-            let write = ReplicaRequest::new(Some(write.client), rows, table.settings.write);
-            return self.send_to_replicas(
-                ReplicaRequest { returns_rows: true, ..write },
-                table,
-                cx,
-            );
+            let write = ReplicaRequest::new(Some(write.client), rows, self.table.settings.write);
+            return self.send_to_replicas(ReplicaRequest { returns_rows: true, ..write }, cx);
         }
         let (from, to) = &write.change;
         let mut rows = LatestRows::default();
@@ -246,11 +213,11 @@ impl TableNode {
         let proposal = cell(write.ballot, value);
         let body = TableRequest::Accept(write.row, proposal.clone());
         write.proposed = Some(proposal);
-        self.ask_for_votes(write, body, table, cx);
+        self.ask_for_votes(write, body, cx);
     }
 
     /// Drops the conditional writes that timed out, and retries refused ones with random backoff.
-    pub(super) fn retry_ballots(&mut self, table: &TableCluster, cx: &mut Cx) {
+    pub(super) fn retry_ballots(&mut self, cx: &mut Cx) {
         let now = cx.now();
         self.conditional.retain(|_, write| write.deadline > now);
         let refused = self.conditional.iter().filter_map(|(at, write)| {
@@ -258,13 +225,9 @@ impl TableNode {
             (cx.random().trailing_zeros() > write.refusals).then_some((*at, promised))
         });
         for (number, promised) in refused.collect::<Vec<_>>() {
-            if let Some(write) = self.conditional.remove(&number) {
-                self.prepare(
-                    ConditionalWrite { refusals: write.refusals + 1, ..write },
-                    promised,
-                    table,
-                    cx,
-                );
+            if let Some(mut write) = self.conditional.remove(&number) {
+                write.refusals += 1;
+                self.prepare(write, promised, cx);
             }
         }
     }
