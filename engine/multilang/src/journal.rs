@@ -289,17 +289,12 @@ impl ChildJournal {
         let has_restarted = lives().enumerate().any(|life| is_replaced(&life));
         let has_memory = self.has_memory(fault_free, component);
         let is_spout = component.inputs.is_empty();
+        let unreplayed = self.last_lives(component).find_map(|life| life.unreplayed.as_ref());
         let (rank, text) = if has_memory && has_restarted {
             (1, "keeps state in the memory of its child, and lost it when its worker ended")
-        } else if let Some(tuple) = self
-            .last_lives(component)
-            .find_map(|life| life.unreplayed.as_ref())
-            .filter(|_| has_lost_rows)
-        {
-            return Some((
-                2,
-                format!("did not emit {} again after it failed", last_lines(&list_to_json(tuple))),
-            ));
+        } else if has_lost_rows && let Some(tuple) = unreplayed {
+            let tuple = last_lines(&list_to_json(tuple));
+            return Some((2, format!("did not emit {tuple} again after it failed")));
         } else if has_lost_rows
             && is_spout
             && lives().flat_map(Life::turns).flat_map(emits).any(|emit| emit.id.is_none())

@@ -225,10 +225,8 @@ impl Connection {
         let timeout = self.timeout;
         match error {
             PipeError::Closed => {
-                let status = self
-                    .process
-                    .await_exit()
-                    .map_or("unknown status".into(), |status| status.to_string());
+                let status = self.process.await_exit();
+                let status = status.map_or("unknown status".into(), |status| status.to_string());
                 match self.has_greeted {
                     true => {
                         format!("the child has ended ({status}), which in Storm ends its worker")
@@ -302,15 +300,8 @@ impl Connection {
                 let replays = message.id.and_then(|id| self.failed.remove(id.get()));
                 let Written { stream, task, need_task_ids, .. } = message;
                 let waits = task.is_none() && need_task_ids != Some(false);
-                answers.push(Answer::Emit(Emit {
-                    tuple,
-                    stream,
-                    anchors,
-                    id,
-                    task,
-                    waits,
-                    replays,
-                }));
+                let emit = Emit { tuple, stream, anchors, id, task, waits, replays };
+                answers.push(Answer::Emit(emit));
                 return Ok(waits);
             }
             "ack" if self.is_bolt => answers.push(Answer::Ack(id()?)),

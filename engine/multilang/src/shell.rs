@@ -168,22 +168,16 @@ impl Shell {
                      the tuple"
                         .into(),
                 )?;
-                Vec::from_iter(
-                    (1..)
-                        .zip(&self.tasks)
-                        .find(|(other, _)| *other == number)
-                        .and_then(|(_, task)| *task),
-                )
+                let named = (1..).zip(&self.tasks).find(|(other, _)| *other == number);
+                Vec::from_iter(named.and_then(|(_, task)| *task))
             }
         };
+        let registered = job.conf.get("topology.kryo.register");
         let is_result = tasks.iter().all(|task| self.number_of(*task).is_none());
         let remote = values.iter().zip(fields).filter(|_| !is_result && job.workers() > 1);
         for (class, field) in remote.map(|(value, field)| (java_class(value), field)) {
             if ["BigDecimal", "JSONArray", "JSONObject"].contains(&class)
-                && job
-                    .conf
-                    .get("topology.kryo.register")
-                    .is_none_or(|all| !all.to_string().contains(class))
+                && registered.is_none_or(|all| !all.to_string().contains(class))
                 && job.conf.get("topology.fall.back.on.java.serialization") != Some(&true.into())
             {
                 self.defect(

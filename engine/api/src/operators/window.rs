@@ -457,14 +457,13 @@ impl WindowOperator {
                 open.resize(at + stride, Value::Null);
                 let max_timestamp = Window::max_timestamp(end);
                 let fires_at_end = !matches!(self.window.trigger, WindowTrigger::Count(_));
-                effects
-                    .timers_to_set
-                    .extend(Some(max_timestamp).filter(|last| *last > now && fires_at_end));
+                if fires_at_end && max_timestamp > now {
+                    effects.timers_to_set.push(max_timestamp);
+                }
                 let deletion = self.window.deletion_time(end);
-                effects.timers_to_set.extend(
-                    Some(deletion)
-                        .filter(|at| *at != END && (*at != max_timestamp || !fires_at_end)),
-                );
+                if deletion != END && (deletion != max_timestamp || !fires_at_end) {
+                    effects.timers_to_set.push(deletion);
+                }
             }
             let window = &mut open[at..at + stride];
             if self.add(window, time, item, now, effects) {

@@ -156,14 +156,9 @@ impl Table {
             if let Some(last) = previous_key.replace(start..start + key_len) {
                 compare_keys(&values[last], current_key).is_lt().then_some(())?;
             }
-            let (hash, key) = (java::deep_hash_code(current_key.iter()), key_len as u16);
-            entries.push(Entry {
-                hash,
-                group,
-                key_len: key,
-                encoded_offset: from as u32,
-                encoded_len: len as u32,
-            });
+            let hash = java::deep_hash_code(current_key.iter());
+            let (key_len, encoded_offset, encoded_len) = (key_len as u16, from as u32, len as u32);
+            entries.push(Entry { hash, group, key_len, encoded_offset, encoded_len });
         }
         bytes.is_empty().then_some(())
     }

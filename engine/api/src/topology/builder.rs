@@ -301,23 +301,18 @@ impl TopologyBuilder {
             let at = sorted.partition_point(|other| other.name <= component.name);
             sorted.insert(at, component);
         }
-        let topology_error = |message: String| TopologyError { component: None, message };
+        let refuse = |message: String| Err(TopologyError { component: None, message });
         if sorted.is_empty() {
-            return Err(topology_error(format!(
-                "topology `{}` has no component: add a spout",
-                self.name
-            )));
+            return refuse(format!("topology `{}` has no component: add a spout", self.name));
         }
         if self.max_parallelism == 0 {
-            return Err(topology_error(
-                "`max_parallelism` is 0: a topology needs at least 1 key group".into(),
-            ));
+            return refuse("`max_parallelism` is 0: a topology needs at least 1 key group".into());
         }
         let tasks: u32 = sorted.iter().map(|c| u32::from(c.parallelism)).sum();
         if tasks > MAX_TASKS {
-            return Err(topology_error(format!(
+            return refuse(format!(
                 "the components have {tasks} tasks in total: the maximum is {MAX_TASKS}"
-            )));
+            ));
         }
         let ids: SortedMap<&str, ComponentId> =
             (0..).map(ComponentId).zip(&sorted).map(|(id, c)| (c.name.as_str(), id)).collect();
@@ -352,26 +347,22 @@ impl TopologyBuilder {
         if self.commutative && !with_watermarks.is_empty()
             || self.commutative_outputs && has_processing_timers
         {
-            return Err(topology_error(
+            return refuse(
                 "it is declared commutative, but a bolt sets timers: the state at the end depends \
                  on what was late, and processing time on the clock. Declare \
                  `.commutative_outputs()` alone, and only in event time"
                     .into(),
-            ));
+            );
         }
-        let groups = KeyGroups { count: self.max_parallelism, plain: self.plain_key_groups };
-        let name = self.name.clone();
-        let (commutative, commutative_outputs) = (self.commutative, self.commutative_outputs);
-        let bytes_per_key = self.bytes_per_key;
         Ok(Topology {
-            name,
+            name: self.name.clone(),
             components,
             topological_order: order,
-            groups,
-            commutative,
-            commutative_outputs,
+            groups: KeyGroups { count: self.max_parallelism, plain: self.plain_key_groups },
+            commutative: self.commutative,
+            commutative_outputs: self.commutative_outputs,
             whole_input: self.whole_input.clone(),
-            bytes_per_key,
+            bytes_per_key: self.bytes_per_key,
             topics: self.topics.clone(),
             services: Vec::new(),
             wanted_services: sorted.iter().map(|builder| builder.service.clone()).collect(),
@@ -810,6 +801,7 @@ impl ComponentBuilder {
         let is_keyed_sink = matches!(self.kind, ComponentKind::Sink(how) if how.is_keyed());
         let by =
             if is_keyed_sink && !key.is_empty() { &GroupingSpec::Fields(key.clone()) } else { by };
+        let positions = |names| self.positions(names, &declared.fields);
         let grouping = match by {
             GroupingSpec::Fields(names) if names.is_empty() => {
                 return Err(self.error("`.fields(..)` needs at least one field"));
@@ -817,12 +809,8 @@ impl ComponentBuilder {
             GroupingSpec::PartialKey(names) if names.is_empty() => {
                 return Err(self.error("`.partial_key_grouping(..)` needs at least one field"));
             }
-            GroupingSpec::Fields(names) => {
-                Grouping::Fields(self.positions(names, &declared.fields)?)
-            }
-            GroupingSpec::PartialKey(names) => {
-                Grouping::PartialKey(self.positions(names, &declared.fields)?)
-            }
+            GroupingSpec::Fields(names) => Grouping::Fields(positions(names)?),
+            GroupingSpec::PartialKey(names) => Grouping::PartialKey(positions(names)?),
             GroupingSpec::Range(name, boundaries) => {
                 let field = self.position(name, &declared.fields)?;
                 self.check_boundaries(boundaries)?;
@@ -844,7 +832,7 @@ impl ComponentBuilder {
         }
         let key = match &grouping {
             Grouping::Fields(fields) if key.is_empty() => fields.clone(),
-            _ => self.positions(key, &declared.fields)?,
+            _ => positions(key)?,
         };
         Ok(Input { from: id, stream: StreamId(at as u16), grouping, key })
     }

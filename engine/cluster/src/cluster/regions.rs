@@ -68,10 +68,7 @@ impl FailoverRegions {
         let is_host = move |node| {
             !self.are_several() || assignment.tasks_of(node).any(|task| self.of(task) == region)
         };
-        assignment
-            .workers
-            .iter()
-            .map(|(node, _)| *node)
-            .filter(move |node| *node != me && is_host(*node))
+        let workers = assignment.workers.iter().map(|(node, _)| *node);
+        workers.filter(move |node| *node != me && is_host(*node))
     }
 }

@@ -289,10 +289,8 @@ impl Raft {
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from))
-        else {
-            return;
-        };
+        let Some(leader) = &mut self.leader_state else { return };
+        let Some(progress) = leader.progress.get_mut(&from) else { return };
         if matched > self.log.last() {
             return;
         }
@@ -325,10 +323,8 @@ impl Raft {
         hint_term: Term,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from))
-        else {
-            return;
-        };
+        let Some(leader) = &mut self.leader_state else { return };
+        let Some(progress) = leader.progress.get_mut(&from) else { return };
         let stale = match progress.state {
             ProgressState::Snapshot(_) => true,
             ProgressState::Replicate => prev <= progress.matched || prev >= progress.next,
@@ -353,10 +349,8 @@ impl Raft {
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&to))
-        else {
-            return;
-        };
+        let Some(leader) = &mut self.leader_state else { return };
+        let Some(progress) = leader.progress.get_mut(&to) else { return };
         let since = now.since(progress.retried_at);
         if round > progress.sent_round && since >= self.settings.heartbeat {
             progress.retried_at = now;

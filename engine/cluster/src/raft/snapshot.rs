@@ -40,10 +40,8 @@ impl Raft {
 
     /// "The leader must occasionally send snapshots to followers that lag behind" (5).
     pub(super) fn begin_snapshot(&mut self, to: ReplicaId, out: &mut Vec<RaftOutput>) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&to))
-        else {
-            return;
-        };
+        let Some(leader) = &mut self.leader_state else { return };
+        let Some(progress) = leader.progress.get_mut(&to) else { return };
         let Some(snapshot) = self.log.snapshot().cloned() else { return };
         out.push(RaftOutput::Point(RaftPoint::SnapshotSent { to, index: snapshot.index }));
         let sending = OutgoingSnapshot { snapshot, acked: 0, sent: 0, has_sent: false };
@@ -166,10 +164,8 @@ impl Raft {
         received: u64,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from))
-        else {
-            return;
-        };
+        let Some(leader) = &mut self.leader_state else { return };
+        let Some(progress) = leader.progress.get_mut(&from) else { return };
         let ProgressState::Snapshot(sending) = &mut progress.state else { return };
         let arrived = usize::try_from(received).unwrap_or(usize::MAX);
         if sending.snapshot.index != index || arrived > sending.snapshot.data.len() {

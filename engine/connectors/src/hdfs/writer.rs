@@ -19,8 +19,7 @@ use stormglass_api::log::InputLog;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::ServiceProcess;
 use stormglass_cluster::host::Cx;
-use stormglass_cluster::message::files::FileBlock;
-use stormglass_cluster::message::files::{FileAnswer, FileRequest};
+use stormglass_cluster::message::files::{FileAnswer, FileBlock, FileRequest};
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::files::{FileId, FileRef, Replicas};
 use stormglass_cluster::services::link::Link;
@@ -142,10 +141,8 @@ impl FileWriter {
 
     fn send_request(&mut self, request: FileRequest, cx: &mut Cx) {
         if let Some((name_node, _)) = &mut self.links {
-            name_node.send(
-                Message::File { writer: self.index_and_count.0, request: Arc::new(request) },
-                cx,
-            );
+            let (writer, _) = self.index_and_count;
+            name_node.send(Message::File { writer, request: Arc::new(request) }, cx);
         }
     }
 
@@ -180,8 +177,7 @@ impl FileWriter {
         let folder = &mut self.folders[usize::from(partition.0)];
         let records_per_file = u64::from(self.settings.records);
         let from = folder.next_offset;
-        let to =
-            log.end_at(now).min((folder.next_offset / records_per_file + 1) * records_per_file);
+        let to = log.end_at(now).min((from / records_per_file + 1) * records_per_file);
         if from == to && folder.has_records && self.settings.rename {
             return self.complete_file(partition, lease, cx);
         }

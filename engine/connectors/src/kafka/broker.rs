@@ -205,10 +205,8 @@ impl ServiceProcess for Broker {
             }
             _ => {}
         }
-        if let Event::Posted { message: Message::Console(console) } = event {
-            return self.on_console(console, cx);
-        }
         let (conn, message) = match event {
+            Event::Posted { message: Message::Console(it) } => return self.on_console(it, cx),
             Event::Received { conn, message, .. } => (conn, message),
             Event::Timer { token, .. } => {
                 let waiting = self.waiting.remove(&token);

@@ -77,12 +77,8 @@ impl PatternBolt {
                 Value::List(Arc::new(events.map(|(_, row)| event(row)).collect()))
             };
             let time = Value::Int(matched.timed_out.unwrap_or(time));
-            let row: Vec<Value> = key
-                .iter()
-                .cloned()
-                .chain([time])
-                .chain(self.positive_stages().map(stage))
-                .collect();
+            let stages = self.positive_stages().map(stage);
+            let row: Vec<Value> = key.iter().cloned().chain([time]).chain(stages).collect();
             match matched.timed_out {
                 Some(_) => cx.emit_to(TIMED_OUT, &row),
                 None => cx.emit(&row),

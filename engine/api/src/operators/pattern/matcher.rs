@@ -279,9 +279,7 @@ impl Matcher {
         let is_referenced = |event: &BufferedEvent| {
             all().any(|partial| partial.path.iter().any(|step| step.event == event.number))
         };
-        let referenced: Vec<bool> = self.events.iter().map(is_referenced).collect();
-        let mut kept = referenced.into_iter();
-        self.events.retain(|_| kept.next() == Some(true));
+        self.events.retain(is_referenced);
         results
     }
 }

@@ -79,13 +79,10 @@ pub(super) struct LeaderUpdate {
 impl MessageBody for Replication {
     fn size(&self) -> u64 {
         let size = |update: &LeaderUpdate| {
-            let snapshot = update
-                .snapshot
-                .as_ref()
-                .map_or(0, |snapshot| snapshot.encode().len() as u64 + snapshot.value_bytes());
-            34 + snapshot
-                + 12 * update.epochs.len() as u64
-                + update.batches.iter().map(|batch| batch.size).sum::<u64>()
+            let snapshot = update.snapshot.as_ref();
+            let snapshot = snapshot.map_or(0, |it| it.encode().len() as u64 + it.value_bytes());
+            let batches: u64 = update.batches.iter().map(|batch| batch.size).sum();
+            34 + snapshot + 12 * update.epochs.len() as u64 + batches
         };
         8 + match self {
             Replication::FromLeader(updates) => updates.iter().map(size).sum(),
@@ -248,6 +245,7 @@ impl ReplicaManager {
             follower.sent = log.end();
             let log_start = logs.readable(at).start;
             let needs_snapshot = at == logs.input_count() && from < log_start;
+            let batches = log.batches_from(from.max(log_start)).flatten();
             updates.push(LeaderUpdate {
                 partition: logs.partition(at),
                 leadership,
@@ -256,11 +254,7 @@ impl ReplicaManager {
                 snapshot: logs.snapshot().filter(|_| needs_snapshot).cloned(),
                 high_watermark: replica.committed,
                 from,
-                batches: log
-                    .batches_from(from.max(log_start))
-                    .flatten()
-                    .map(BatchImage::from)
-                    .collect(),
+                batches: batches.map(BatchImage::from).collect(),
             });
         }
         if !updates.is_empty() {
@@ -309,9 +303,7 @@ impl ReplicaManager {
                 }
             }
             Replication::FromFollower(from, ends) => {
-                for &(partition, leadership, end) in ends {
-                    self.on_report(usize::from(*from), partition, leadership, end, logs, cx);
-                }
+                ends.iter().for_each(|end| self.on_report(usize::from(*from), *end, logs, cx));
             }
         }
         self.advance_high_watermarks(logs, cx);
@@ -351,9 +343,7 @@ impl ReplicaManager {
     fn on_report(
         &mut self,
         from: usize,
-        partition: Partition,
-        leadership: LeaderAndIsr,
-        end: u64,
+        (partition, leadership, end): (Partition, LeaderAndIsr, u64),
         logs: &mut BrokerLogs,
         cx: &mut Cx,
     ) {

@@ -129,11 +129,8 @@ impl RequestLog {
                 && request.request == OffsetsRequest::Commit
                 && !members.accepts_commit(&request.positions, conn, client, cx)
             {
-                return replies.write(
-                    conn,
-                    Message::service(client, GroupReply::CommitRefused),
-                    cx,
-                );
+                let refusal = Message::service(client, GroupReply::CommitRefused);
+                return replies.write(conn, refusal, cx);
             }
             StateChange::Offsets(request.component, request.positions.clone())
         } else if let Some((request, members)) =
@@ -298,15 +295,12 @@ impl RequestLog {
 
     /// Returns the reply to a request for offsets. That to a commit lists only its partitions.
     fn offsets(&self, request: &Offsets, input: &InputLog) -> Offsets {
+        let is_listed = |partition| request.positions.iter().any(|(it, _)| *it == partition);
         let position = |partition: Partition| {
             let offset = self.state.committed_offset(request.component, partition)?;
             match request.request {
                 OffsetsRequest::Committed => Some((partition, offset)),
-                OffsetsRequest::Commit => request
-                    .positions
-                    .iter()
-                    .any(|position| position.0 == partition)
-                    .then_some((partition, offset)),
+                OffsetsRequest::Commit => is_listed(partition).then_some((partition, offset)),
                 OffsetsRequest::Before(window) => {
                     let input = &input.partitions[usize::from(partition.0)];
                     Some((partition, input.window_start(offset, window)))

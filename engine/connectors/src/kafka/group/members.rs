@@ -144,11 +144,7 @@ impl HostedMembers {
                 AssignmentChange::Assigned => &mut assigned,
             };
             let first = spout.partitions.start;
-            changed.extend(
-                partitions
-                    .iter()
-                    .map(|member_partition| Partition(first + member_partition.partition as u16)),
-            );
+            changed.extend(partitions.iter().map(|it| Partition(first + it.partition as u16)));
         }
         let committed = (may_commit && !revoked.is_empty()).then(|| {
             report_commit(conn, task, finished, cx);

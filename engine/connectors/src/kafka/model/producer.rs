@@ -167,18 +167,16 @@ impl TopicProducer {
         let id = self.transactional_id(Phase::InTransaction)?;
         let identity = self.identity.ok_or(TopicError::IllegalState)?;
         self.has_sent = true;
-        match topics.append_offset(&id, identity, member, partition, offset, now) {
+        let error = match topics.append_offset(&id, identity, member, partition, offset, now) {
+            Ok(()) => return Ok(()),
             Err(TopicError::UnknownMemberId | TopicError::IllegalGeneration) => {
-                self.phase = Phase::Abortable(TopicError::CommitFailed);
-                self.check_no_error()
+                TopicError::CommitFailed
             }
-            Err(error @ TopicError::FencedInstanceId) => {
-                self.phase = Phase::Abortable(error);
-                self.check_no_error()
-            }
-            Err(error) => self.fail(error),
-            Ok(()) => Ok(()),
-        }
+            Err(error @ TopicError::FencedInstanceId) => error,
+            Err(error) => return self.fail(error),
+        };
+        self.phase = Phase::Abortable(error);
+        self.check_no_error()
     }
 
     /// Sends records, in as few batches as possible, and returns the result for each. Fails as a

@@ -262,17 +262,10 @@ impl ReadTopic {
             Some(late) => (late.records.clone(), Some(all)),
             None => (all, None),
         };
-        let lost = self
-            .lost
-            .iter()
-            .filter(|(id, _)| is_own(id))
-            .map(|(_, records)| u64::from(*records))
-            .sum();
+        let own = self.lost.iter().filter(|(id, _)| is_own(id));
+        let lost = own.map(|(_, records)| u64::from(*records)).sum();
         let aborted = self.counts.aborted.saturating_sub(lost);
-        Some(TopicContents {
-            records,
-            uncompacted,
-            counts: TopicCounts { aborted, lost, ..self.counts },
-        })
+        let counts = TopicCounts { aborted, lost, ..self.counts };
+        Some(TopicContents { records, uncompacted, counts })
     }
 }

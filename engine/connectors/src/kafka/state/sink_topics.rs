@@ -156,12 +156,10 @@ impl SinkTopics {
             read: None,
         };
         for sink in new.sinks() {
+            let compact = new.is_upsert(sink);
             let settings = TopicSettings {
-                cleanup: CleanupPolicy {
-                    compact: new.is_upsert(sink),
-                    delete: !new.is_upsert(sink),
-                },
-                segment_bytes: if new.is_upsert(sink) { SEGMENT_BYTES } else { 64 * SEGMENT_BYTES },
+                cleanup: CleanupPolicy { compact, delete: !compact },
+                segment_bytes: if compact { SEGMENT_BYTES } else { 64 * SEGMENT_BYTES },
                 max_batch_bytes: u64::MAX,
                 ..TopicSettings::default()
             };

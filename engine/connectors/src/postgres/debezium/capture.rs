@@ -82,7 +82,7 @@ fn part(count: usize, Share(ppm): Share) -> usize {
 /// Parses the statements of a table, and returns its definition.
 fn load(table: &TableWorkload<'_>, all: &mut Vec<Transaction>) -> Result<TableSchema, String> {
     let (first, mut names) = (all.len(), table.columns.clone());
-    for Record { ref arrival, ref text, .. } in table.statements.records() {
+    for Record { arrival, ref text, .. } in table.statements.records() {
         let change = ChangeRecord::parse(text).ok_or_else(|| {
             format!(
                 "`{text}` is no statement; write them as in `7,insert,,17,open,250`, \
@@ -98,19 +98,12 @@ fn load(table: &TableWorkload<'_>, all: &mut Vec<Transaction>) -> Result<TableSc
             let names = names.join(", ");
             return Err(format!("`{text}` has {width} values; write one for each of {names}"));
         }
-        match all[first..]
-            .last_mut()
-            .filter(|batch| batch.changes[0].transaction == change.transaction)
-        {
-            Some(open) => {
-                open.arrival = *arrival;
+        match all[first..].last_mut() {
+            Some(open) if open.changes[0].transaction == change.transaction => {
+                open.arrival = arrival;
                 open.changes.push(change);
             }
-            None => all.push(Transaction {
-                arrival: *arrival,
-                table: table.partition,
-                changes: vec![change],
-            }),
+            _ => all.push(Transaction { arrival, table: table.partition, changes: vec![change] }),
         }
     }
     let names = names.unwrap_or_else(|| vec!["column1".into()]);

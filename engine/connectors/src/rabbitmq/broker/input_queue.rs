@@ -255,13 +255,10 @@ impl InputQueue {
             return;
         };
         for root in records {
+            let (partition, offset) = (root.partition(), root.offset());
             match ranges.last_mut() {
-                Some((partition, _, end))
-                    if (*partition, *end) == (root.partition(), root.offset()) =>
-                {
-                    *end += 1
-                }
-                _ => ranges.push((root.partition(), root.offset(), root.offset() + 1)),
+                Some((last, _, end)) if *last == partition && *end == offset => *end += 1,
+                _ => ranges.push((partition, offset, offset + 1)),
             }
         }
     }
