@@ -154,7 +154,7 @@ impl Candidate<'_> {
         let path = self.path.iter().filter(move |step| self.plan.stages[step.stage].name == stage);
         let buffered =
             path.filter_map(|step| self.events.iter().find(|event| event.number == step.event));
-        buffered.map(move |buffered| self.value(matcher::buffered.row.items(), field))
+        buffered.map(move |buffered| self.value(buffered.row.items(), field))
     }
 
     fn value<'v>(&self, row: &'v [Value], field: &str) -> &'v Value {

@@ -403,8 +403,8 @@ impl CheckpointCoordinator {
     }
 
     fn stop_if_finished(&self, savepoint: &CompletedCheckpoint, env: &mut Env) {
-        let mut sinks = env.cluster().topology.sinks().flat_map(|component| component.tasks());
-        if sinks.all(|task| self.finished_sinks.contains(&task)) {
+        let sinks = env.cluster().topology.sinks();
+        if sinks.flat_map(|sink| sink.tasks()).all(|task| self.finished_sinks.contains(&task)) {
             let (generation, checkpoint) = (env.generation(), savepoint.checkpoint);
             env.propose(Command::Stop { generation, checkpoint });
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_api::state::cell::{Cell, CellKind};
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
-use stormglass_sql_functions::cast::{items, list};
+use stormglass_sql_functions::cast::list;
 use stormglass_sql_operators::bolt::pack_row;
 use stormglass_sql_operators::join::interval;
 use stormglass_sql_operators::over;
@@ -66,7 +66,7 @@ impl StateTransfer<'_> {
     /// Converts consecutive rows, each of which follows `prefix` other values.
     fn flat_rows(&self, side: usize, values: &[Value], prefix: usize) -> Vec<Value> {
         let convert = |entry: &[Value]| {
-            [&entry[..prefix], items(&self.rows(side, &pack_row(&entry[prefix..]), 0))].concat()
+            [&entry[..prefix], self.rows(side, &pack_row(&entry[prefix..]), 0).items()].concat()
         };
         values.chunks(prefix + self.old.0.rows[side].0.len()).flat_map(convert).collect()
     }
@@ -76,16 +76,16 @@ impl StateTransfer<'_> {
     fn paged_rows(&self, pages: &Value, index: &[Value]) -> Vec<Value> {
         let width = self.old.0.rows[0].0.len();
         let indexed = first_rows(index, width, &self.old.0.order, usize::MAX);
-        let rows = rows_in(items(pages), width).filter(|_| index.is_empty());
+        let rows = rows_in(pages.items(), width).filter(|_| index.is_empty());
         let rows = rows.chain(indexed.into_iter().map(|(row, _)| row));
         let mut rows = Vec::from_iter(rows.map(|row| self.rows(0, &pack_row(row), 0)));
-        rows.sort_by(|a, b| compare_rows(&self.new.0.order, items(a), items(b)));
+        rows.sort_by(|a, b| compare_rows(&self.new.0.order, a.items(), b.items()));
         rows
     }
 
     /// Converts a list whose accumulators follow its number of rows, which is at `count`.
     fn summary(&self, value: &Value, count: usize) -> Value {
-        let (head, states) = items(value).split_at(count + 1);
+        let (head, states) = value.items().split_at(count + 1);
         let states =
             self.old.0.accumulators.convert(&self.new.0.accumulators, &head[count], states);
         list(head.iter().cloned().chain(states))
@@ -97,13 +97,15 @@ impl StateTransfer<'_> {
         let ((old, old_cells), new, now) = (self.old, self.new.0, self.times[1]);
         let side = usize::from(matches!(cell.name, "right" | "right-buffer" | "versions"));
         let named = |name| old_cells.iter().zip(saved).find(|(cell, _)| cell.name == name);
-        let index = named("all-rows").map_or(&[][..], |(_, value)| items(value));
+        let index = named("all-rows").map_or(&[][..], |(_, value)| value.items());
         let Some((old_cell, value)) = named(cell.name) else {
             return match cell.name {
                 "expires" => now.saturating_add(nanos(new.ttl)).into(),
                 "sort-values" => {
                     let rows = self.paged_rows(&saved[0], index);
-                    let key = |row| list(new.order.iter().map(|by| items(row)[by.column].clone()));
+                    let key = |row: &Value| {
+                        list(new.order.iter().map(|by| row.items()[by.column].clone()))
+                    };
                     let keys: BTreeMap<_, _> = rows.iter().map(|row| (key(row), now)).collect();
                     list(keys.into_iter().flat_map(|(key, at)| [key, at.into(), true.into()]))
                 }
@@ -116,32 +118,33 @@ impl StateTransfer<'_> {
             _ if *value == Value::Null => Value::Null,
             "expires" => renewed(value),
             "values" => {
-                list(items(value).chunks(2).flat_map(|pair| [pair[0].clone(), renewed(&pair[1])]))
+                list(value.items().chunks(2).flat_map(|pair| [pair[0].clone(), renewed(&pair[1])]))
             }
             "group" => self.summary(value, 0),
             // Each slice is a list until `convert` has found its series.
             "slices" => list(
-                items(value)
+                value
+                    .items()
                     .chunks(2 + old.accumulators.call_count())
                     .map(|slice| self.summary(&pack_row(slice), 1)),
             ),
             "row" => self.rows(0, value, 0),
             "open" => self.rows(0, value, 2),
             "seen" => {
-                let (header, rows) = items(value).split_at(over::HEADER);
+                let (header, rows) = value.items().split_at(over::HEADER);
                 let mut all = [header, &self.flat_rows(0, rows, 1)].concat();
-                all[2] = list(old.accumulators.convert(&new.accumulators, &all[0], items(&all[2])));
+                all[2] = list(old.accumulators.convert(&new.accumulators, &all[0], all[2].items()));
                 list(all)
             }
             "left-buffer" | "right-buffer" => {
-                list(self.flat_rows(side, items(value), interval::PREFIX))
+                list(self.flat_rows(side, value.items(), interval::PREFIX))
             }
             "ranked" | "pending" => {
                 let mut pages = Vec::new();
                 let mut rows = PagedRows { pages: &mut pages, width: new.rows[0].0.len() };
                 self.paged_rows(value, index)
                     .iter()
-                    .for_each(|row| rows.insert(rows.end(), items(row)));
+                    .for_each(|row| rows.insert(rows.end(), row.items()));
                 list(pages)
             }
             "all-rows" => Value::Null,
@@ -152,13 +155,13 @@ impl StateTransfer<'_> {
                     let head = [self.rows(side, &stored[0], 0)].into_iter().chain(written);
                     head.chain(stored.last().cloned()).collect::<Vec<_>>()
                 };
-                let mut all: Vec<_> = items(value).chunks(old_cell.stride()).map(entry).collect();
+                let mut all: Vec<_> = value.items().chunks(old_cell.stride()).map(entry).collect();
                 all.sort();
                 list(all.concat())
             }
             "left" | "right" | "versions" | "waiting" | "rows" => {
-                let mut rows = items(&self.rows(side, value, 1)).to_vec();
-                rows.sort_by(|a, b| compare_rows(&new.order, items(a), items(b)));
+                let mut rows = self.rows(side, value, 1).items().to_vec();
+                rows.sort_by(|a, b| compare_rows(&new.order, a.items(), b.items()));
                 list(rows)
             }
             _ => value.clone(),
@@ -179,10 +182,10 @@ impl StateTransfer<'_> {
         let (Some(was), Some(is)) = (&old.slicing, &new.slicing) else { return vec![(key, cells)] };
         // Flink finds a slice by its end, so those off the new grid form series of their own. Each
         // gets a longer key, which no row has.
-        let (next, end) = (int(&cells[1]), |slice: &Value| int(&items(slice)[0]));
+        let (next, end) = (int(&cells[1]), |slice: &Value| int(&slice.items()[0]));
         let phase = |end: i64| (end - is.windows.offset).rem_euclid(is.windows.step);
         let mut series = BTreeMap::<i64, Vec<Value>>::new();
-        for slice in items(&cells[0]).iter().filter(|slice| was.last_end(end(slice)) >= next) {
+        for slice in cells[0].items().iter().filter(|slice| was.last_end(end(slice)) >= next) {
             series.entry(phase(end(slice))).or_default().push(slice.clone());
         }
         let state = |(own, slices): (i64, Vec<Value>)| {
@@ -191,7 +194,15 @@ impl StateTransfer<'_> {
             let timer = first.map(|end| is.deadline(end) + new.delay);
             let [first, timer] = [first, timer].map(|time| time.map_or(Value::Null, Value::Int));
             let key = key.iter().cloned().chain((own != 0).then(|| own.into())).collect();
-            (key, vec![list(slices.iter().flat_map(items).cloned()), first, Value::Null, timer])
+            (
+                key,
+                vec![
+                    list(slices.iter().flat_map(Value::items).cloned()),
+                    first,
+                    Value::Null,
+                    timer,
+                ],
+            )
         };
         series.into_iter().map(state).collect()
     }
@@ -200,7 +211,7 @@ impl StateTransfer<'_> {
     pub(super) fn expires(&self, (_, values): &KeyState) -> bool {
         let is_missed = |deadline: i64| self.times[0] < deadline && deadline <= self.times[1];
         self.new.1.iter().zip(values).any(|(cell, value)| match cell.ttl {
-            Some(ttl) => (items(value).chunks(cell.stride()))
+            Some(ttl) => (value.items().chunks(cell.stride()))
                 .any(|entry| is_missed(int(&entry[1]).saturating_add_unsigned(ttl.after.0))),
             None => cell.name == "expires" && is_missed(int(value)),
         })

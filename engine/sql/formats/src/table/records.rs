@@ -268,7 +268,7 @@ fn from_published(value: &Value, ty: SqlType) -> Option<Value> {
         (Value::Str(text), _) => cast::parse(text, ty),
         (Value::Float(number), _) => Some(cast::from_float(*number, ty)),
         (Value::List(items), _) => {
-            let item = |(at, item)| match ty {
+            let item = |(at, item): (usize, &Value)| match ty {
                 SqlType::Map((key, value)) => {
                     let pair = item.items().iter().zip([*key, *value]);
                     let pair = pair.map(|(part, ty)| from_published(part, ty));

@@ -7,7 +7,7 @@ use super::{
     Argument, FIRST_ARG_TYPE, ScalarFunction, TypeRule, int_arg, lenient, strict, string_arg,
     text_result, texts_then_ints, with_pattern,
 };
-use crate::cast::{compare, entries, items, list, map_of};
+use crate::cast::{compare, entries, list, map_of};
 use crate::regex::Regex;
 use crate::types::{STRING, SqlType};
 

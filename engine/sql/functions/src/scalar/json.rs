@@ -13,7 +13,7 @@ use super::{
     Argument, CompiledFn, ScalarFunction, TEXT_TO_TEXT, lenient, strict, string_arg, text_result,
     texts_then_ints, with_pattern,
 };
-use crate::cast::{self, entries, items, list};
+use crate::cast::{self, entries, list};
 use crate::types::{STRING, SqlType};
 
 enum PathStep {

@@ -35,7 +35,7 @@ pub struct TemporalJoin {
 
 /// Returns the first versions, up to one whose time is not wanted.
 fn versions_while(versions: &[Value], is_wanted: impl Fn(i64) -> bool) -> &[[Value; 3]] {
-    let (versions, _) = versions.as_chunks();
+    let (versions, _) = versions.as_chunks::<3>();
     &versions[..versions.partition_point(|[time, ..]| is_wanted(time.as_int().unwrap_or(0)))]
 }
 
