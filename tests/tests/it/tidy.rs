@@ -26,12 +26,10 @@ const RULES: &[Rule] = &[
         why: "each room knows only what stands to its left: sim, engine, scenarios, reports, tests",
         check: layers,
         counterexamples: &[
-            &[("sim/src/a.rs", "use stormglass_engine::node::Node;")],
-            &[("engine/src/a.rs", "use stormglass_scenarios::run::Run;")],
-            &[("scenarios/tests/a.rs", "use stormglass::cli;")],
-            &[("reports/src/a.rs", "fn f() { stormglass_tests::runs::draw() }")],
-            &[("sim/Cargo.toml", "[dev-dependencies]\nstormglass-engine.workspace = true")],
-            &[("scenarios/Cargo.toml", "[dependencies]\nstormglass = { workspace = true }")],
+            &[("sim/Cargo.toml", "[dev-dependencies]\nupper.workspace = true"), UPPER_PACKAGE],
+            &[("engine/a/Cargo.toml", "[dependencies]\nupper = { path = \"..\" }"), UPPER_PACKAGE],
+            &[("engine/Cargo.toml", "[dev-dependencies.upper]\nworkspace = true"), UPPER_PACKAGE],
+            &[("engine/Cargo.toml", "[dependencies]\na = { package = \"upper\" }"), UPPER_PACKAGE],
         ],
     },
     Rule {
@@ -230,6 +228,8 @@ const FULL_FOLDER: [(&str, &str); ENTRIES + 1] = [
     ("sim/z/a.rs", ""),
 ];
 
+const UPPER_PACKAGE: (&str, &str) = ("scenarios/a/b/Cargo.toml", "[package]\nname = \"upper\"");
+
 const LONG: &str = "0123456789 0123456789 0123456789 0123456789 0123456789 \
                     0123456789 0123456789 0123456789 0123456789 0123456789";
 
@@ -280,14 +280,8 @@ fn no_rule_rejects_valid_files() {
     }
 }
 
-/// Top-level folders from the lowest layer to the highest, with their packages.
-const LAYERS: [(&str, &str); 5] = [
-    ("sim", "stormglass-sim"),
-    ("engine", "stormglass-engine"),
-    ("scenarios", "stormglass-scenarios"),
-    ("reports", "stormglass"),
-    ("tests", "stormglass-tests"),
-];
+/// Top-level folders from the lowest layer to the highest.
+const LAYERS: [&str; 5] = ["sim", "engine", "scenarios", "reports", "tests"];
 
 /// Returns a complaint for each line of a file's code for which `check` returns a message.
 fn check_lines(source: &Source, check: impl Fn(&str) -> Option<String>) -> Vec<String> {
@@ -306,27 +300,22 @@ fn has_word(line: &str, word: &str) -> bool {
     })
 }
 
+/// Reports manifests that name a package of a higher layer. Code can import no other package.
 fn layers(tree: &[Source]) -> Vec<String> {
-    let above = |source: &Source| {
-        let at = LAYERS.iter().position(|(room, _)| *room == source.top_folder());
-        at.map_or(&[][..], |at| &LAYERS[at + 1..])
-    };
+    let manifests = tree.iter().filter(|source| source.path.ends_with("/Cargo.toml"));
+    let layer = |source: &Source| LAYERS.iter().position(|room| *room == source.top_folder());
     let mut complaints = Vec::new();
-    // Derive macros name the crates that they write code for. The manifest shows their imports.
-    let is_macro = |source: &Source| source.path.starts_with("sim/derive/");
-    for source in tree.iter().filter(|source| source.is_rust() && !is_macro(source)) {
-        complaints.extend(check_lines(source, |line| {
-            let used = above(source)
-                .iter()
-                .find(|(_, package)| has_word(line, &package.replace('-', "_")));
-            used.map(|(room, _)| format!("`{}` knows of `{room}`", source.top_folder()))
-        }));
-    }
-    for source in tree.iter().filter(|source| source.path.ends_with("/Cargo.toml")) {
-        for (number, line) in source.lines() {
-            let key = line.split(['.', '=', ' ']).next().unwrap_or_default();
-            if let Some((room, _)) = above(source).iter().find(|(_, package)| key == *package) {
-                complaints.push(format!("{}:{number}: depends on `{room}`", source.path));
+    for upper in manifests.clone() {
+        let name = upper.text.lines().find_map(|line| line.strip_prefix("name = "));
+        let Some(package) = name.map(|name| name.trim_matches('"')) else { continue };
+        for lower in manifests.clone().filter(|lower| layer(lower) < layer(upper)) {
+            for (number, line) in lower.lines() {
+                let key = line.split('=').next().unwrap_or_default().trim();
+                if key.split(['.', ']']).any(|part| part == package)
+                    || line.contains(&format!("package = \"{package}\""))
+                {
+                    complaints.push(format!("{}:{number}: depends on `{package}`", lower.path));
+                }
             }
         }
     }

@@ -1,0 +1,4 @@
+//! Tests of scripts under Flink's options, from their text to the rows that they publish.
+
+mod queries;
+mod scripts;
