@@ -92,8 +92,9 @@ impl ScriptArgs {
     ) -> Result<(), Diagnostic> {
         let mut needs_script = true;
         if let Some(path) = &self.flink_config {
-            needs_script = scenario.is_some_and(|name| files::names_script(name, settings));
-            let configured = files::flink_config::settings(path, self.version(), needs_script)?;
+            let script = scenario.filter(|name| files::names_script(name, settings));
+            needs_script = script.is_some();
+            let configured = files::flink_config::settings(path, self.version(), script, settings)?;
             // `--set` has the last word.
             settings.splice(0..0, configured);
         }

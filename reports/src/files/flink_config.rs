@@ -11,11 +11,12 @@ use stormglass_sql::FlinkVersion;
 use crate::page::{Terminal, labelled, printable};
 
 /// Returns the settings that a file or folder stands for. Keys without effect are listed on
-/// standard error.
+/// standard error. `script` is the job if it is a script, or a scenario that names one.
 pub(crate) fn settings(
     path: &Path,
     version: FlinkVersion,
-    is_script: bool,
+    script: Option<&String>,
+    later_settings: &[Override],
 ) -> Result<Vec<Override>, Diagnostic> {
     let mut files = FlinkConfig::file_names(version).iter().map(|name| path.join(name));
     let path = files.find(|file| file.is_file()).unwrap_or(if path.is_dir() {
@@ -25,8 +26,16 @@ pub(crate) fn settings(
     });
     let source = path.display().to_string();
     let config = FlinkConfig::parse(&super::read(&path)?, &source, version)?;
+    let is_script = script.is_some();
     let is_used = if is_script { FlinkOption::acts_on_script } else { FlinkOption::sets_scenario };
-    let options = config.options(is_used)?;
+    let overrides = config.overrides(&config.options(is_used)?, is_script);
+    // The effect of a key also depends on `SET`. The command reports the mistakes of the script.
+    let sets = script.and_then(|name| {
+        let (scenario, _) =
+            super::load_scenario(name, &[&overrides[..], later_settings].concat()).ok()?;
+        Some(scenario.origin.script()?.script().settings().sets.clone())
+    });
+    let options = config.options_after(is_used, &sets.unwrap_or_default())?;
     let mut notes = unused_notes(&config, config.unused_keys(is_used, &options));
     if options.checkpoint_interval().is_none() {
         notes.push((
@@ -39,7 +48,7 @@ pub(crate) fn settings(
             notes.iter().map(|(label, text)| labelled(label, text, 2, 18, Terminal::of_stdout()));
         crate::stderr::write(format_args!("{source}\n{}\n", printable(&lines.collect::<String>())));
     }
-    Ok(config.overrides(&options, is_script))
+    Ok(overrides)
 }
 
 /// Returns the keys that Flink ignores and those that are not simulated, each list with a label.

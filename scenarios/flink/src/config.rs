@@ -10,7 +10,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_format::yaml::error_at;
 use stormglass_sim::settings::SettingsValue;
-use stormglass_sql::FlinkVersion;
+use stormglass_sql::{FlinkVersion, TableOption};
 
 mod advice;
 mod files;
@@ -69,6 +69,14 @@ pub(crate) fn complete_keys(options: &FlinkOptions) -> Vec<ScenarioKey> {
     keys
 }
 
+/// Whether Flink never reads an option for a job, so that its value may be invalid.
+fn is_unread(option: &FlinkOption, job: &FlinkOptions) -> bool {
+    match option.effect {
+        Effect::RestartParameter(_) => job.is_void(option),
+        _ => option.key == table::INCREMENTAL && !job.value(table::STATE_BACKEND).is("embedded"),
+    }
+}
+
 impl FlinkConfig {
     /// Returns the files that a release looks for in its folder, in order.
     pub const fn file_names(version: FlinkVersion) -> &'static [&'static str] {
@@ -123,21 +131,25 @@ impl FlinkConfig {
     /// # Errors
     /// If Flink refuses one of their values.
     pub fn options(&self, is_used: OptionFilter) -> Result<FlinkOptions, Diagnostic> {
+        self.options_after(is_used, &[])
+    }
+
+    /// Reads the selected options, and applies the statements `SET` of a script to them.
+    ///
+    /// # Errors
+    /// If Flink refuses a value of the file for this script.
+    pub fn options_after(
+        &self,
+        is_used: OptionFilter,
+        sets: &[TableOption],
+    ) -> Result<FlinkOptions, Diagnostic> {
         let mut options = FlinkOptions::new(self.version);
         for option in table::OPTIONS.iter().filter(|option| is_used(option)) {
-            let is_unread =
-                matches!(option.effect, Effect::RestartParameter(_)) && options.is_void(option);
-            let Some(key) = self.written_key(option.key).filter(|_| !is_unread) else { continue };
+            let Some(key) = self.written_key(option.key) else { continue };
             let (text, _) = &self.entries[key];
             let value = match option.values.read(text, self.version) {
                 Ok(value) => value,
-                // Only RocksDB reads this option.
-                Err(_)
-                    if option.key == table::INCREMENTAL
-                        && !options.value(table::STATE_BACKEND).is("embedded") =>
-                {
-                    continue;
-                }
+                Err(_) if is_unread(option, &options.after(sets)) => continue,
                 Err(help) => return Err(self.refusal(key, help)),
             };
             options.insert(GivenOption { option, key: key.into(), text: text.clone(), value });
@@ -148,7 +160,7 @@ impl FlinkConfig {
             {
                 Err(self.refusal(key, "write 1 with unaligned checkpoints".into()))
             }
-            _ => Ok(options),
+            _ => Ok(options.after(sets)),
         }
     }
 

@@ -3,6 +3,7 @@
 use stormglass_flink::config::FlinkConfig;
 use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
 use stormglass_flink_rules::options::{FlinkOptions, ValueType};
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_sql::{FlinkVersion, ScriptNoteKind, ScriptSettings};
 
@@ -12,13 +13,17 @@ const JOB: &str = "CREATE TABLE t (k INT) WITH ('connector' = 'datagen');
 type Options<'a> = [(&'a str, &'a str)];
 
 /// Loads the job as `run job.sql --flink-config config.yaml` does.
-fn load(config: &Options<'_>, sets: &Options<'_>) -> Scenario {
+fn try_load(config: &Options<'_>, sets: &Options<'_>) -> Result<Scenario, Diagnostic> {
     let yaml: String = config.iter().map(|(key, value)| format!("{key}: {value}\n")).collect();
     let sql: String = sets.iter().map(|(key, value)| format!("SET '{key}' = '{value}';")).collect();
     let config = FlinkConfig::parse(&yaml, "config.yaml", FlinkVersion::Any).unwrap();
     let overrides = config.overrides(&config.options(FlinkOption::acts_on_script).unwrap(), true);
     let keys = ScenarioScript::own_scenario("job.sql", &(sql + JOB));
-    Scenario::from_tree(keys, "job.sql", &overrides).unwrap_or_else(|problem| panic!("{problem}"))
+    Scenario::from_tree(keys, "job.sql", &overrides)
+}
+
+fn load(config: &Options<'_>, sets: &Options<'_>) -> Scenario {
+    try_load(config, sets).unwrap_or_else(|problem| panic!("{problem}"))
 }
 
 /// Returns all that decides a run, without the traces of where an option was written.
@@ -75,6 +80,7 @@ fn each_option_acts_alike_from_set_and_from_the_file() {
             assert!(of_file == effect(&with(key, value), &[]), "{key} in the file");
             assert!(of_file == effect(&[], &with(key, value)), "SET {key}");
             assert!(of_file == effect(&with(option.key, other), &[(key, value)]), "{key} wins");
+            assert!(of_file == effect(&[(key, value)], &needed), "{key} is enabled by SET");
         }
     }
 }
@@ -118,4 +124,36 @@ fn a_mistake_names_its_place() {
     let keys = ScenarioScript::own_scenario("job.sql", JOB);
     let problem = Scenario::from_tree(keys, "job.sql", &config.overrides(&options, true));
     assert_eq!(problem.unwrap_err().source, "config.yaml, `heartbeat.timeout`");
+}
+
+#[test]
+fn a_value_that_does_not_fit_is_shown_where_it_is_written() {
+    let strategy = [(table::RESTART_STRATEGY, "exponential-delay")];
+    let cases: [(&Options<'_>, _, _); 4] = [
+        (&[], table::HEARTBEAT_TIMEOUT, "3s"),
+        (&strategy, table::MAX_BACKOFF, "2h"),
+        (&strategy, table::INITIAL_BACKOFF, "10min"),
+        (&strategy, "restart-strategy.exponential-delay.jitter-factor", "7"),
+    ];
+    for (others, key, value) in cases {
+        let problem = try_load(others, &[(key, value)]).unwrap_err().to_string();
+        assert!(problem.starts_with("job.sql:1:"), "{problem}");
+        assert!(problem.contains(&format!("`{key}` cannot be '{value}': ")), "{problem}");
+        let problem = try_load(&[(key, value)], others).unwrap_err();
+        assert_eq!(problem.source, format!("config.yaml, `{key}`"));
+    }
+}
+
+#[test]
+fn a_script_decides_which_restart_parameters_of_the_file_are_read() {
+    let scenario = load(&[], &[(table::RESTART_STRATEGY, "fixed-delay")]);
+    let sets = &scenario.origin.script().unwrap().script().settings().sets;
+    let unused = |attempts: &str, sets| {
+        let yaml = format!("restart-strategy.fixed-delay.attempts: {attempts}");
+        let config = FlinkConfig::parse(&yaml, "config.yaml", FlinkVersion::Any).unwrap();
+        let options = config.options_after(FlinkOption::acts_on_script, sets).ok()?;
+        Some(config.unused_keys(FlinkOption::acts_on_script, &options).len())
+    };
+    assert_eq!([unused("3", &[]), unused("3", sets)], [Some(1), Some(0)]);
+    assert_eq!([unused("many", &[]), unused("many", sets)], [Some(1), None]);
 }

@@ -80,6 +80,8 @@ pub trait OptionReader: std::fmt::Debug + Send + Sync {
     fn check_set(&self, set: &TableOption) -> SqlResult<SetEffect>;
     /// Returns the settings after these statements, which have been checked.
     fn settings(&self, sets: &[TableOption]) -> ScriptSettings;
+    /// Returns the reason why `set` has no effect, if it is in force among these statements.
+    fn why_void(&self, set: &TableOption, sets: &[TableOption]) -> Option<String>;
     /// # Errors
     /// If the settings do not fit together for the query at `location`.
     fn check_query(&self, settings: &ScriptSettings, location: &Range<usize>) -> SqlResult;

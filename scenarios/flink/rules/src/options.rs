@@ -3,15 +3,17 @@
 //! `table` lists the options, and `values` reads their values. [`FlinkOptions`] are those that one
 //! job is given. `scenario_keys` turns them into keys of a scenario, and `script` into settings of
 //! the planner. The rules are those of Flink 2.3.0 and 1.20.3, recorded in
-//! `tests/golden/flink-config`.
+//! `tests/golden/flink-config`. `legacy` has the rules under which old cases were saved.
 
 use stormglass_sql::FlinkVersion;
 
+mod legacy;
 mod scenario_keys;
 mod script;
 pub mod table;
 mod values;
 
+pub use legacy::LEGACY_RULES;
 pub use scenario_keys::ScenarioKey;
 use table::{Effect, FlinkOption};
 pub use values::{OptionValue, ValueType};
@@ -22,6 +24,8 @@ pub struct FlinkOptions {
     version: FlinkVersion,
     /// At most one for each option, in the order in which they were set.
     given: Vec<GivenOption>,
+    /// Whether [`LEGACY_RULES`] is set.
+    is_legacy: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -43,7 +47,7 @@ impl GivenOption {
 
 impl FlinkOptions {
     pub fn new(version: FlinkVersion) -> FlinkOptions {
-        FlinkOptions { version, given: Vec::new() }
+        FlinkOptions { version, ..FlinkOptions::default() }
     }
 
     /// Adds an option, in place of an earlier value under any of its keys.
@@ -58,15 +62,26 @@ impl FlinkOptions {
         self.insert(GivenOption { option, key: key.into(), text: String::new(), value });
     }
 
-    /// Sets an option as `SET` does, which also takes spellings that Flink refuses. Passes over a
-    /// key that is not in the table.
+    /// Reads an option as `SET` does, which also takes spellings that Flink refuses. Returns `None`
+    /// for a key that is not in the table.
+    fn read(&self, key: &str, text: &str) -> Result<Option<GivenOption>, String> {
+        if self.is_legacy {
+            return Ok(legacy::read(key, text));
+        }
+        let Some(option) = table::find(key) else { return Ok(None) };
+        let value = option.values.read_leniently(text.trim())?;
+        Ok(Some(GivenOption { option, key: key.into(), text: text.into(), value }))
+    }
+
+    /// Sets an option of the cluster, with the spellings of `SET`. Passes over an unknown key.
     ///
     /// # Errors
     /// The remedy for an invalid value.
     pub fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
-        let Some(option) = table::find(key) else { return Ok(()) };
-        let value = option.values.read_leniently(text.trim())?;
-        self.insert(GivenOption { option, key: key.into(), text: text.into(), value });
+        self.is_legacy |= key == LEGACY_RULES;
+        if let Some(given) = self.read(key, text)? {
+            self.insert(given);
+        }
         Ok(())
     }
 
@@ -104,17 +119,30 @@ impl FlinkOptions {
 
     /// Whether the values of other options leave this one without effect.
     pub fn is_void(&self, option: &FlinkOption) -> bool {
-        let (value, backend) = (self.value(option.key), self.value(table::STATE_BACKEND));
+        self.void_reason(option).is_some()
+    }
+
+    fn void_reason(&self, option: &FlinkOption) -> Option<String> {
+        let value = self.value(option.key);
+        let is_on_disk =
+            matches!(self.value(table::STATE_BACKEND).name(), Some("embedded" | "remote"));
+        let needs = |key, value| Some(format!("it needs '{key}' = '{value}'"));
         match (option.key, &option.effect) {
-            (_, Effect::RestartParameter(strategy)) => {
-                !self.value(table::RESTART_STRATEGY).is(strategy)
+            (_, Effect::RestartParameter(strategy))
+                if !self.value(table::RESTART_STRATEGY).is(strategy) =>
+            {
+                needs(table::RESTART_STRATEGY, *strategy)
             }
-            (table::STATE_TTL, _) => self.value(table::RUNTIME_MODE).is("batch"),
-            (table::STATE_BACKEND, _) => *value == OptionValue::Unset,
-            (table::INCREMENTAL, _) => {
-                value.is_true() && !backend.is("embedded") && !backend.is("remote")
+            (table::STATE_TTL, _) if self.value(table::RUNTIME_MODE).is("batch") => {
+                Some("state does not expire in batch mode".into())
             }
-            _ => false,
+            (table::STATE_BACKEND, _) if *value == OptionValue::Unset => {
+                Some("this backend is not simulated".into())
+            }
+            (table::INCREMENTAL, _) if value.is_true() && !is_on_disk => {
+                needs(table::STATE_BACKEND, "rocksdb")
+            }
+            _ => None,
         }
     }
 

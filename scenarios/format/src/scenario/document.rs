@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use stormglass_cluster::cluster::control::RestartStrategy;
-use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_flink_rules::options::{FlinkOptions, LEGACY_RULES};
 use stormglass_multilang::{Programs, PythonFile};
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
@@ -109,6 +109,18 @@ impl Document {
         let document = Document { file, drawn, settings, tree, script, ..Document::default() };
         Ok(SourceText(Some(Arc::new(document))))
     }
+
+    /// Places an error in an implied key at the option of Flink that is its source.
+    fn error_at_option(&self, path: &str, message: &str) -> Option<Diagnostic> {
+        let script = self.script.as_ref()?;
+        let key = &script.options.source_of(path)?.key;
+        if let Some(set) = script.script().settings().sets.iter().find(|set| set.key == *key) {
+            let message = format!("`{key}` cannot be '{}': {message}", set.value);
+            return Some(script.locate(SettingsError::new(set.location.clone(), message, "")));
+        }
+        let of_cluster = self.tree.find("topology.flink-options")?.get(key)?;
+        Some(self.file.diagnostic(of_cluster.value.error(message, "")))
+    }
 }
 
 /// Returns the script that a scenario names: its name, and its text if the scenario holds it.
@@ -145,7 +157,7 @@ fn with_implied_keys(
 ) -> Result<TreeNode, SettingsError> {
     let recovery = written.get("recovery").and_then(|entry| entry.value.as_text());
     let has_barriers = recovery.is_none_or(|name| name == "checkpoints");
-    let mut tree = script.implied_keys(has_barriers, written.find("topology.flink-options"));
+    let mut tree = script.implied_keys(has_barriers);
     let mut topics =
         take_entry(&mut tree, "topics").map_or(TreeNode::default(), |entry| entry.value);
     let given = take_entry(&mut written, "topics");
@@ -275,6 +287,15 @@ impl SourceText {
         let file = ParsedFile::read(text, source)?.with(settings.to_vec())?;
         let tree = file.merged_tree(&[]).map_err(|mistake| file.diagnostic(mistake))?;
         Ok(named_script(&tree).filter(|(.., text)| text.is_none()).map(|(_, name, _)| name.into()))
+    }
+
+    /// Returns the override that gives `SET` the meaning that it had in the first cases. Returns
+    /// `None` unless the scenario names a script.
+    pub fn legacy_rules(text: &str, settings: &[String]) -> Option<Override> {
+        let file =
+            ParsedFile::read(text, "").ok()?.with(settings.iter().map(Override::from).collect());
+        named_script(&file.ok()?.merged_tree(&[]).ok()?)?;
+        Some(Override::at(&["topology", "flink-options", LEGACY_RULES], "on"))
     }
 
     /// Returns the text of a scenario with a script under `scripts`, without its secrets.
@@ -423,6 +444,10 @@ impl SourceText {
             return Diagnostic::new("", format!("{path}: {message}"));
         };
         let range = find(&document.tree, path).map_or(0..0, |found| select_range(found).clone());
+        let is_implied = range.end == 0;
+        if is_implied && let Some(problem) = document.error_at_option(path, &message) {
+            return problem;
+        }
         document.file.diagnostic(SettingsError::new(range, message, ""))
     }
 }

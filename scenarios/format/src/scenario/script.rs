@@ -150,19 +150,10 @@ impl ScenarioScript {
     }
 
     /// Returns the implied keys, with all topics under `topics`. Settings of barriers and services
-    /// are left out unless the scenario `has_barriers`. A key has the location of its option
-    /// among those of the `cluster`.
-    pub(super) fn implied_keys(&self, has_barriers: bool, cluster: Option<&TreeNode>) -> TreeNode {
+    /// are left out unless the scenario `has_barriers`.
+    pub(super) fn implied_keys(&self, has_barriers: bool) -> TreeNode {
         let mut keys = TreeNode::default();
-        for ScenarioKey { option, key, mut value } in self.options.scenario_keys() {
-            let sets = &self.script.settings().sets;
-            let is_set = self
-                .options
-                .get(option.key)
-                .is_some_and(|given| sets.iter().any(|set| set.key == given.key));
-            if let Some(entry) = cluster.and_then(|all| all.get(option.key)).filter(|_| !is_set) {
-                value.locate(&entry.value.span);
-            }
+        for ScenarioKey { option, key, value } in self.options.scenario_keys() {
             if has_barriers || !matches!(option.effect, Effect::Barriers(_)) {
                 keys.set(key, value);
             }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use stormglass_format::json;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_format::scenario::{InputSource, Scenario, SourceText};
 use stormglass_generators::DrawScenario;
 use stormglass_inputs::file::Loader;
 use stormglass_runner::case_header::CaseHeader;
@@ -27,6 +27,8 @@ use crate::planted_bugs;
 /// Prefix of the digest of the records that an upstream job reads. Older cases have the digest of
 /// its topic instead, which depends on the timing of the engine, and is not compared.
 const UPSTREAM_DIGEST: &str = "upstream:";
+/// Since this version, an option of Flink acts from `SET` as from `config.yaml`.
+const SET_RULES: u32 = 2;
 
 #[cfg(test)]
 mod tests;
@@ -59,6 +61,9 @@ pub struct Case {
     /// The answers of child processes, with which the case replays without them.
     #[setting(default)]
     pub answers: Option<Vec<String>>,
+    /// Version of the meaning of `SET`, if the job is a script. The first cases lack it.
+    #[setting(default)]
+    pub set_rules: Option<u32>,
 }
 
 impl Case {
@@ -98,6 +103,7 @@ impl Case {
             shrunk: None,
             story: None,
             answers: Some(outcome.children.answers()).filter(|all| !all.is_empty()),
+            set_rules: scenario.origin.script().map(|_| SET_RULES),
         })
     }
 
@@ -155,7 +161,13 @@ impl Case {
     /// # Errors
     /// If the scenario is not valid for this version of the program.
     pub fn scenario(&self) -> Result<Scenario, Diagnostic> {
-        Scenario::parse_with(&self.scenario, &self.source, &self.settings)
+        let mut settings = self.settings.clone();
+        if self.set_rules.is_none()
+            && let Some(rules) = SourceText::legacy_rules(&self.scenario, &settings)
+        {
+            settings.push(rules.to_string());
+        }
+        Scenario::parse_with(&self.scenario, &self.source, &settings)
     }
 
     pub fn to_json(&self) -> String {

@@ -38,6 +38,21 @@ impl FlinkOptions {
         keys
     }
 
+    /// Returns the option to blame for an invalid key of a scenario: the one that sets the key, or
+    /// else one that does not fit the key's default.
+    pub fn source_of(&self, key: &str) -> Option<&GivenOption> {
+        let sets_key = |option: &FlinkOption| match option.effect {
+            Effect::Scenario(own) | Effect::Barriers(own) => own == key,
+            _ => option.key == key,
+        };
+        let own = self.effective().filter(|given| sets_key(given.option)).last();
+        own.or_else(|| match table::OPTIONS.iter().find(|option| sets_key(option))?.key {
+            table::HEARTBEAT_TIMEOUT => self.get(table::HEARTBEAT_INTERVAL),
+            table::MAX_BACKOFF => self.get(table::INITIAL_BACKOFF),
+            _ => None,
+        })
+    }
+
     fn scenario_value(&self, option: &'static FlinkOption) -> OptionValue {
         let has_heartbeats = [table::HEARTBEAT_INTERVAL, table::HEARTBEAT_TIMEOUT]
             .iter()
@@ -73,7 +88,8 @@ impl FlinkOptions {
 
     /// Returns the time between checkpoints, if they are on. Flink 2 raises it to the pause.
     pub fn checkpoint_interval(&self) -> Option<Span> {
-        let pause = self.min_pause().filter(|_| self.version != FlinkVersion::V1_20);
+        let pause =
+            self.min_pause().filter(|_| self.version != FlinkVersion::V1_20 && !self.is_legacy);
         Some(self.value(table::CHECKPOINT_INTERVAL).positive_span()?.max(pause.unwrap_or_default()))
     }
 

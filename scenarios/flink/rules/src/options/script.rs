@@ -9,7 +9,7 @@ use stormglass_sql::{
 
 use super::table::{self, Effect};
 use super::values::OptionValue;
-use super::{FlinkOptions, GivenOption};
+use super::{FlinkOptions, GivenOption, legacy};
 
 impl FlinkOptions {
     /// Returns the means to parse a script that starts with these options.
@@ -22,8 +22,15 @@ impl FlinkOptions {
     #[must_use]
     pub fn after(&self, sets: &[TableOption]) -> FlinkOptions {
         let mut options = self.clone();
-        for TableOption { key, value, .. } in sets {
-            options.set(key, value).expect("the script has been planned");
+        for set in sets {
+            if let Some(given) =
+                self.read(&set.key, &set.value).expect("the script has been planned")
+            {
+                options.insert(given);
+            }
+        }
+        if self.is_legacy {
+            legacy::imply_restart_strategy(&mut options);
         }
         options
     }
@@ -32,12 +39,12 @@ impl FlinkOptions {
 impl OptionReader for FlinkOptions {
     fn check_set(&self, set: &TableOption) -> Result<SetEffect, SettingsError> {
         let TableOption { key, value: text, location } = set;
-        let Some(option) = table::find(key) else {
-            return Ok(SetEffect::PassedOver { meant: misspelt_key(key) });
-        };
-        let value = option.values.read_leniently(text.trim()).map_err(|remedy| {
+        let given = self.read(key, text).map_err(|remedy| {
             SettingsError::new(location.clone(), format!("`{key}` cannot be '{text}'"), remedy)
         })?;
+        let Some(GivenOption { option, value, .. }) = given else {
+            return Ok(SetEffect::PassedOver { meant: misspelt_key(key) });
+        };
         Ok(match option.values.cut(&value) {
             _ if !option.acts_on_script() => SetEffect::PassedOver { meant: None },
             cut @ OptionValue::Whole(limit) if cut != value => SetEffect::Cut(limit),
@@ -66,6 +73,13 @@ impl OptionReader for FlinkOptions {
         ScriptSettings { sets: sets.to_vec(), ..settings }
     }
 
+    fn why_void(&self, set: &TableOption, sets: &[TableOption]) -> Option<String> {
+        let options = self.after(sets);
+        let given =
+            options.given.iter().find(|given| given.key == set.key && given.text == set.value)?;
+        options.void_reason(given.option)
+    }
+
     fn check_query(
         &self,
         settings: &ScriptSettings,
@@ -86,6 +100,6 @@ impl OptionReader for FlinkOptions {
 fn misspelt_key(key: &str) -> Option<&'static str> {
     nearest(key, table::OPTIONS.iter().map(|option| option.key)).filter(|near| {
         let differing = near.bytes().zip(key.bytes()).filter(|(a, b)| a != b).count();
-        near.len().abs_diff(key.len()) + differing <= 2
+        matches!(near.len().abs_diff(key.len()) + differing, 1 | 2)
     })
 }

@@ -54,6 +54,8 @@ pub const INCREMENTAL: &str = "execution.checkpointing.incremental";
 pub const STATE_BACKEND: &str = "state.backend.type";
 pub const LOCAL_RECOVERY: &str = "execution.state-recovery.from-local";
 pub const RESTART_STRATEGY: &str = "restart-strategy.type";
+pub const INITIAL_BACKOFF: &str = "restart-strategy.exponential-delay.initial-backoff";
+pub const MAX_BACKOFF: &str = "restart-strategy.exponential-delay.max-backoff";
 pub const HEARTBEAT_INTERVAL: &str = "heartbeat.interval";
 pub const HEARTBEAT_TIMEOUT: &str = "heartbeat.timeout";
 pub const HEARTBEAT_FAILURES: &str = "heartbeat.rpc-failure-threshold";
@@ -100,8 +102,8 @@ pub static OPTIONS: &[FlinkOption] = &[
     row("restart-strategy.failure-rate.max-failures-per-interval", COUNT, RATE),
     row("restart-strategy.failure-rate.failure-rate-interval", TIME, RATE),
     row("restart-strategy.failure-rate.delay", TIME, RATE),
-    row("restart-strategy.exponential-delay.initial-backoff", TIME, EXPONENTIAL),
-    row("restart-strategy.exponential-delay.max-backoff", TIME, EXPONENTIAL),
+    row(INITIAL_BACKOFF, TIME, EXPONENTIAL),
+    row(MAX_BACKOFF, TIME, EXPONENTIAL),
     row("restart-strategy.exponential-delay.backoff-multiplier", Real, EXPONENTIAL),
     row("restart-strategy.exponential-delay.jitter-factor", Real, EXPONENTIAL),
     row("restart-strategy.exponential-delay.reset-backoff-threshold", TIME, EXPONENTIAL),

@@ -123,7 +123,8 @@ impl ValueType {
             ValueType::Choice(_) => self.read(&text.replace('-', "_"), FlinkVersion::Any),
             ValueType::Whole { .. } => match text.parse() {
                 Ok(number @ 1..) => Ok(OptionValue::Whole(number)),
-                Ok(_) => Ok(OptionValue::Unset),
+                Ok(0 | -1) => Ok(OptionValue::Unset),
+                Ok(_) => Err(remedy),
                 Err(_) => Err("write a whole number".into()),
             },
             ValueType::Duration { .. } if text == "-1" => Ok(OptionValue::Unset),
@@ -132,7 +133,7 @@ impl ValueType {
                 Some(span) => Ok(OptionValue::Duration(span)),
                 None => Err("write a duration such as '30 s'".into()),
             },
-            ValueType::StateBackend => {
+            ValueType::StateBackend if is_other_backend(&text.to_lowercase()) => {
                 Ok(OptionValue::backend_in(text).unwrap_or(OptionValue::Unset))
             }
             _ => Err(remedy),
@@ -167,6 +168,13 @@ impl ValueType {
             ValueType::StateBackend => "hashmap, rocksdb or forst".into(),
         }
     }
+}
+
+/// Whether this is a Java class, or a backend of Flink 1 or of a vendor.
+fn is_other_backend(name: &str) -> bool {
+    name.contains('.')
+        || name.ends_with("backend")
+        || ["filesystem", "jobmanager", "gemini"].contains(&name)
 }
 
 fn bytes(text: &str) -> Option<i64> {
