@@ -308,6 +308,9 @@ impl Checkers {
     /// Passes a report of any type to the checkers of services.
     pub(crate) fn on_report(&mut self, at: Instant, node: NodeId, report: &dyn std::any::Any) {
         self.findings.now = at;
+        if let Some(failure) = report.downcast_ref() {
+            return self.common.poison_input.on_child_failure(failure);
+        }
         self.common.services.on_report(node, report, &mut self.findings);
     }
 

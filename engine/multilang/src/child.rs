@@ -9,7 +9,7 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
 
 use crate::process::ChildProcess;
-use crate::protocol::{Answer, Connection, Request, last_lines};
+use crate::protocol::{Answer, ChildFailure, Connection, Request, last_lines};
 
 /// The source of the answers of children.
 #[derive(Clone, Debug, Default)]
@@ -94,7 +94,7 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    pub(crate) fn failure(&self) -> Option<&str> {
+    pub(crate) fn failure(&self) -> Option<&ChildFailure> {
         if let Answer::Broken(why) = self.answers.last()? { Some(why) } else { None }
     }
 }
@@ -114,7 +114,7 @@ fn describe(answer: Option<&Answer>) -> String {
         Some(Answer::Emit(emit)) => format!("emits {}", emit.tuple),
         Some(Answer::Ack(id)) => format!("acks tuple {id}"),
         Some(Answer::Fail(id)) => format!("fails tuple {id}"),
-        Some(Answer::Broken(why)) => format!("fails ({why})"),
+        Some(Answer::Broken(why)) => format!("fails ({})", why.message()),
         None => "does nothing".into(),
     })
 }
@@ -207,19 +207,15 @@ impl Child {
         turn
     }
 
-    fn exchange(&mut self, request: &Request) -> Result<(Vec<Answer>, Vec<String>), String> {
+    fn exchange(&mut self, request: &Request) -> Result<(Vec<Answer>, Vec<String>), ChildFailure> {
         if let Some(why) = self.dialogue.turns.last().and_then(|turn| turn.failure()) {
-            return Err(why.into());
+            return Err(why.clone());
         }
         if let Programs::Recorded(all) = &self.dialogue.program.programs {
             self.key = next_key(&self.key, request);
             let answers = all.get(&self.key).and_then(|json| serde_json::from_str(json).ok());
-            return Ok((
-                answers.ok_or(
-                    "the run has left the answers that the case records: add --allow-programs",
-                )?,
-                Vec::new(),
-            ));
+            let why = "the run has left the answers that the case records: add --allow-programs";
+            return Ok((answers.ok_or_else(|| why.to_string())?, Vec::new()));
         }
         let connection = match &mut self.connection {
             Some(connection) => connection,

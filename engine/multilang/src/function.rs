@@ -83,7 +83,9 @@ impl PythonFile {
             [Answer::Emit(error)] => Err(last_lines(
                 &serde_json::from_str::<Vec<String>>(&error.tuple).unwrap_or_default().concat(),
             )),
-            _ => Err(turn.failure().unwrap_or("the child has given no result").into()),
+            _ => Err(turn
+                .failure()
+                .map_or("the child has given no result".into(), |why| why.message())),
         }
     }
 }

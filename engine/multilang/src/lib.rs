@@ -26,4 +26,5 @@ pub use child::{ChildProgram, Programs};
 pub use function::PythonFile;
 pub use handshake::StormJob;
 pub use journal::{ChildEvent, ChildJournal, SecondRun};
+pub use protocol::ChildFailure;
 pub use shell::{ACKED_STREAM, ShellBolt, ShellSpec, ShellSpout};

@@ -35,6 +35,37 @@ pub(crate) enum Request {
     Call(String),
 }
 
+/// The reason why a child cannot continue. A shell component reports it before it fails.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ChildFailure {
+    pub why: String,
+    /// The last lines of its log and its standard error.
+    pub last_output: String,
+}
+
+impl ChildFailure {
+    pub(crate) fn message(&self) -> String {
+        match self.last_output.as_str() {
+            "" => self.why.clone(),
+            output => format!("{}. Last output:\n{output}", self.why),
+        }
+    }
+}
+
+impl From<String> for ChildFailure {
+    fn from(why: String) -> ChildFailure {
+        ChildFailure { why, last_output: String::new() }
+    }
+}
+
+/// Reads a recorded failure. Old cases have only its message.
+fn read_failure<'de, D: serde::Deserializer<'de>>(from: D) -> Result<ChildFailure, D::Error> {
+    match serde_json::Value::deserialize(from)? {
+        serde_json::Value::String(message) => Ok(message.into()),
+        fields => serde_json::from_value(fields).map_err(serde::de::Error::custom),
+    }
+}
+
 /// A message of a child that influences the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -42,8 +73,7 @@ pub(crate) enum Answer {
     Emit(Emit),
     Ack(String),
     Fail(String),
-    /// The child cannot continue, for this reason.
-    Broken(String),
+    Broken(#[serde(deserialize_with = "read_failure")] ChildFailure),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -140,10 +170,8 @@ impl Connection {
         self.log_errors();
         if let Err(why) = result {
             self.process.kill();
-            answers.push(Answer::Broken(match self.last_output.as_str() {
-                "" => why,
-                output => format!("{why}. Last output:\n{output}"),
-            }));
+            answers
+                .push(Answer::Broken(ChildFailure { why, last_output: self.last_output.clone() }));
         }
         (answers, std::mem::take(&mut self.logs))
     }

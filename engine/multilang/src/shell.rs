@@ -119,7 +119,10 @@ impl Shell {
             report(host, Fact::Turn(Arc::clone(&turn)));
             for answer in &turn.answers {
                 let handled = match answer {
-                    Answer::Broken(why) => Err(why.clone()),
+                    Answer::Broken(failure) => {
+                        host.report(failure);
+                        Err(failure.message())
+                    }
                     Answer::Emit(emit) => self.route(emit, host).and_then(|routed| {
                         let numbers = routed.tasks.iter().filter_map(|task| self.number_of(*task));
                         next = emit.waits.then(|| Request::Tasks(numbers.collect()));

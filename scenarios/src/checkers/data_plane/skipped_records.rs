@@ -18,6 +18,7 @@ use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Role, Scenario};
+use stormglass_multilang::ChildFailure;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_reference::order_free::{fails_alone, fails_on_input};
 use stormglass_sim::node::NodeId;
@@ -50,6 +51,8 @@ pub(crate) struct PoisonInputChecker {
     last_executed: Option<(TaskId, Root)>,
     /// The error of the task that is about to fail, and whether it came from a callback.
     pending_error: Option<(ComponentError, bool)>,
+    /// The cause of that error, if it is the failure of a child process.
+    child_failure: Option<ChildFailure>,
     /// By component and record: the number of failures, and the last error.
     failures: SortedMap<(ComponentId, Root), (u32, ComponentError)>,
     /// By component and error.
@@ -85,6 +88,7 @@ impl Checker for PoisonInputChecker {
             scenario: Arc::clone(&run.scenario),
             trim_requested: false,
             pending_error: None,
+            child_failure: None,
             repeated: SortedMap::new(),
             permanent_error: None,
             clock_ppm: run.clock_ppm,
@@ -123,15 +127,20 @@ impl Checker for PoisonInputChecker {
 }
 
 impl PoisonInputChecker {
+    pub(crate) fn on_child_failure(&mut self, failure: &ChildFailure) {
+        self.child_failure = Some(failure.clone());
+    }
+
     /// Handles an error that a spout or bolt returned for the record that it was executing.
     fn on_task_failed(&mut self, task: TaskId, now: Instant) {
+        let child_failure = self.child_failure.take();
         let Some((error, in_callback)) = self.pending_error.take() else { return };
         let Some((_, root)) = self.last_executed.filter(|(last, _)| *last == task) else { return };
         let dataflow = Arc::clone(&self.dataflow);
         let Some(component) = dataflow.component(task) else { return };
         if component.is_external {
-            let (error, output) = error.0.split_once(". Last output:\n").unwrap_or((&error.0, ""));
-            let [error, output] = [error, output].map(|text| UserText(text.into()));
+            let failure = child_failure.unwrap_or_else(|| error.0.into());
+            let [error, output] = [failure.why, failure.last_output].map(UserText);
             self.permanent_error
                 .get_or_insert((now, Why::ProgramFails { component: component.id, error, output }));
             return;
