@@ -11,12 +11,13 @@ use stormglass_sql_functions::column::Column;
 use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
+use crate::state::SqlCell;
 use crate::upserts::is_same_row;
 
 /// The row that the sink has for the key.
 const WRITTEN: ValueState = ValueState::new(0, "written");
 /// The changes since the watermark last rose, as a flat list of (kind, row) pairs.
-const WAITING: ValueState = ValueState::new(1, "waiting");
+const WAITING: ValueState = ValueState::new(1, SqlCell::Waiting.name());
 
 /// Holds the changes of a sink's key until the watermark rises, and then writes their net effect.
 /// Of several live rows the first wins, and the others are forgotten.

@@ -9,8 +9,9 @@ use stormglass_sql_functions::expression::Expression;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
+use crate::state::SqlCell;
 
-const ROW: ValueState = ValueState::new(0, "row");
+const ROW: ValueState = ValueState::new(0, SqlCell::Row.name());
 
 /// Marker in the state of a key whose first row has been emitted.
 const EMITTED: Value = Value::Bool(true);

@@ -11,12 +11,13 @@ use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
+use crate::state::SqlCell;
 use crate::state::expiry::{deadline_after, has_passed, report_expiry};
 
 /// The row count, followed by the accumulator of each aggregate call.
-const GROUP: ValueState = ValueState::new(0, "group");
+const GROUP: ValueState = ValueState::new(0, SqlCell::Group.name());
 /// With a time to live: the deadline of each value that a call stores, by (call, value).
-const DEADLINES: MapState = MapState::new(1, "values");
+const DEADLINES: MapState = MapState::new(1, SqlCell::Values.name());
 
 /// Aggregates the rows of each key.
 #[derive(Clone, Debug)]

@@ -11,6 +11,7 @@ use stormglass_sql_functions::expression::Expression;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::bugs;
+use crate::state::SqlCell;
 use crate::state::expiry::report_expired_entries;
 use crate::upserts::is_same_row;
 
@@ -85,7 +86,7 @@ pub struct JoinSide {
 
 impl JoinSide {
     pub fn new(side: usize, ttl: Option<Ttl>, row_key: Option<Vec<usize>>) -> JoinSide {
-        let rows = MapState::new(side as u16, ["left", "right"][side]);
+        let rows = MapState::new(side as u16, [SqlCell::Left, SqlCell::Right][side].name());
         JoinSide { rows: ttl.map_or(rows, |ttl| rows.ttl(ttl)), row_key }
     }
 
@@ -278,7 +279,8 @@ impl StreamOperator for SemiJoin {
 }
 
 /// Buffered rows of each side for one window.
-const WINDOW: [ListState; 2] = [ListState::new(0, "left"), ListState::new(1, "right")];
+const WINDOW: [ListState; 2] =
+    [ListState::new(0, SqlCell::Left.name()), ListState::new(1, SqlCell::Right.name())];
 
 /// Joins rows within the same window, which is part of the key.
 #[derive(Clone, Debug)]

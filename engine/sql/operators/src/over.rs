@@ -9,6 +9,7 @@ use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, list_mut};
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
 use crate::sort::{Order, compare_rows};
+use crate::state::SqlCell;
 use crate::state::paged_rows::{PagedRows, RowCursor};
 
 /// The frame of an `OVER` window, which always ends at the current row.
@@ -21,10 +22,10 @@ pub struct Frame {
 }
 
 /// Rows that wait for the watermark, as [`PagedRows`] in the order of time.
-const WAITING: ValueState = ValueState::new(0, "pending");
+const WAITING: ValueState = ValueState::new(0, SqlCell::Pending.name());
 /// State of a partition: row count, number of distinct times, accumulators of an unbounded frame,
 /// and the last emitted time. For each row that is still needed follow its time and its values.
-const PARTITION: ValueState = ValueState::new(1, "seen");
+const PARTITION: ValueState = ValueState::new(1, SqlCell::Seen.name());
 /// Number of values in `PARTITION` before the rows.
 pub const HEADER: usize = 4;
 
@@ -204,7 +205,7 @@ impl StreamOperator for OverTime {
     }
 }
 
-const ROWS: ListState = ListState::new(0, "rows");
+const ROWS: ListState = ListState::new(0, SqlCell::Rows.name());
 
 /// `OVER` aggregation ordered by ordinary columns. A change updates the results of all later rows.
 #[derive(Clone, Debug)]

@@ -13,17 +13,18 @@ use crate::bolt::{
 };
 use crate::bugs;
 use crate::sort::{Order, compare_rows};
+use crate::state::SqlCell;
 use crate::state::expiry::report_expired_entries;
 use crate::state::paged_rows::{PagedRows, RowCursor, rows_in};
 use crate::state::row_index::{RowIndex, first_rows};
 
 /// The stored rows of a key, as sorted [`PagedRows`]. If the key has an [`INDEX`], these are only
 /// its first rows (more than N, if it has as many), and each is followed by its arrival number.
-const ROWS: ValueState = ValueState::new(0, "ranked");
+const ROWS: ValueState = ValueState::new(0, SqlCell::Ranked.name());
 /// All rows of a key that has had many, as a [`RowIndex`]. Most changes of such a key are far from
 /// the top, and need no sorting.
-const INDEX: ValueState = ValueState::new(1, "all-rows");
-const SORT_VALUES: MapState = MapState::new(2, "sort-values");
+const INDEX: ValueState = ValueState::new(1, SqlCell::AllRows.name());
+const SORT_VALUES: MapState = MapState::new(2, SqlCell::SortValues.name());
 
 /// Number of rows above which a strategy that stores all of them uses an index.
 const MAX_UNINDEXED: usize = 32;

@@ -9,6 +9,7 @@ use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::state::SqlCell;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Order {
@@ -38,7 +39,7 @@ pub fn compare_rows(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Orde
 }
 
 /// Rows that wait for the watermark.
-const WAITING: ValueState = ValueState::new(0, "waiting");
+const WAITING: ValueState = ValueState::new(0, SqlCell::Waiting.name());
 /// Time of the last emitted rows.
 const LAST_EMITTED: ValueState = ValueState::new(1, "last");
 

@@ -7,9 +7,10 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::state::SqlCell;
 
 /// The live rows of a key, in the order in which they were added.
-const ROWS: ValueState = ValueState::new(0, "rows");
+const ROWS: ValueState = ValueState::new(0, SqlCell::Rows.name());
 
 /// Emits no `-U`: each row replaces that of its key, and `-D` deletes it.
 #[derive(Clone, Debug)]

@@ -9,7 +9,7 @@ use stormglass_sql_reference::meaning::Meaning;
 
 use super::case::{Case, stamped};
 use super::remedies::TriedRemedy;
-use super::subject::{Comparison, SHARED_KEY, Subject};
+use super::subject::{Comparison, Subject};
 use super::trial::CheckTrial;
 use crate::step_run::{InputStep, StepRecord};
 
@@ -79,7 +79,7 @@ impl Subject<'_> {
                 if let (CheckTrial::Reordering, Some(why)) = (trial, &comparison.undetermined) {
                     cause.location = insert.location.clone();
                     cause.message.clone_from(why);
-                    if why.ends_with(SHARED_KEY) {
+                    if comparison.shares_key {
                         cause.remedy =
                             "give the sink a key that tells these rows apart; if the last \
                         row is to win, say so with ON CONFLICT DO DEDUPLICATE"
@@ -125,7 +125,7 @@ impl Subject<'_> {
             .iter()
             .find_map(|hazard| Some((hazard.clone(), self.remedy(text, hazard.kind, &case)?)));
         let (cause, remedy) = cured.unzip();
-        let Comparison { run, expected, undetermined, wrong } = comparison;
+        let Comparison { run, expected, undetermined, wrong, .. } = comparison;
         let mut rest = run.found.clone();
         rest.retain(|_, times| *times > 0 && case.trial != CheckTrial::BriefDeletes);
         for (row, times) in wrong.iter().filter(|(_, times)| **times > 0) {

@@ -30,7 +30,7 @@ use crate::step_run::{InputStep, StepRun};
 
 /// Number of orders of racing tasks in which a case runs.
 const SCHEDULES: u64 = 8;
-pub(super) const SHARED_KEY: &str = "different rows have one key in the sink, and the last wins";
+const SHARED_KEY: &str = "different rows have one key in the sink, and the last wins";
 
 /// The inserts of a script into one sink, ready to run.
 pub(super) struct Subject<'a> {
@@ -64,6 +64,8 @@ pub(super) struct Comparison {
     pub(super) expected: Meaning,
     /// The reason why the rows of the undisturbed run are expected, and not those of the oracle.
     pub(super) undetermined: Option<String>,
+    /// Whether that reason is that different rows have one key in the sink.
+    pub(super) shares_key: bool,
     /// See [`Meaning::difference`].
     pub(super) wrong: RowCounts,
 }
@@ -207,6 +209,7 @@ impl<'a> Subject<'a> {
                 !meaning.difference(self.oracle.upsert_key.as_deref(), found).is_empty()
             })
         };
+        let shares_key = undetermined.is_some() && meaning.is_ok();
         let has_wrong_values = differs(&meaning, &run.found);
         let mut expected = meaning.unwrap_or_default();
         if undetermined.is_some() || !wrong.is_empty() && case.trial != CheckTrial::Changes {
@@ -228,7 +231,7 @@ impl<'a> Subject<'a> {
                 wrong = self.oracle.difference(Some(&expected), &run.found);
             }
         }
-        Ok(Comparison { run, expected, undetermined, wrong })
+        Ok(Comparison { run, expected, undetermined, shares_key, wrong })
     }
 
     /// Whether the disturbance may not change a result that the oracle cannot compute.

@@ -450,10 +450,9 @@ impl Twin {
         let of_cluster = config::restart_strategy(&self.options, has_checkpoints);
         match restart_strategy(sentence) {
             // The sentence lacks the limit of `exponential-delay`.
-            Some(own)
+            Some(own @ RestartStrategy::ExponentialDelay { .. })
                 if own.name() == of_cluster.name()
-                    && own.longest_delay() == of_cluster.longest_delay()
-                    && sentence.contains("exponential") => {}
+                    && own.longest_delay() == of_cluster.longest_delay() => {}
             Some(own) => self.set("restart-strategy", own, &format!("the job's own: {sentence}")),
             None if !sentence.starts_with("Cluster level") => self.assume(
                 "restart-strategy",

@@ -8,7 +8,7 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sql::Script;
 use stormglass_sql::relation::{Operator, Relation};
-use stormglass_sql_formats::table::description::TableDescription;
+use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 
 /// The records of all tables, in order of arrival.
 #[derive(Clone, Debug, Default)]
@@ -19,9 +19,14 @@ pub struct UpgradeInput {
     pub stop: usize,
 }
 
+pub(super) fn is_kafka(table: &TableDescription) -> bool {
+    use TableConnector::{Kafka, Scenario, UpsertKafka};
+    matches!(table.connector, Kafka | UpsertKafka | Scenario)
+}
+
 /// Returns the places that a table reads: one per topic.
 pub(super) fn places(table: &TableDescription) -> Vec<String> {
-    match table.place.strip_prefix("kafka:") {
+    match table.option("topic").filter(|_| is_kafka(table)) {
         Some(topics) => topics.split(';').map(|topic| format!("kafka:{}", topic.trim())).collect(),
         None => vec![table.place.clone()],
     }

@@ -20,6 +20,7 @@ use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin, Ta
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::state::SqlCell;
 use stormglass_sql_operators::step::Step;
 use stormglass_sql_operators::step::constraints::SinkConstraints;
 use stormglass_sql_syntax::OnConflict;
@@ -314,10 +315,9 @@ impl GraphPlanner<'_> {
         Some(self.traced.remove(at))
     }
 
-    fn has_cell(&self, bolt: &str, name: &str) -> bool {
-        self.topology
-            .find(bolt)
-            .is_some_and(|component| component.cells.iter().any(|cell| cell.name == name))
+    fn has_cell(&self, bolt: &str, wanted: SqlCell) -> bool {
+        let cells = self.topology.find(bolt).into_iter().flat_map(|bolt| bolt.cells.iter());
+        cells.filter_map(SqlCell::of).any(|cell| cell == wanted)
     }
 
     /// Plans the `needed` columns of a relation. A window aggregate follows if `is_aggregated`.
@@ -462,7 +462,7 @@ impl GraphPlanner<'_> {
         use TableConnector::*;
         let table = &self.job.tables[at];
         let (description, connector) = (&table.description, table.description.connector);
-        let normalizer = traced.filter(|stage| self.has_cell(&stage.component, "row"));
+        let normalizer = traced.filter(|stage| self.has_cell(&stage.component, SqlCell::Row));
         let mut needed = needed.clone();
         needed.extend(table.key.iter().filter(|_| normalizer.is_some()));
         let with_inputs = |columns: &ColumnSet| -> ColumnSet {

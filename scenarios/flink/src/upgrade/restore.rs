@@ -14,7 +14,7 @@ use super::graph::{
     FlinkOperator, NamedState, StateShape, differing, exclusive, options, rules_on_updates,
     upstream,
 };
-use super::input::{UpgradeInput, places};
+use super::input::{UpgradeInput, is_kafka, places};
 use super::run::{JobVersion, RunningJob};
 use super::sinks;
 use super::transfer::StateTransfer;
@@ -227,7 +227,6 @@ impl Restore<'_> {
             .iter()
             .find(|operator| operator.id == is.id)
             .and_then(|operator| source(old, operator));
-        let is_kafka = |table: &TableDescription| table.place.starts_with("kafka:");
         let (own, saved_places) = (places(table), saved.map(places).unwrap_or_default());
         let default = if table.connector == TableConnector::Kafka { "group-offsets" } else { "" };
         let mode = table.option("scan.startup.mode").unwrap_or(default).to_ascii_lowercase();
@@ -300,6 +299,7 @@ impl Restore<'_> {
             of_places.extend(effects);
         }
         let (mut findings, mut restored) = (Vec::new(), BTreeSet::new());
+        let mut lost_kinds = Vec::new();
         for (at, was) in
             old.graph.iter().enumerate().filter(|(_, operator)| !operator.states.is_empty())
         {
@@ -329,19 +329,17 @@ impl Restore<'_> {
             };
             self.affected.extend(effects.iter().any(|effect| effect.0 > Dropped).then_some(was.id));
             restored.extend(heir);
+            lost_kinds.extend(effects.iter().any(|effect| effect.0 == Lost).then_some(was.kind));
             findings.push(finding(old, was, effects));
         }
         for (at, is) in
             new.graph.iter().enumerate().filter(|(_, operator)| !operator.bolts.is_empty())
         {
-            let is_lost = |finding: &StateFinding| {
-                finding.operator == is.kind.name()
-                    && finding.effects.iter().any(|effect| effect.0 == Lost)
-            };
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
             let starts_empty = resumes && !restored.contains(&at);
             self.affected.extend(starts_empty.then_some(is.id));
-            if starts_empty && !findings.iter().any(is_lost) {
+            if starts_empty && !lost_kinds.contains(&is.kind) {
+                lost_kinds.push(is.kind);
                 let effects = vec![(Lost, UpgradeCause::StartsEmpty)];
                 findings.push(StateFinding { is_new: true, ..finding(new, is, effects) });
             }
@@ -421,8 +419,14 @@ impl Restore<'_> {
             let Some((from, to)) = from.zip(self.new.version.topology.find(&new.name)) else {
                 continue;
             };
-            let times = [self.old.now, self.new.now].map(|time| time.0 as i64);
-            let transfer = StateTransfer { old: (old, &from.cells), new: (new, &to.cells), times };
+            let transfer = StateTransfer {
+                old,
+                old_cells: &from.cells,
+                new,
+                new_cells: &to.cells,
+                stopped_at: self.old.now.0 as i64,
+                restored_at: self.new.now.0 as i64,
+            };
             let is_pattern = matches!(is.shape, StateShape::Pattern(_));
             if !transfer.is_possible()
                 || is_pattern && (was.shape != is.shape || old.rows[0].1 != new.rows[0].1)

@@ -10,6 +10,7 @@ use stormglass_sql_operators::bolt::pack_row;
 use stormglass_sql_operators::join::interval;
 use stormglass_sql_operators::over;
 use stormglass_sql_operators::sort::compare_rows;
+use stormglass_sql_operators::state::SqlCell;
 use stormglass_sql_operators::state::paged_rows::{PagedRows, rows_in};
 use stormglass_sql_operators::state::row_index::first_rows;
 
@@ -20,10 +21,13 @@ pub(super) type KeyState = (Vec<Value>, Vec<Value>);
 
 /// Two bolts whose states have the same names and types in Flink.
 pub(super) struct StateTransfer<'a> {
-    pub(super) old: (&'a BoltLayout, &'a [Cell]),
-    pub(super) new: (&'a BoltLayout, &'a [Cell]),
+    pub(super) old: &'a BoltLayout,
+    pub(super) old_cells: &'a [Cell],
+    pub(super) new: &'a BoltLayout,
+    pub(super) new_cells: &'a [Cell],
     /// The wall clock at the stop and at the restore, in nanoseconds.
-    pub(super) times: [i64; 2],
+    pub(super) stopped_at: i64,
+    pub(super) restored_at: i64,
 }
 
 fn int(value: &Value) -> i64 {
@@ -38,13 +42,13 @@ impl StateTransfer<'_> {
     /// Whether the bolts store their state in the same way.
     pub(super) fn is_possible(&self) -> bool {
         let first = |cells: &[Cell]| cells.first().map(|cell| (cell.name, cell.kind));
-        first(self.old.1) == first(self.new.1) && self.old.0.rows.len() == self.new.0.rows.len()
+        first(self.old_cells) == first(self.new_cells) && self.old.rows.len() == self.new.rows.len()
     }
 
     /// Returns the old column for each column of a new row. Those that only we store follow their
     /// meaning.
     fn columns(&self, side: usize) -> Vec<Option<usize>> {
-        let ((old, old_stored), (new, stored)) = (&self.old.0.rows[side], &self.new.0.rows[side]);
+        let ((old, old_stored), (new, stored)) = (&self.old.rows[side], &self.new.rows[side]);
         let source = |at: usize| match stored.iter().position(|other| *other == at) {
             Some(field) => old_stored.get(field).copied(),
             None if old.get(at) == Some(&new[at]) => Some(at),
@@ -68,40 +72,41 @@ impl StateTransfer<'_> {
         let convert = |entry: &[Value]| {
             [&entry[..prefix], self.rows(side, &pack_row(&entry[prefix..]), 0).items()].concat()
         };
-        values.chunks(prefix + self.old.0.rows[side].0.len()).flat_map(convert).collect()
+        values.chunks(prefix + self.old.rows[side].0.len()).flat_map(convert).collect()
     }
 
     /// Converts the rows in pages, or those of a top-N's `index` if it has any, and sorts them.
     /// Returns each as a list.
     fn paged_rows(&self, pages: &Value, index: &[Value]) -> Vec<Value> {
-        let width = self.old.0.rows[0].0.len();
-        let indexed = first_rows(index, width, &self.old.0.order, usize::MAX);
+        let width = self.old.rows[0].0.len();
+        let indexed = first_rows(index, width, &self.old.order, usize::MAX);
         let rows = rows_in(pages.items(), width).filter(|_| index.is_empty());
         let rows = rows.chain(indexed.into_iter().map(|(row, _)| row));
         let mut rows = Vec::from_iter(rows.map(|row| self.rows(0, &pack_row(row), 0)));
-        rows.sort_by(|a, b| compare_rows(&self.new.0.order, a.items(), b.items()));
+        rows.sort_by(|a, b| compare_rows(&self.new.order, a.items(), b.items()));
         rows
     }
 
     /// Converts a list whose accumulators follow its number of rows, which is at `count`.
     fn summary(&self, value: &Value, count: usize) -> Value {
         let (head, states) = value.items().split_at(count + 1);
-        let states =
-            self.old.0.accumulators.convert(&self.new.0.accumulators, &head[count], states);
+        let states = self.old.accumulators.convert(&self.new.accumulators, &head[count], states);
         list(head.iter().cloned().chain(states))
     }
 
     /// Converts a cell. Only the new time to live counts, from the last write. An entry without a
     /// time gets that of the restore.
     fn cell(&self, cell: &Cell, saved: &[Value]) -> Value {
-        let ((old, old_cells), new, now) = (self.old, self.new.0, self.times[1]);
-        let side = usize::from(matches!(cell.name, "right" | "right-buffer" | "versions"));
-        let named = |name| old_cells.iter().zip(saved).find(|(cell, _)| cell.name == name);
-        let index = named("all-rows").map_or(&[][..], |(_, value)| value.items());
+        use SqlCell::*;
+        let (old, new, now) = (self.old, self.new, self.restored_at);
+        let known = SqlCell::of(cell);
+        let side = usize::from(matches!(known, Some(Right | RightBuffer | Versions)));
+        let named = |name| self.old_cells.iter().zip(saved).find(|(cell, _)| cell.name == name);
+        let index = named(AllRows.name()).map_or(&[][..], |(_, value)| value.items());
         let Some((old_cell, value)) = named(cell.name) else {
-            return match cell.name {
-                "expires" => now.saturating_add(nanos(new.ttl)).into(),
-                "sort-values" => {
+            return match known {
+                Some(Expires) => now.saturating_add(nanos(new.ttl)).into(),
+                Some(SortValues) => {
                     let rows = self.paged_rows(&saved[0], index);
                     let key = |row: &Value| {
                         list(new.order.iter().map(|by| row.items()[by.column].clone()))
@@ -114,32 +119,30 @@ impl StateTransfer<'_> {
         };
         let renewed =
             |deadline: &Value| int(deadline).saturating_add(nanos(new.ttl) - nanos(old.ttl)).into();
-        match cell.name {
-            _ if *value == Value::Null => Value::Null,
-            "expires" => renewed(value),
-            "values" => {
+        let Some(known) = known.filter(|_| *value != Value::Null) else { return value.clone() };
+        match known {
+            Expires => renewed(value),
+            Values => {
                 list(value.items().chunks(2).flat_map(|pair| [pair[0].clone(), renewed(&pair[1])]))
             }
-            "group" => self.summary(value, 0),
+            Group => self.summary(value, 0),
             // Each slice is a list until `convert` has found its series.
-            "slices" => list(
+            Slices => list(
                 value
                     .items()
                     .chunks(2 + old.accumulators.call_count())
                     .map(|slice| self.summary(&pack_row(slice), 1)),
             ),
-            "row" => self.rows(0, value, 0),
-            "open" => self.rows(0, value, 2),
-            "seen" => {
+            Row => self.rows(0, value, 0),
+            Open => self.rows(0, value, 2),
+            Seen => {
                 let (header, rows) = value.items().split_at(over::HEADER);
                 let mut all = [header, &self.flat_rows(0, rows, 1)].concat();
                 all[2] = list(old.accumulators.convert(&new.accumulators, &all[0], all[2].items()));
                 list(all)
             }
-            "left-buffer" | "right-buffer" => {
-                list(self.flat_rows(side, value.items(), interval::PREFIX))
-            }
-            "ranked" | "pending" => {
+            LeftBuffer | RightBuffer => list(self.flat_rows(side, value.items(), interval::PREFIX)),
+            Ranked | Pending => {
                 let mut pages = Vec::new();
                 let mut rows = PagedRows { pages: &mut pages, width: new.rows[0].0.len() };
                 self.paged_rows(value, index)
@@ -147,8 +150,8 @@ impl StateTransfer<'_> {
                     .for_each(|row| rows.insert(rows.end(), row.items()));
                 list(pages)
             }
-            "all-rows" => Value::Null,
-            "left" | "right" if cell.kind == CellKind::Map => {
+            AllRows => Value::Null,
+            Left | Right if cell.kind == CellKind::Map => {
                 let entry = |stored: &[Value]| {
                     let written =
                         cell.ttl.map(|_| old_cell.ttl.map_or(now, |_| int(&stored[1])).into());
@@ -159,17 +162,17 @@ impl StateTransfer<'_> {
                 all.sort();
                 list(all.concat())
             }
-            "left" | "right" | "versions" | "waiting" | "rows" => {
+            Left | Right | Versions | Waiting | Rows => {
                 let mut rows = self.rows(side, value, 1).items().to_vec();
                 rows.sort_by(|a, b| compare_rows(&new.order, a.items(), b.items()));
                 list(rows)
             }
-            _ => value.clone(),
+            SortValues | LeftCleanup => value.clone(),
         }
     }
 
     pub(super) fn convert(&self, (key, saved): &KeyState) -> Vec<KeyState> {
-        let ((old, _), (new, cells)) = (self.old, self.new);
+        let StateTransfer { old, new, .. } = self;
         let value = |(at, field): (usize, &Option<usize>)| {
             let from = field.and_then(|_| old.key.iter().position(|other| other == field));
             key.get(from.unwrap_or(at)).cloned().unwrap_or(Value::Null)
@@ -178,7 +181,7 @@ impl StateTransfer<'_> {
             true => key.clone(),
             false => new.key.iter().enumerate().map(value).collect(),
         };
-        let cells: Vec<Value> = cells.iter().map(|cell| self.cell(cell, saved)).collect();
+        let cells: Vec<Value> = self.new_cells.iter().map(|cell| self.cell(cell, saved)).collect();
         let (Some(was), Some(is)) = (&old.slicing, &new.slicing) else { return vec![(key, cells)] };
         // Flink finds a slice by its end, so those off the new grid form series of their own. Each
         // gets a longer key, which no row has.
@@ -209,11 +212,11 @@ impl StateTransfer<'_> {
 
     /// Whether a converted key has state that expires between the stop and the restore.
     pub(super) fn expires(&self, (_, values): &KeyState) -> bool {
-        let is_missed = |deadline: i64| self.times[0] < deadline && deadline <= self.times[1];
-        self.new.1.iter().zip(values).any(|(cell, value)| match cell.ttl {
+        let is_missed = |deadline: i64| self.stopped_at < deadline && deadline <= self.restored_at;
+        self.new_cells.iter().zip(values).any(|(cell, value)| match cell.ttl {
             Some(ttl) => (value.items().chunks(cell.stride()))
                 .any(|entry| is_missed(int(&entry[1]).saturating_add_unsigned(ttl.after.0))),
-            None => cell.name == "expires" && is_missed(int(value)),
+            None => SqlCell::of(cell) == Some(SqlCell::Expires) && is_missed(int(value)),
         })
     }
 }

@@ -10,16 +10,19 @@ use stormglass_api::value::{Value, push_row};
 use super::{JoinSpec, JoinType};
 use crate::bolt::{InputChange, OperatorContext, StreamOperator};
 use crate::late::LateRow;
+use crate::state::SqlCell;
 
 /// Buffered rows of each side, in one list: for each its time, whether it has matched, and its
 /// values.
-const ROWS: [ValueState; 2] =
-    [ValueState::new(0, "left-buffer"), ValueState::new(1, "right-buffer")];
+const ROWS: [ValueState; 2] = [
+    ValueState::new(0, SqlCell::LeftBuffer.name()),
+    ValueState::new(1, SqlCell::RightBuffer.name()),
+];
 /// Number of values in `ROWS` before those of each row.
 pub const PREFIX: usize = 2;
 /// Time of each side's next cleanup timer; null if none is set.
 const CLEANUP_TIMERS: [ValueState; 2] =
-    [ValueState::new(2, "left-cleanup"), ValueState::new(3, "right-cleanup")];
+    [ValueState::new(2, SqlCell::LeftCleanup.name()), ValueState::new(3, "right-cleanup")];
 
 /// Joins rows with equal keys whose times are within given bounds.
 #[derive(Clone, Debug)]

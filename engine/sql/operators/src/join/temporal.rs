@@ -12,10 +12,12 @@ use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::late::LateRow;
+use crate::state::SqlCell;
 
 /// Per side: a flat list of (time, kind, row) triples. Left rows are in arrival order; versions are
 /// sorted by time.
-const ROWS: [ValueState; 2] = [ValueState::new(0, "waiting"), ValueState::new(1, "versions")];
+const ROWS: [ValueState; 2] =
+    [ValueState::new(0, SqlCell::Waiting.name()), ValueState::new(1, SqlCell::Versions.name())];
 /// Time of the registered timer.
 const TIMER: ValueState = ValueState::new(2, "timer");
 

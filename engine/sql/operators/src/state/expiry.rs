@@ -13,6 +13,7 @@ use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, next_slot};
+use crate::state::SqlCell;
 
 /// The rows that restart the time to live of their key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,7 +61,7 @@ pub struct Expiring {
 
 impl Expiring {
     pub fn new(operator: Arc<dyn StreamOperator>, ttl: Span, renewal: Renewal) -> Self {
-        let deadline = ValueState::new(next_slot(&*operator), "expires");
+        let deadline = ValueState::new(next_slot(&*operator), SqlCell::Expires.name());
         Expiring { operator, ttl, renewal, deadline }
     }
 

@@ -15,11 +15,12 @@ use super::WindowAssigner;
 use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
+use crate::state::SqlCell;
 use crate::step::Step;
 use crate::step::chain::apply_steps;
 
 /// The changes of open windows in arrival order, as a flat list of (time, kind, row) triples.
-const ROWS: ValueState = ValueState::new(0, "rows");
+const ROWS: ValueState = ValueState::new(0, SqlCell::Rows.name());
 
 /// Stores each row once, with the time of its arrival, and aggregates the rows of a window when the
 /// clock reaches its end.

@@ -10,6 +10,7 @@ use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::late::LateRow;
+use crate::state::SqlCell;
 
 /// Emits the rows of each session when it closes, with window start, end and time appended.
 #[derive(Clone, Debug)]
@@ -20,7 +21,7 @@ pub struct SessionWindows {
 
 /// Open sessions, as a flat list of (start, end, rows) triples. The rows are a flat list of (kind,
 /// row) pairs.
-const OPEN_SESSIONS: ValueState = ValueState::new(0, "open");
+const OPEN_SESSIONS: ValueState = ValueState::new(0, SqlCell::Open.name());
 
 impl StreamOperator for SessionWindows {
     fn declare(&self, declarer: &mut Declarer) {

@@ -14,10 +14,11 @@ use stormglass_sql_functions::aggregate::Accumulators;
 use super::slicing::Slicing;
 use crate::bolt::{InputChange, OperatorContext, StreamOperator};
 use crate::bugs;
+use crate::state::SqlCell;
 use crate::state::paged_rows::partition_point;
 
 /// The summary of each slice, sorted by their ends.
-const SLICES: ValueState = ValueState::new(0, "slices");
+const SLICES: ValueState = ValueState::new(0, SqlCell::Slices.name());
 const NEXT_END: ValueState = ValueState::new(1, "next-end");
 /// A cache for hopping windows, split at an earlier window end, the pivot. First comes the summary
 /// of the slices from the pivot to the last emitted end, then an empty one with the pivot's time.

@@ -13,6 +13,7 @@ use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::column::{Role, has_window};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::state::SqlCell;
 use stormglass_sql_operators::step::Step;
 
 use super::{Flow, GraphPlanner, PendingWindow, needed_of, operator, state};
@@ -151,8 +152,9 @@ impl GraphPlanner<'_> {
         new.is_recorded =
             !is_old_syntax && clock.is_none() && calls.iter().all(AggregateCall::merges_slices);
         let layout = &mut new.bolts[0];
-        layout.slicing =
-            find_slicing(relation).map(|found| found.0).filter(|_| self.has_cell(bolt, "slices"));
+        layout.slicing = find_slicing(relation)
+            .map(|found| found.0)
+            .filter(|_| self.has_cell(bolt, SqlCell::Slices));
         let ours = layout.slicing.as_ref().map_or(keys, |slicing| &slicing.partition);
         layout.key =
             ours.iter().map(|at| key.iter().chain(&bounds).position(|other| other == at)).collect();
@@ -225,7 +227,7 @@ impl GraphPlanner<'_> {
             });
         let (kind, names) = match as_of {
             Some(_) => (OperatorKind::TemporalJoin, ["left", "right"]),
-            None if self.has_cell(bolt, "left-cleanup") => {
+            None if self.has_cell(bolt, SqlCell::LeftCleanup) => {
                 (OperatorKind::IntervalJoin, ["IntervalJoinLeftCache", "IntervalJoinRightCache"])
             }
             None if is_windowed => (OperatorKind::WindowJoin, ["left-records", "right-records"]),
@@ -297,9 +299,9 @@ impl GraphPlanner<'_> {
         let mut flow = self.plan(input, &read, false);
         let mut stored = self.project(&mut flow, &read);
         let (row, sort_key) = (flow.fields(&stored), flow.fields(&sorted));
-        let (both, is_deduplication) = ([&sort_key[..], &row].concat(), self.has_cell(bolt, "row"));
-        let waits = self.has_cell(bolt, "timers");
-        let (kind, saved) = match is_deduplication {
+        let both = [&sort_key[..], &row].concat();
+        let waits = self.topology.find(bolt).is_some_and(|bolt| bolt.timing.timer_slot.is_some());
+        let (kind, saved) = match self.has_cell(bolt, SqlCell::Row) {
             true if order[0].descending => {
                 (OperatorKind::Deduplicate, state("deduplicate-state", "value", row))
             }
