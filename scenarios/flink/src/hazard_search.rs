@@ -3,6 +3,7 @@
 //! Each sink is checked on its own. `search` draws a `case` for each `trial` and seed. The
 //! `subject` runs it with the operators of a real run, and compares the sink with the oracle. A
 //! wrong case is shrunk to a `finding`, on which `remedies` are tried. `state` measures operators.
+//! `verdict` judges the script by the checks of all sinks.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,11 +13,12 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sql::Script;
 
 pub use self::finding::CheckFinding;
-pub use self::recording::recorded_case;
+pub use self::recording::{recorded_case, text_of};
 pub use self::remedies::TriedRemedy;
 pub use self::state::{OperatorSize, STATE_SAMPLE, state_sizes};
 use self::subject::{Subject, Void};
 pub use self::trial::CheckTrial;
+pub use self::verdict::{CheckVerdict, CheckWarning, judge};
 
 mod case;
 mod finding;
@@ -26,6 +28,7 @@ mod search;
 mod state;
 mod subject;
 mod trial;
+mod verdict;
 
 /// Number of wrong cases of a trial that are shrunk, in search of the smallest.
 const SHRUNK_CASES: usize = 6;
@@ -80,11 +83,7 @@ pub fn search_hazards(
                 check.assumed.push(trial);
             }
         }
-        let shown: Vec<_> = check
-            .findings
-            .iter()
-            .filter_map(|finding| Some(finding.cause.as_ref()?.kind))
-            .collect();
+        let shown: Vec<_> = check.findings.iter().filter_map(CheckFinding::kind).collect();
         let is_resolved = |hazard: &PlanHazard| {
             hazard.is_lookup
                 && hazard.kind == HazardKind::NonDeterministic
@@ -99,6 +98,11 @@ pub fn search_hazards(
 }
 
 impl SinkCheck {
+    /// Returns the number of cases that were compared and had rows.
+    pub fn cases(&self) -> u64 {
+        self.tried.iter().map(|(_, cases)| cases).sum()
+    }
+
     fn add_trial(
         &mut self,
         subject: &Subject<'_>,
@@ -153,12 +157,11 @@ impl SinkCheck {
             .map(|(case, comparison)| subject.shrink(case, comparison, &has_time))
             .collect();
         shrunk.sort_by_key(|(case, _)| (case.events.len(), case.is_paced, case.duration()));
-        let kind = |finding: &CheckFinding| finding.cause.as_ref().map(|cause| cause.kind);
         for (case, comparison) in shrunk {
-            let is_new = |new| self.findings.iter().all(|old| kind(old) != new);
+            let is_new = |new| self.findings.iter().all(|old| old.kind() != new);
             if is_new(subject.kind_of(&case, &comparison)) {
                 let finding = Some(subject.explain(text, case, comparison))
-                    .filter(|finding| is_new(kind(finding)));
+                    .filter(|finding| is_new(finding.kind()));
                 self.findings.extend(finding);
             }
         }

@@ -61,6 +61,12 @@ fn asked(text: &str) -> Result<String, String> {
     if text == "all" { Ok(text.to_string()) } else { script::hazard(text) }
 }
 
+fn hazards_named(names: &[String]) -> Vec<HazardKind> {
+    let is_named =
+        |kind: &HazardKind| names.iter().any(|name| name == "all" || name == kind.name());
+    HazardKind::ALL.iter().copied().filter(is_named).collect()
+}
+
 /// Runs the `check` command.
 ///
 /// # Errors
@@ -82,9 +88,8 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
-    let is_asked =
-        |kind: &HazardKind| args.asked.iter().any(|name| name == "all" || name == kind.name());
-    let asked: Vec<HazardKind> = HazardKind::ALL.iter().copied().filter(is_asked).collect();
+    let asked = hazards_named(&args.asked);
+    let allowed = hazards_named(&scenario.allow_hazards);
     let (script, status) = (parsed.script(), StatusLine::start());
     let on_trial = |sink: &str, trial| status.show(&format!("{sink}: {}", trial_words(trial)));
     let sinks = search_hazards(script, parsed.text(), &args.seeds, &asked, &on_trial)
@@ -92,7 +97,7 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     let sizes = state_sizes(script).map_err(|error| parsed.locate(error))?;
     drop(status);
     let load = Load { rate: args.rate, keys: args.keys };
-    let mut report = CheckReport::new(parsed, &sinks, &sizes, load, &scenario.allow_hazards);
+    let mut report = CheckReport::new(parsed, &sinks, &sizes, load, &allowed);
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
     let tried: Vec<_> =
         trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();

@@ -40,6 +40,12 @@ pub struct CheckFinding {
     pub remedy: Option<TriedRemedy>,
 }
 
+impl CheckFinding {
+    pub fn kind(&self) -> Option<HazardKind> {
+        self.cause.as_ref().map(|cause| cause.kind)
+    }
+}
+
 impl Subject<'_> {
     pub(super) fn is_transactional(&self) -> bool {
         self.insert()

@@ -15,7 +15,7 @@ const SHOWN_ROWS: usize = 5;
 pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
     let style = match report.exit {
         ExitStatus::Broken => Style::Red,
-        ExitStatus::Holds if report.verdict == "clear" => Style::Green,
+        ExitStatus::Holds if report.is_clear => Style::Green,
         _ => Style::Yellow,
     };
     let heading = |text: &str| format!("\n{}\n", terminal.styled(Style::Bold, text));

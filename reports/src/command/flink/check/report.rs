@@ -6,10 +6,11 @@ use serde::Serialize;
 use serde_json::Value as Json;
 use stormglass_api::value::Value;
 use stormglass_flink::hazard_search::{
-    CheckFinding, CheckTrial, OperatorSize, SinkCheck, recorded_case,
+    CheckFinding, CheckTrial, CheckVerdict, CheckWarning, OperatorSize, SinkCheck, judge,
+    recorded_case, text_of,
 };
 use stormglass_flink::step_run::StepRecord;
-use stormglass_flink_rules::{FlinkDefect, HazardKind, flink_defects};
+use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::scenario::ScenarioScript;
 use stormglass_sim::units::{Rate, Text as _};
 use stormglass_sql::{ScriptNoteKind, duration_text};
@@ -18,8 +19,6 @@ use crate::command::result::ExitStatus;
 use crate::text::words::{count, plural};
 
 pub(super) const DAY: f64 = 86_400.0;
-/// Name of a finding without a cause.
-const UNEXPLAINED: &str = "unexplained";
 
 /// The input for which state is estimated.
 #[derive(Clone, Copy)]
@@ -30,11 +29,8 @@ pub(super) struct Load {
 
 impl Load {
     pub(super) fn bytes_after(self, size: &OperatorSize, seconds: f64) -> Option<f64> {
-        size.after(
-            seconds,
-            self.rate.records as f64 * 1e9 / self.rate.per.as_nanos() as f64,
-            self.keys,
-        )
+        let per_second = self.rate.records as f64 * 1e9 / self.rate.per.as_nanos() as f64;
+        size.after(seconds, per_second, self.keys)
     }
 
     pub(super) fn words(self) -> String {
@@ -53,6 +49,8 @@ pub(super) struct CheckReport {
     pub(super) summary: String,
     #[serde(skip)]
     pub(super) exit: ExitStatus,
+    #[serde(skip)]
+    pub(super) is_clear: bool,
     pub(super) findings: Vec<ReportedHazard>,
     /// Known defects of Flink, and hazards of the plan that no case showed.
     pub(super) warnings: Vec<String>,
@@ -129,39 +127,33 @@ fn assumption(trial: CheckTrial) -> &'static str {
     }
 }
 
-fn text_of(bytes: Option<&[u8]>) -> Option<String> {
-    bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned())
-}
-
 /// Returns the records and events of a case in their order.
 fn story(finding: &CheckFinding) -> Vec<(String, String)> {
     let (mut lines, steps) = (Vec::new(), &finding.steps);
     let event = |text: &str| (String::new(), text.to_string());
     for (number, step) in steps.iter().enumerate() {
-        let before = number.checked_sub(1).map(|at| &steps[at]);
-        if let Some(before) =
-            before.filter(|_| finding.is_paced && number > 1 && !step.records.is_empty())
-        {
-            lines.push(event(&format!("{} later", duration_text(step.clock - before.clock))));
+        if finding.is_paced && number > 1 && !step.records.is_empty() {
+            let pause = duration_text(step.clock - steps[number - 1].clock);
+            lines.push(event(&format!("{pause} later")));
         }
         for StepRecord { table, record, .. } in &step.records {
             let value = text_of(record.value()).unwrap_or("tombstone".into());
             let key = text_of(record.key()).map_or(String::new(), |key| format!("{key}: "));
             lines.push((table.clone(), key + &value));
         }
-        let events = [
-            (number == 0 && !step.records.is_empty(), "the job starts"),
-            (step.crashes, "the job writes its output, and fails before the next checkpoint"),
-            (
-                before.is_some_and(|before| before.crashes),
-                "the job restarts, and reads all since its checkpoint",
-            ),
-            (
-                !step.ended.is_empty(),
-                &format!("later rows move the watermark of {}", step.ended.join(" and ")),
-            ),
-        ];
-        lines.extend(events.iter().filter(|(happens, _)| *happens).map(|(_, text)| event(text)));
+        if number == 0 && !step.records.is_empty() {
+            lines.push(event("the job starts"));
+        }
+        if step.crashes {
+            lines.push(event("the job writes its output, and fails before the next checkpoint"));
+        }
+        if number > 0 && steps[number - 1].crashes {
+            lines.push(event("the job restarts, and reads all since its checkpoint"));
+        }
+        if !step.ended.is_empty() {
+            let tables = step.ended.join(" and ");
+            lines.push(event(&format!("later rows move the watermark of {tables}")));
+        }
     }
     let remark = match finding.trial {
         CheckTrial::Races => Some("with parallelism above 1, one task is faster than another"),
@@ -176,15 +168,19 @@ fn story(finding: &CheckFinding) -> Vec<(String, String)> {
 }
 
 impl ReportedHazard {
-    fn new(parsed: &ScenarioScript, finding: &CheckFinding, allowed: &[String]) -> ReportedHazard {
+    fn new(
+        parsed: &ScenarioScript,
+        finding: &CheckFinding,
+        allowed: &[HazardKind],
+    ) -> ReportedHazard {
         let cause = finding.cause.as_ref();
-        let hazard = cause.map_or(UNEXPLAINED, |cause| cause.kind.name());
         let cell = |(value, (_, is_unstable)): (&Value, &(String, bool))| match value {
             Value::Null if *is_unstable => "*".to_string(),
             Value::Null => "NULL".to_string(),
             Value::Str(text) => text.to_string(),
             other => other.to_string(),
         };
+        let cells = |row: &Vec<Value>| Vec::from_iter(row.iter().zip(&finding.columns).map(cell));
         let (mut expected, mut actual, mut unmatched) = (Vec::new(), Vec::new(), Vec::new());
         for wrong @ (row, times) in &finding.wrong {
             let rows = match times {
@@ -192,33 +188,24 @@ impl ReportedHazard {
                 _ if finding.actual.contains(wrong) => &mut unmatched,
                 _ => &mut expected,
             };
-            rows.extend(
-                (0..times.abs()).map(|_| row.iter().zip(&finding.columns).map(cell).collect()),
-            );
+            rows.extend((0..times.abs()).map(|_| cells(row)));
         }
         let advice = cause.map_or("please report it", |cause| &cause.remedy);
+        let unknown = "no known hazard fits, so this may be a defect of Stormglass";
         ReportedHazard {
-            hazard,
+            hazard: finding.kind().map_or("unexplained", HazardKind::name),
             sink: finding.sink.clone(),
-            allowed: allowed.iter().any(|name| name == hazard),
+            allowed: finding.kind().is_some_and(|kind| allowed.contains(&kind)),
             line: cause.map(|cause| parsed.line(&cause.location)),
-            cause: cause
-                .map_or("no known hazard fits, so this may be a defect of Stormglass", |cause| {
-                    &cause.message
-                })
-                .to_string(),
+            cause: cause.map_or(unknown, |cause| &cause.message).to_string(),
             input: story(finding),
-            correct: finding
-                .correct
-                .iter()
-                .map(|row| row.iter().zip(&finding.columns).map(cell).collect())
-                .collect(),
+            correct: finding.correct.iter().map(cells).collect(),
             columns: finding.columns.iter().map(|(name, _)| name.clone()).collect(),
             expected,
             actual,
             unmatched,
             remedy: match &finding.remedy {
-                Some(tried) if hazard == HazardKind::Ttl.name() => {
+                Some(tried) if finding.kind() == Some(HazardKind::Ttl) => {
                     format!("{advice}; this case needs: {}", tried.changes.join(", and "))
                 }
                 Some(tried) => tried.changes.join(", and "),
@@ -259,13 +246,10 @@ impl ReportedState {
 fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
     let mut notes = Vec::new();
     for SinkCheck { sink, tried, undetermined, failures, unstable, .. } in sinks {
-        let trial = |(trial, cases): &(CheckTrial, u64)| {
-            format!("{} ({})", trial_words(*trial), count(*cases))
-        };
-        notes.push((
-            "cases",
-            format!("{sink}: {}", tried.iter().map(trial).collect::<Vec<_>>().join(", ")),
-        ));
+        let trials = tried
+            .iter()
+            .map(|&(trial, cases)| format!("{} ({})", trial_words(trial), count(cases)));
+        notes.push(("cases", format!("{sink}: {}", Vec::from_iter(trials).join(", "))));
         notes.extend(undetermined.iter().map(|(why, cases)| {
             ("not compared", format!("{sink} in {}, because {why}", plural(*cases, "plain case")))
         }));
@@ -302,35 +286,54 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
     notes
 }
 
-/// Returns the ways to go wrong that no case shows.
-fn warnings(parsed: &ScenarioScript, sinks: &[SinkCheck], allowed: &[String]) -> Vec<String> {
-    let (mut warnings, file) = (Vec::new(), &parsed.file);
-    for FlinkDefect { sink, location, release, issue, message } in flink_defects(parsed.script()) {
-        let (line, issue) =
-            (parsed.line(&location), issue.map_or(String::new(), |issue| format!(" ({issue})")));
-        warnings.push(format!(
-            "{file}:{line}: {message}. This known defect of Flink{issue}, recorded on {release}, \
-             affects `{sink}`."
-        ));
-    }
-    let is_open = |kind: HazardKind| allowed.iter().all(|name| name != kind.name());
-    for hazard in sinks.iter().flat_map(|sink| &sink.unshown).filter(|hazard| is_open(hazard.kind))
-    {
-        let (line, name) = (parsed.line(&hazard.location), hazard.kind.name());
-        warnings.push(format!(
-            "{file}:{line}: {}. The plan allows this hazard ({name}), but no small case showed it.",
-            hazard.message
-        ));
-    }
-    if parsed.options.is_at_least_once() && is_open(HazardKind::Recovery) {
-        warnings.push(
+fn warning_text(parsed: &ScenarioScript, warning: &CheckWarning) -> String {
+    let place = |location| format!("{}:{}", parsed.file, parsed.line(location));
+    match warning {
+        CheckWarning::Defect(FlinkDefect { sink, location, release, issue, message }) => format!(
+            "{}: {message}. This known defect of Flink{}, recorded on {release}, affects `{sink}`.",
+            place(location),
+            issue.map_or(String::new(), |issue| format!(" ({issue})"))
+        ),
+        CheckWarning::Unshown(PlanHazard { location, message, kind, .. }) => format!(
+            "{}: {message}. The plan allows this hazard ({}), but no small case showed it.",
+            place(location),
+            kind.name()
+        ),
+        CheckWarning::AtLeastOnce => String::from(
             "With AT_LEAST_ONCE checkpoints, state can count rows twice after a failure \
-            (recovery). The cases here have exact checkpoints."
-                .into(),
-        );
+             (recovery). The cases here have exact checkpoints.",
+        ),
     }
-    warnings.dedup();
-    warnings
+}
+
+fn summary(verdict: &CheckVerdict, sinks: &[SinkCheck], allowed: &[HazardKind]) -> String {
+    let (mut accepted, mut open) = (Vec::new(), Vec::new());
+    for finding in sinks.iter().flat_map(|sink| &sink.findings) {
+        let Some(kind) = finding.kind() else { continue };
+        let list = if allowed.contains(&kind) { &mut accepted } else { &mut open };
+        list.push(format!("{} in {}", kind.name(), finding.sink));
+    }
+    let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "case");
+    let mut text = match verdict {
+        CheckVerdict::Hazard => open.join(", "),
+        CheckVerdict::Unexplained => "rows are wrong for an unknown cause".into(),
+        CheckVerdict::NoRows(sink) => format!("no case had rows in {sink} that could be compared"),
+        CheckVerdict::TooFewCases => "too few cases ran to their end".into(),
+        _ if accepted.is_empty() => format!("no hazard in {cases}"),
+        _ => format!("no other hazard in {cases}"),
+    };
+    if !accepted.is_empty() {
+        text += &format!("; allowed: {}", accepted.join(", "));
+    }
+    for sink in sinks {
+        if sink.cases() > 0 && sink.tried.contains(&(CheckTrial::Changes, 0)) {
+            text += &format!("; {} was compared only between runs", sink.sink);
+        }
+    }
+    if sinks.iter().any(|sink| !sink.failures.is_empty()) {
+        text += "; some rows fail the job";
+    }
+    text
 }
 
 impl CheckReport {
@@ -339,72 +342,29 @@ impl CheckReport {
         sinks: &[SinkCheck],
         sizes: &[OperatorSize],
         load: Load,
-        allowed: &[String],
+        allowed: &[HazardKind],
     ) -> CheckReport {
-        let findings = sinks.iter().flat_map(|sink| &sink.findings);
-        let findings: Vec<_> =
-            findings.map(|finding| ReportedHazard::new(parsed, finding, allowed)).collect();
-        let warnings = warnings(parsed, sinks, allowed);
-        let fails = sinks.iter().any(|sink| !sink.failures.is_empty());
-        let list = |is_listed: &dyn Fn(&ReportedHazard) -> bool| {
-            let named = findings
-                .iter()
-                .filter(|finding| is_listed(finding))
-                .map(|finding| format!("{} in {}", finding.hazard, finding.sink));
-            Some(named.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty())
-        };
-        let cases = |sink: &SinkCheck| sink.tried.iter().map(|(_, cases)| cases).sum::<u64>();
-        let (verdict, exit, mut summary) = if let Some(hazards) =
-            list(&|finding| !finding.allowed && finding.hazard != UNEXPLAINED)
-        {
-            ("hazard", ExitStatus::Broken, hazards)
-        } else if list(&|finding| !finding.allowed).is_some() {
-            (
-                "not judged",
-                ExitStatus::CouldNotJudge,
-                "rows are wrong for an unknown cause".to_string(),
-            )
-        } else if let Some(SinkCheck { sink, .. }) = sinks.iter().find(|sink| cases(sink) == 0) {
-            (
-                "not judged",
-                ExitStatus::CouldNotJudge,
-                format!("no case had rows in {sink} that could be compared"),
-            )
-        } else if sinks
-            .iter()
-            .any(|sink| sink.failures.iter().any(|failure| failure.2 > cases(sink)))
-        {
-            ("not judged", ExitStatus::CouldNotJudge, "too few cases ran to their end".to_string())
-        } else {
-            let other = if findings.is_empty() { "" } else { "other " };
-            let summary =
-                format!("no {other}hazard in {}", plural(sinks.iter().map(cases).sum(), "case"));
-            (
-                if warnings.is_empty() && !fails { "clear" } else { "warning" },
-                ExitStatus::Holds,
-                summary,
-            )
-        };
-        summary.extend(
-            list(&|finding| finding.allowed).map(|hazards| format!("; allowed: {hazards}")),
-        );
-        for sink in sinks
-            .iter()
-            .filter(|sink| cases(sink) > 0 && sink.tried.contains(&(CheckTrial::Changes, 0)))
-        {
-            summary += &format!("; {} was compared only between runs", sink.sink);
+        let (verdict, warnings) = judge(parsed, sinks, allowed);
+        let mut warnings = Vec::from_iter(warnings.iter().map(|one| warning_text(parsed, one)));
+        warnings.dedup();
+        let mut summary = summary(&verdict, sinks, allowed);
+        if !warnings.is_empty() {
+            summary += &format!("; {}", plural(warnings.len() as u64, "warning"));
         }
-        summary.extend(fails.then_some("; some rows fail the job"));
-        summary.extend(
-            (!warnings.is_empty())
-                .then(|| format!("; {}", plural(warnings.len() as u64, "warning"))),
-        );
+        let (name, exit) = match verdict {
+            CheckVerdict::Hazard => ("hazard", ExitStatus::Broken),
+            CheckVerdict::Warning => ("warning", ExitStatus::Holds),
+            CheckVerdict::Clear => ("clear", ExitStatus::Holds),
+            _ => ("not judged", ExitStatus::CouldNotJudge),
+        };
+        let findings = sinks.iter().flat_map(|sink| &sink.findings);
         CheckReport {
             script: parsed.file.clone(),
-            verdict,
+            verdict: name,
             summary,
             exit,
-            findings,
+            is_clear: verdict == CheckVerdict::Clear,
+            findings: findings.map(|found| ReportedHazard::new(parsed, found, allowed)).collect(),
             warnings,
             notes: notes(parsed, sinks),
             load: load.words(),

@@ -1,0 +1,63 @@
+//! The verdict on a script, from the checks of its sinks.
+
+use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard, flink_defects};
+use stormglass_format::scenario::ScenarioScript;
+
+use super::SinkCheck;
+
+/// The first of these that applies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CheckVerdict {
+    /// A case shows a hazard that is not allowed.
+    Hazard,
+    /// Rows are wrong, and no hazard explains them.
+    Unexplained,
+    /// No case had rows in this sink that could be compared.
+    NoRows(String),
+    /// More cases failed than were compared.
+    TooFewCases,
+    /// There are warnings, or some rows fail the job.
+    Warning,
+    Clear,
+}
+
+/// A way to go wrong that no case shows.
+#[derive(Clone, Debug)]
+pub enum CheckWarning {
+    Defect(FlinkDefect),
+    Unshown(PlanHazard),
+    /// The job's checkpoints are at least once, but those of the cases are exact.
+    AtLeastOnce,
+}
+
+/// Judges a script, for which the user accepts the `allowed` hazards.
+pub fn judge(
+    script: &ScenarioScript,
+    sinks: &[SinkCheck],
+    allowed: &[HazardKind],
+) -> (CheckVerdict, Vec<CheckWarning>) {
+    let defects = flink_defects(script.script()).into_iter().map(CheckWarning::Defect);
+    let unshown = sinks.iter().flat_map(|sink| &sink.unshown);
+    let unshown = unshown.filter(|hazard| !allowed.contains(&hazard.kind)).cloned();
+    let mut warnings = Vec::from_iter(defects.chain(unshown.map(CheckWarning::Unshown)));
+    if script.options.is_at_least_once() && !allowed.contains(&HazardKind::Recovery) {
+        warnings.push(CheckWarning::AtLeastOnce);
+    }
+    let causes = || sinks.iter().flat_map(|sink| &sink.findings).map(|finding| finding.kind());
+    let mostly_fails =
+        |sink: &SinkCheck| sink.failures.iter().any(|(.., failed)| *failed > sink.cases());
+    let verdict = if causes().flatten().any(|kind| !allowed.contains(&kind)) {
+        CheckVerdict::Hazard
+    } else if causes().any(|kind| kind.is_none()) {
+        CheckVerdict::Unexplained
+    } else if let Some(empty) = sinks.iter().find(|sink| sink.cases() == 0) {
+        CheckVerdict::NoRows(empty.sink.clone())
+    } else if sinks.iter().any(mostly_fails) {
+        CheckVerdict::TooFewCases
+    } else if warnings.is_empty() && sinks.iter().all(|sink| sink.failures.is_empty()) {
+        CheckVerdict::Clear
+    } else {
+        CheckVerdict::Warning
+    };
+    (verdict, warnings)
+}
