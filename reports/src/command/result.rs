@@ -1,5 +1,6 @@
 //! The output and exit status of a command, and its errors.
 
+use quick_junit::{NonSuccessKind, TestCaseStatus};
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::exit::CommandError;
 pub use stormglass_harness::exit::{CommandResult, ExitStatus};
@@ -11,6 +12,14 @@ pub const fn exit_status(verdict: &Verdict) -> ExitStatus {
         Verdict::Holds => ExitStatus::Holds,
         Verdict::Broken { .. } => ExitStatus::Broken,
         Verdict::CouldNotJudge(_) => ExitStatus::CouldNotJudge,
+    }
+}
+
+pub(crate) fn junit_status(exit: ExitStatus) -> TestCaseStatus {
+    match exit {
+        ExitStatus::Holds => TestCaseStatus::success(),
+        ExitStatus::Broken => TestCaseStatus::non_success(NonSuccessKind::Failure),
+        _ => TestCaseStatus::skipped(),
     }
 }
 

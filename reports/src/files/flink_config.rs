@@ -19,11 +19,8 @@ pub(crate) fn settings(
     later_settings: &[Override],
 ) -> Result<Vec<Override>, Diagnostic> {
     let mut files = FlinkConfig::file_names(version).iter().map(|name| path.join(name));
-    let path = files.find(|file| file.is_file()).unwrap_or(if path.is_dir() {
-        path.join("config.yaml")
-    } else {
-        path.into()
-    });
+    let fallback = if path.is_dir() { path.join("config.yaml") } else { path.into() };
+    let path = files.find(|file| file.is_file()).unwrap_or(fallback);
     let source = path.display().to_string();
     let config = FlinkConfig::parse(&super::read(&path)?, &source, version)?;
     let is_script = script.is_some();
@@ -38,10 +35,8 @@ pub(crate) fn settings(
     let options = config.options_after(is_used, &sets.unwrap_or_default())?;
     let mut notes = unused_notes(&config, config.unused_keys(is_used, &options));
     if options.checkpoint_interval().is_none() {
-        notes.push((
-            "not set",
-            format!("{CHECKPOINT_INTERVAL}: the job must enable checkpoints itself"),
-        ));
+        let text = format!("{CHECKPOINT_INTERVAL}: the job must enable checkpoints itself");
+        notes.push(("not set", text));
     }
     if !notes.is_empty() {
         let lines =
@@ -70,9 +65,8 @@ pub(crate) fn unused_notes(
             }
         }
     }
-    let lists = [("ignored by Flink", ignored), ("not simulated", others)].into_iter();
-    lists
-        .filter(|(_, keys)| !keys.is_empty())
-        .map(|(label, keys)| (label, keys.join(", ")))
-        .collect()
+    let mut notes =
+        vec![("ignored by Flink", ignored.join(", ")), ("not simulated", others.join(", "))];
+    notes.retain(|(_, keys)| !keys.is_empty());
+    notes
 }

@@ -78,19 +78,9 @@ fn unrecorded(version: &JobVersion) -> impl Iterator<Item = String> {
 
 /// Finds the changes of operators and of the options of their tables.
 fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) {
-    let [old, new] = both.map(|job| {
-        job.graph.iter().map(|operator| {
-            (
-                operator.kind,
-                &operator.key,
-                &operator.states,
-                &operator.shape,
-                &operator.rules,
-                &operator.projection,
-            )
-        })
-    });
-    findings.is_changed = old.ne(new);
+    let [old, new] = both.map(|job| &job.graph);
+    findings.is_changed =
+        old.len() != new.len() || old.iter().zip(new).any(|(was, is)| !was.is_like(is));
     let [old, new] = both.map(|version| {
         version.graph.iter().filter_map(|operator| {
             Some((operator, &version.job.tables[operator.table?].description))
@@ -103,11 +93,8 @@ fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) 
         let Some((saved, was)) = same.min_by_key(|(_, was)| was.name != is.name) else { continue };
         let keys = was.options.iter().chain(&is.options).map(|option| &option.key);
         for key in keys.filter(|key| was.option(key) != is.option(key)) {
-            findings
-                .changed_options
-                .entry(is.declared_name.clone())
-                .or_default()
-                .insert(key.clone());
+            let changed = findings.changed_options.entry(is.declared_name.clone()).or_default();
+            changed.insert(key.clone());
         }
         let needs_contents = saved.inputs.is_empty() || saved.reads_updates;
         if needs_contents && was.place == is.place && was.storage != is.storage {
@@ -179,22 +166,15 @@ pub fn upgrade(
         }
     }
     compare_declarations([&old, &new], &mut findings);
-    let replaced = scripts[0]
-        .functions
-        .iter()
-        .find(|(name, class)| scripts[1].functions.get(*name) != Some(class));
+    let [old_classes, classes] = scripts.map(|script| &script.functions);
+    let replaced = old_classes.iter().find(|(name, class)| classes.get(*name) != Some(class));
     let has_state = old.graph.iter().any(|operator| operator.key.is_some());
     findings.replaced_function = replaced.filter(|_| has_state).map(|entry| entry.0.clone());
     let mut names: BTreeSet<String> = unrecorded(&old).chain(unrecorded(&new)).collect();
     names.extend(settings[0].iter().map(|(key, _)| format!("'{key}'")));
-    let mut effects = findings
-        .attempts
-        .iter()
-        .flat_map(|attempt| &attempt.states)
-        .flat_map(|state| &state.effects);
-    if effects
-        .any(|effect| matches!(effect.1, UpgradeCause::GroupOffsets | UpgradeCause::LatestOffsets))
-    {
+    let states = findings.attempts.iter().flat_map(|attempt| &attempt.states);
+    let mut causes = states.flat_map(|state| &state.effects).map(|(_, cause)| cause);
+    if causes.any(|why| matches!(why, UpgradeCause::GroupOffsets | UpgradeCause::LatestOffsets)) {
         names.insert("'scan.startup.mode'".into());
     }
     findings.unrecorded = names.into_iter().collect();

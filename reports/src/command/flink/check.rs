@@ -16,6 +16,7 @@ use crate::cli::script::{self, ScriptArgs};
 use crate::cli::values;
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, Error};
+use crate::command::to_json;
 use crate::files;
 use crate::page::Terminal;
 use crate::plot::{png, svg};
@@ -74,9 +75,8 @@ fn hazards_named(names: &[String]) -> Vec<HazardKind> {
 pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     if !args.script.inputs.is_empty() {
         let problem = Diagnostic::new("--input", "`check` searches among generated rows");
-        return Err(problem
-            .help("`run` and `campaign` report the hazards that your rows meet")
-            .into());
+        let help = "`run` and `campaign` report the hazards that your rows meet";
+        return Err(problem.help(help).into());
     }
     let mut settings = Vec::new();
     args.script.add_settings(Some(&args.file), &mut settings)?;
@@ -106,36 +106,24 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     report.notes.extend(
         idle.map(|name| ("passed over", format!("--try {name}: the job cannot have this hazard"))),
     );
-    let text = if args.json {
-        crate::command::to_json(&report)
-    } else {
-        page::page(&report, Terminal::of_stdout())
-    };
+    let text =
+        if args.json { to_json(&report) } else { page::page(&report, Terminal::of_stdout()) };
     let mut result = CommandResult::new(text, report.exit);
     if let Some(path) = &args.junit {
         result.record_write_error(files::write(path, page::junit(&report).as_bytes()));
     }
     if let Some(folder) = &args.out {
-        let mut written =
-            vec![("check.json".to_string(), crate::command::to_json(&report).into_bytes())];
+        let mut written = vec![("check.json".to_string(), to_json(&report).into_bytes())];
         for finding in &report.findings {
             let name = format!("{}-{}", finding.sink, finding.hazard);
-            written.push((
-                format!("{name}.json"),
-                crate::command::to_json(&finding.case).into_bytes(),
-            ));
-            written.extend(
-                finding
-                    .cured_script
-                    .clone()
-                    .map(|text| (format!("{name}.remedy.sql"), text.into_bytes())),
-            );
+            written.push((format!("{name}.json"), to_json(&finding.case).into_bytes()));
+            if let Some(text) = &finding.cured_script {
+                written.push((format!("{name}.remedy.sql"), text.clone().into_bytes()));
+            }
         }
         if let Some(plot) = figure::plot(&parsed.file, &sizes, load) {
-            written.extend([
-                ("state.svg".into(), svg(&plot).into_bytes()),
-                ("state.png".into(), png(&plot)),
-            ]);
+            written.push(("state.svg".into(), svg(&plot).into_bytes()));
+            written.push(("state.png".into(), png(&plot)));
         }
         write_all(folder, &written, &mut result);
     }

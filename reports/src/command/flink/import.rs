@@ -17,6 +17,7 @@ use stormglass_topologies::Registry;
 use crate::cli::values;
 use crate::command::progress::StatusLine;
 use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::command::{create_output_folder, job_count, to_json};
 use crate::files;
 use crate::page::Terminal;
 
@@ -68,7 +69,7 @@ pub struct ImportArgs {
 /// # Errors
 /// If the cluster or the file gives no running job, or the output folder cannot be written.
 pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    crate::command::create_output_folder(&args.out)?;
+    create_output_folder(&args.out)?;
     let status = StatusLine::start();
     let (path, wanted) = (Path::new(&args.from), args.job.as_deref());
     let (recording, source) = if args.from.contains(':') && !path.exists() {
@@ -83,7 +84,7 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
     let write = |name: &str, text: &str| {
         files::write(&args.out.join(name), text.as_bytes()).map_err(Error::unwritable)
     };
-    write("answers.json", &crate::command::to_json(&recording))?;
+    write("answers.json", &to_json(&recording))?;
     let failures = failure_history(&job);
     if !failures.is_empty() {
         write("failures.csv", &failure_table(&failures))?;
@@ -95,11 +96,7 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
     write("scenario.toml", &text)?;
     let scenario = Scenario::parse(&text, &args.out.join("scenario.toml").display().to_string())?;
     status.show("import: simulating the job");
-    let study = FailoverStudy {
-        registry,
-        loss: WorkerLoss::Process,
-        jobs: crate::command::job_count(args.jobs),
-    };
+    let study = FailoverStudy { registry, loss: WorkerLoss::Process, jobs: job_count(args.jobs) };
     let candidate = study.complete(study.probe(scenario)?)?;
     if let Some(outages) = candidate.outages {
         twin = Twin::new(&job, Some(outages.typical))?;
@@ -113,10 +110,6 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
         failures: &failures,
         folder: &args.out,
     };
-    let text = if args.json {
-        crate::command::to_json(&page.json())
-    } else {
-        page.render(Terminal::of_stdout())
-    };
+    let text = if args.json { to_json(&page.json()) } else { page.render(Terminal::of_stdout()) };
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }

@@ -1,6 +1,6 @@
 //! `upgrade`: the effect of a changed script on the state in a savepoint of Flink.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -91,14 +91,11 @@ fn read_inputs(
         let Some(at) = tables.iter().position(|all| all.iter().any(|table| table.name == *name))
         else {
             let names = tables.iter().flatten().map(|table| table.name.as_str());
-            let help = suggest(
-                name,
-                std::collections::BTreeSet::from_iter(names).iter().copied(),
-                "tables",
-            );
+            let help = suggest(name, BTreeSet::from_iter(names).iter().copied(), "tables");
             return Err(Diagnostic::new("--input", format!("no script reads `{name}`")).help(help));
         };
-        let (file, mut settings) = ([&args.old, &args.new][at], Vec::new());
+        let file = &scripts[at].file;
+        let mut settings = Vec::new();
         let own = ScriptArgs { inputs: vec![input.clone()], ..ScriptArgs::default() };
         own.add_settings(Some(file), &mut settings)?;
         settings.push(Override::at(&["topics", name, "partitions"], 1));
@@ -133,8 +130,8 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
     let scenarios = [load(&args.old)?, load(&args.new)?];
     let loaded =
         scenarios.each_ref().map(|scenario| scenario.origin.script().expect("a script implies it"));
-    let (scripts, given) =
-        (loaded.map(ScenarioScript::script), read_inputs(args, loaded, registry)?);
+    let scripts = loaded.map(ScenarioScript::script);
+    let given = read_inputs(args, loaded, registry)?;
     let input = UpgradeInput::generate(scripts, &given, args.seed, args.records as usize);
     let input =
         input.map_err(|error| Diagnostic::new("upgrade", error.message).help(error.help))?;
@@ -145,8 +142,7 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
         ignores_unclaimed: args.ignore_unclaimed_state,
     };
     let findings = stormglass_flink::upgrade::upgrade(scripts, &input, options);
-    let report =
-        UpgradeReport::new([&args.old, &args.new], loaded, &input, &findings, &args.allowed);
+    let report = UpgradeReport::new(loaded, &input, &findings, &args.allowed);
     let text = match args.json {
         true => crate::command::to_json(&report),
         false => render::page(&report, Terminal::of_stdout()),

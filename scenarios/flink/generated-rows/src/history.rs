@@ -123,9 +123,8 @@ impl<'a> HistorySource<'a> {
         let source = RowSource { table, usage: &uses[uses[at].original] };
         let mut row = source.row(values, draw, None);
         let id = match table.key.is_empty() {
-            true => {
-                vec![Value::Int(if has_changes { entity as i64 } else { earlier.len() as i64 })]
-            }
+            true if has_changes => vec![Value::Int(entity as i64)],
+            true => vec![Value::Int(earlier.len() as i64)],
             false => table.key.iter().map(|at| row[*at].clone()).collect(),
         };
         let old = earlier.iter().rfind(|other| other.id == id).filter(|other| !other.deletes);
@@ -144,13 +143,7 @@ impl<'a> HistorySource<'a> {
             row = source.row(values, other, Some(&model));
         }
         let deletes = old.is_some() && values.chance(40);
-        (has_changes || old.is_none()).then_some(TableEvent {
-            table: at,
-            id,
-            row,
-            deletes,
-            time,
-            is_initial: false,
-        })
+        let event = TableEvent { table: at, id, row, deletes, time, is_initial: false };
+        (has_changes || old.is_none()).then_some(event)
     }
 }

@@ -201,31 +201,22 @@ fn read_options(
 ) -> Result<Vec<Option<FieldOptions>>, SettingsError> {
     let mut options = vec![None; analysis.slots.len()];
     for (table, usage) in tables.iter().zip(&analysis.tables) {
-        if usage.is_scanned && table.description.connector == TableConnector::Generator {
-            read_table_options(table, usage, analysis, &mut options)?;
+        if !usage.is_scanned || table.description.connector != TableConnector::Generator {
+            continue;
+        }
+        let mut pending: Vec<(usize, bool)> =
+            usage.slots.iter().flatten().map(|slot| (*slot, true)).collect();
+        while let Some((at, is_declared)) = pending.pop() {
+            let slot = &analysis.slots[at];
+            let field = match is_declared {
+                true => FieldOptions::read(&table.description, &slot.path, slot.ty)?,
+                false => FieldOptions::default(),
+            };
+            options[at] = Some(field);
+            pending.extend(slot.parts.iter().map(|(_, part)| (*part, slot.ty.is_nested())));
         }
     }
     Ok(options)
-}
-
-fn read_table_options(
-    table: &Table,
-    usage: &TableUse<'_>,
-    analysis: &Analysis<'_>,
-    options: &mut [Option<FieldOptions>],
-) -> Result<(), SettingsError> {
-    let mut pending: Vec<(usize, bool)> =
-        usage.slots.iter().flatten().map(|slot| (*slot, true)).collect();
-    while let Some((at, is_declared)) = pending.pop() {
-        let slot = &analysis.slots[at];
-        let field = match is_declared {
-            true => FieldOptions::read(&table.description, &slot.path, slot.ty)?,
-            false => FieldOptions::default(),
-        };
-        options[at] = Some(field);
-        pending.extend(slot.parts.iter().map(|(_, part)| (*part, slot.ty.is_nested())));
-    }
-    Ok(())
 }
 
 struct TableWriter<'a, 'b> {

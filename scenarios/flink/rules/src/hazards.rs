@@ -73,15 +73,8 @@ pub fn sink_hazards(planned: &PlannedJob, sink: &PlannedSink) -> Vec<PlanHazard>
     // Many plans allow this and few runs show it, so it is not among the hazards of the script.
     if let Some(insert) = planned.inserts_into(sink).pop().filter(|_| sink.replay_can_differ) {
         let target = insert.target.map(|at| &*planned.job.tables[at].description);
-        hazards.push(PlanHazard {
-            kind: HazardKind::Recovery,
-            sink: sink.name.clone(),
-            location: insert.location.clone(),
-            message: OTHER_REPLAY.into(),
-            remedy: replay_remedy(target).into(),
-            state: None,
-            is_lookup: false,
-        });
+        let (kind, remedy) = (HazardKind::Recovery, replay_remedy(target));
+        hazards.push(PlanHazard::new(kind, &sink.name, &insert.location, OTHER_REPLAY, remedy));
     }
     hazards
 }
@@ -194,17 +187,23 @@ fn describe(caveat: &CaveatKind) -> (HazardKind, String, String) {
 }
 
 impl PlanHazard {
+    fn new(kind: HazardKind, sink: &str, at: &Range<usize>, message: &str, remedy: &str) -> Self {
+        let [sink, message, remedy] = [sink, message, remedy].map(String::from);
+        let location = at.clone();
+        PlanHazard { kind, sink, location, message, remedy, state: None, is_lookup: false }
+    }
+
     fn of_caveat(caveat: &Caveat) -> PlanHazard {
         let (kind, message, remedy) = describe(&caveat.kind);
-        let (state, is_lookup) = match &caveat.kind {
-            CaveatKind::Expiry(state) => (Some(state.clone()), false),
+        let mut hazard = PlanHazard::new(kind, &caveat.sink, &caveat.location, &message, &remedy);
+        match &caveat.kind {
+            CaveatKind::Expiry(state) => hazard.state = Some(state.clone()),
             CaveatKind::UnstableRetraction(value) | CaveatKind::UnstableReplay(_, value) => {
-                (None, value.is_lookup)
+                hazard.is_lookup = value.is_lookup
             }
-            _ => (None, false),
-        };
-        let (sink, location) = (caveat.sink.clone(), caveat.location.clone());
-        PlanHazard { kind, sink, location, message, remedy, state, is_lookup }
+            _ => {}
+        }
+        hazard
     }
 
     /// Returns a hazard whose cause lies in the records of a table, and not in the plan.
@@ -256,16 +255,7 @@ impl PlanHazard {
             ),
         };
         let message = format!("in `{}`, {fault}", table.declared_name);
-        let (sink, location) = (sink.to_string(), table.location.clone());
-        PlanHazard {
-            kind,
-            sink,
-            location,
-            message,
-            remedy: remedy.into(),
-            state: None,
-            is_lookup: false,
-        }
+        PlanHazard::new(kind, sink, &table.location, &message, remedy)
     }
 
     /// Whether a run allows this cause: its operators must have reported expired state, and a table

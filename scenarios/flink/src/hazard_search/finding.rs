@@ -4,6 +4,7 @@ use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard};
+use stormglass_sql::TableDescription;
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_reference::meaning::Meaning;
 
@@ -47,10 +48,12 @@ impl CheckFinding {
 }
 
 impl Subject<'_> {
+    pub(super) fn target(&self) -> Option<&TableDescription> {
+        self.insert().target.map(|at| &*self.script.job.tables[at].description)
+    }
+
     pub(super) fn is_transactional(&self) -> bool {
-        self.insert()
-            .target
-            .is_none_or(|at| self.script.job.tables[at].description.is_transactional())
+        self.target().is_none_or(TableDescription::is_transactional)
     }
 
     /// Returns the causes that fit a case, the most likely first.

@@ -66,20 +66,11 @@ impl TriedRemedy {
             options += &format!(", 'sink.transactional-id-prefix' = '{}'", table.name);
         }
         let change = format!("give `{name}` the options {options}");
-        match table.option(KEY) {
-            Some(_) => self.replace_from(
-                table.location_of(KEY).start,
-                r"^[^=]*=\s*'[^']*'",
-                &options,
-                change,
-            ),
-            None => self.replace_from(
-                table.location_of("connector").start,
-                "^",
-                &format!("{options}, "),
-                change,
-            ),
-        }
+        let (key, old, new) = match table.option(KEY) {
+            Some(_) => (KEY, r"^[^=]*=\s*'[^']*'", options),
+            None => ("connector", "^", format!("{options}, ")),
+        };
+        self.replace_from(table.location_of(key).start, old, &new, change)
     }
 
     fn primary_key(self, table: &TableDescription) -> Option<Self> {
@@ -108,12 +99,9 @@ impl Subject<'_> {
                 .set("table.exec.sink.upsert-materialize", mode)
                 .set("table.exec.sink.require-on-conflict", "false")
         };
-        let keyless = self
-            .script
-            .sources()
-            .into_iter()
-            .filter(|source| source.mode == ChangelogMode::All && source.key.is_empty());
-        let keyed = keyless.filter_map(|table| edit().primary_key(table));
+        let mut keyless = self.script.sources();
+        keyless.retain(|source| source.mode == ChangelogMode::All && source.key.is_empty());
+        let keyed = keyless.into_iter().filter_map(|table| edit().primary_key(table));
         let of_sources =
             [normalize(edit())].into_iter().chain(keyed.clone()).chain(keyed.map(normalize));
         match kind {
@@ -129,17 +117,12 @@ impl Subject<'_> {
             }
             Disorder => vec![edit().deduplicate(), materialize("AUTO"), materialize("FORCE")],
             Recovery => {
-                let target =
-                    self.insert().target.map(|at| &*self.script.job.tables[at].description);
-                let kafka = target.filter(|table| {
+                let kafka = self.target().filter(|table| {
                     matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka)
                 });
+                let transactional = kafka.map(|table| edit().exactly_once(table));
                 let unbatched = edit().set("table.exec.mini-batch.enabled", "false");
-                kafka
-                    .map(|table| edit().exactly_once(table))
-                    .into_iter()
-                    .chain([unbatched])
-                    .collect()
+                transactional.into_iter().chain([unbatched]).collect()
             }
             Duplicates | PartialOldRow | UnknownRetraction => of_sources.collect(),
             StuckWatermark => vec![edit().set("table.exec.source.idle-timeout", "1 min")],

@@ -44,30 +44,22 @@ impl Subject<'_> {
         let mut add = |applies: bool, trial, is_default| {
             trials.extend(applies.then_some((trial, is_default)))
         };
-        let (read, versioned) =
-            (self.oracle.relation.scanned_tables(), versioned_tables(&self.oracle.relation));
-        let target = insert.target.map(|at| &*tables[at].description);
+        let read = self.oracle.relation.scanned_tables();
+        let versioned = versioned_tables(&self.oracle.relation);
         let is_keyed = self.oracle.upsert_key.is_some();
-        add(
-            self.oracle.hazards.iter().any(|hazard| matches!(hazard.kind, Ttl | NonDeterministic)),
-            Pauses,
-            true,
-        );
+        add(self.plans(Ttl) || self.plans(NonDeterministic), Pauses, true);
         add(is_keyed && insert.settings.parallelism != Some(1), Races, true);
         add(true, Crash, is_keyed || self.is_transactional());
         add(self.has_lookup_hazard(NonDeterministic), LookupChanges, true);
-        add(
-            versioned.iter().any(|at| tables[*at].mode != ChangelogMode::Insert),
-            VersionDeletes,
-            true,
-        );
+        let has_deletes = versioned.iter().any(|at| tables[*at].mode != ChangelogMode::Insert);
+        add(has_deletes, VersionDeletes, true);
         let timed: Vec<usize> =
             read.iter().copied().filter(|at| tables[*at].watermark.is_some()).collect();
         for at in &timed {
             add(timed.len() > 1, QuietTable(*at), versioned.contains(at));
         }
         // A buffer hides nearly all of these deletes.
-        let is_unbuffered = target.is_some_and(|table| {
+        let is_unbuffered = self.target().is_some_and(|table| {
             table.connector == TableConnector::Jdbc
                 && table.option("sink.buffer-flush.max-rows") == Some("1")
         });
@@ -75,13 +67,10 @@ impl Subject<'_> {
         for kind in [LateRows, Watermark] {
             add(!timed.is_empty(), FaultyRecord(kind), false);
         }
+        let reads_changes = read.iter().any(|at| tables[*at].mode == ChangelogMode::All);
         for kind in [Duplicates, PartialOldRow, UnknownRetraction, LostUpdate, KeyChange, Disorder]
         {
-            add(
-                read.iter().any(|at| tables[*at].mode == ChangelogMode::All),
-                FaultyRecord(kind),
-                false,
-            );
+            add(reads_changes, FaultyRecord(kind), false);
         }
         trials
     }
@@ -90,12 +79,8 @@ impl Subject<'_> {
     fn draw_gaps(&self, trial: CheckTrial, seed: u64, dice: &mut Dice) -> (Vec<i64>, bool) {
         let longest = *dice.pick(&[5, MAX_EVENTS, MAX_EVENTS]);
         let count = dice.between(2, longest);
-        let ttls: Vec<i64> = self
-            .oracle
-            .hazards
-            .iter()
-            .filter_map(|hazard| Some(hazard.state.as_ref()?.ttl.as_millis()))
-            .collect();
+        let expiring = self.oracle.hazards.iter().filter_map(|hazard| hazard.state.as_ref());
+        let ttls: Vec<i64> = expiring.map(|state| state.ttl.as_millis()).collect();
         if trial == CheckTrial::Pauses && !ttls.is_empty() {
             // The first seeds aim at the shortest time to live, which gives the shortest case.
             let any = dice.pick(&ttls);
@@ -107,10 +92,8 @@ impl Subject<'_> {
             return ((0..count).map(|_| *dice.pick(&gaps).max(&1)).collect(), true);
         }
         let tables = &self.script.job.tables;
-        let has_cache = tables
-            .iter()
-            .flat_map(|table| &table.description.options)
-            .any(|option| option.key.starts_with("lookup.cache"));
+        let mut options = tables.iter().flat_map(|table| &table.description.options);
+        let has_cache = options.any(|option| option.key.starts_with("lookup.cache"));
         let is_paced = match trial {
             CheckTrial::Pauses => true,
             CheckTrial::LookupChanges | CheckTrial::Crash if has_cache => true,

@@ -16,7 +16,8 @@ const MAX_GAP: f64 = 70_000.0;
 /// Times are in milliseconds.
 pub struct PastFailure<'a> {
     /// Times of the first and the last exception, since 1970.
-    noticed: [f64; 2],
+    first: f64,
+    last: f64,
     exceptions: u32,
     /// Class of the first exception.
     cause: &'a str,
@@ -36,14 +37,15 @@ pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
         // After such a message, the job manager no longer uses the worker.
         let is_removal = LOSS_MESSAGES.contains(&text(&entry["stacktrace"]));
         let is_repeat = REPEATS.contains(&cause);
-        match all.last_mut().filter(|last| {
-            last.is_worker_loss
-                && at - last.noticed[1] < MAX_GAP
-                && (is_repeat || is_removal && is_open)
-        }) {
-            Some(last) => (last.noticed[1], last.exceptions) = (at, last.exceptions + 1),
-            None => all.push(PastFailure {
-                noticed: [at; 2],
+        let continues = is_repeat || is_removal && is_open;
+        match all.last_mut() {
+            Some(failure) if continues && failure.is_worker_loss && at - failure.last < MAX_GAP => {
+                failure.last = at;
+                failure.exceptions += 1;
+            }
+            _ => all.push(PastFailure {
+                first: at,
+                last: at,
                 exceptions: 1,
                 cause,
                 is_worker_loss: is_repeat || is_removal || cause.ends_with("TransportException"),
@@ -55,29 +57,23 @@ pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
     let mut until = f64::MAX;
     for failure in all.iter_mut().rev() {
         let restarted = job.subtasks().filter(|subtask| {
-            number(&subtask["start-time"])
-                .is_some_and(|at| (failure.noticed[1]..until).contains(&at))
+            number(&subtask["start-time"]).is_some_and(|at| (failure.last..until).contains(&at))
         });
         let times = restarted.filter_map(|subtask| {
-            Some([running_since(subtask)? - failure.noticed[0], deployment_millis(subtask)?])
+            Some([running_since(subtask)? - failure.first, deployment_millis(subtask)?])
         });
         failure.restart = times.reduce(|a, b| [a[0].max(b[0]), a[1].max(b[1])]);
-        until = failure.noticed[0];
+        until = failure.first;
     }
     all
 }
 
 /// Formats the failures as CSV. Unknown times are empty.
 pub fn failure_table(failures: &[PastFailure<'_>]) -> String {
-    let rows = failures.iter().map(
-        |PastFailure { noticed: [at, _], exceptions, cause, restart, .. }| {
-            let times =
-                restart.map_or(",".into(), |[resumed, deploy]| format!("{resumed},{deploy}"));
-            format!("{at},{cause},{exceptions},{times}\n")
-        },
-    );
-    format!(
-        "noticed_at,cause,exceptions,noticed_to_running_ms,deploy_ms\n{}",
-        rows.collect::<String>()
-    )
+    let mut table = "noticed_at,cause,exceptions,noticed_to_running_ms,deploy_ms\n".to_string();
+    for PastFailure { first, exceptions, cause, restart, .. } in failures {
+        let times = restart.map_or(",".into(), |[resumed, deploy]| format!("{resumed},{deploy}"));
+        table += &format!("{first},{cause},{exceptions},{times}\n");
+    }
+    table
 }

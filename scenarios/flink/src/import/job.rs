@@ -113,10 +113,10 @@ impl<'a> FlinkJob<'a> {
     pub fn new(recording: &'a Recording) -> Result<FlinkJob<'a>, Diagnostic> {
         let (answers, path) = (&recording.latest, recording.job_path());
         let details = answers.get(&path);
-        let entries = details["vertices"]
-            .as_array()
-            .filter(|all| !all.is_empty())
-            .ok_or_else(|| unexpected("the vertices of the job"))?;
+        let entries = items(&details["vertices"]);
+        if entries.is_empty() {
+            return Err(unexpected("the vertices of the job"));
+        }
         if details["job-type"] == "BATCH" {
             return Err(Diagnostic::new("", "this is a batch job").help("import a streaming job"));
         }
@@ -129,20 +129,12 @@ impl<'a> FlinkJob<'a> {
             return Err(Diagnostic::new("", format!("the job or one of its vertices is {state}"))
                 .help("try again when all tasks have run for a minute"));
         }
-        let mut job = FlinkJob {
-            answers,
-            config: answers.config(),
-            path,
-            vertices: Vec::new(),
-            warnings: Vec::new(),
-        };
-        let fetched_at = answers.fetched_at(&job.path);
-        if let Some(age) = number(&details["now"])
-            .zip(fetched_at)
-            .map(|(now, at)| now - at)
-            .filter(|age| age.abs() > 30_000.0)
-        {
-            job.warnings.push(ImportWarning::StaleMetrics(age.abs() / 1e3));
+        let config = answers.config();
+        let mut job = FlinkJob { answers, config, path, vertices: vec![], warnings: vec![] };
+        let times = number(&details["now"]).zip(answers.fetched_at(&job.path));
+        let age = times.map_or(0.0, |(now, fetched_at)| (now - fetched_at).abs());
+        if age > 30_000.0 {
+            job.warnings.push(ImportWarning::StaleMetrics(age / 1e3));
         }
         for entry in entries {
             let vertex = job.vertex(entry, recording)?;
@@ -156,34 +148,29 @@ impl<'a> FlinkJob<'a> {
         Ok(job)
     }
 
+    fn free_name(&self, stem: &str) -> String {
+        let is_taken = |name: &str| self.vertices.iter().any(|vertex| vertex.name == name);
+        let is_free =
+            |name: &String| name != "input" && !name.ends_with("-sink") && !is_taken(name);
+        let numbered = (2..).map(|number| format!("{stem}-{number}"));
+        [stem.to_string()].into_iter().chain(numbered).find(is_free).unwrap_or_default()
+    }
+
     fn vertex(
         &mut self,
         entry: &'a Value,
         recording: &Recording,
     ) -> Result<FlinkVertex<'a>, Diagnostic> {
-        let (answers, id, stem) = (self.answers, text(&entry["id"]), slug(text(&entry["name"])));
-        let is_free = |name: &String| {
-            name != "input"
-                && !name.ends_with("-sink")
-                && self.vertices.iter().all(|vertex| vertex.name != *name)
-        };
-        let name = [stem.clone()]
-            .into_iter()
-            .chain((2..).map(|number| format!("{stem}-{number}")))
-            .find(is_free)
-            .unwrap_or_default();
+        let (answers, id) = (self.answers, text(&entry["id"]));
+        let name = self.free_name(&slug(text(&entry["name"])));
         let lacks = |what: &str| unexpected(&format!("{what} of the vertex `{name}`"));
-        let node = items(&self.get("")["plan"]["nodes"])
-            .iter()
-            .find(|node| node["id"] == id)
-            .ok_or_else(|| lacks("the plan"))?;
-        let inputs = items(&node["inputs"]).iter().map(|input| {
-            Some((
-                self.vertices.iter().position(|vertex| vertex.entry["id"] == input["id"])?,
-                text(&input["ship_strategy"]),
-            ))
-        });
-        let inputs: Vec<_> = inputs.collect::<Option<_>>().ok_or_else(|| lacks("an input"))?;
+        let nodes = items(&self.get("")["plan"]["nodes"]);
+        let node = nodes.iter().find(|node| node["id"] == id).ok_or_else(|| lacks("the plan"))?;
+        let mut inputs = Vec::new();
+        for input in items(&node["inputs"]) {
+            let from = self.vertices.iter().position(|vertex| vertex.entry["id"] == input["id"]);
+            inputs.push((from.ok_or_else(|| lacks("an input"))?, text(&input["ship_strategy"])));
+        }
         let subtasks = answers.subtasks(&self.path, entry);
         let tasks = u16::try_from(subtasks.len())
             .ok()
@@ -202,22 +189,16 @@ impl<'a> FlinkJob<'a> {
             lacks("the metrics").help("try again; `metrics.fetcher.update-interval` must not be 0")
         })?;
         // The share of the last minute for which the tasks have run.
-        let ages = subtasks.iter().map(|subtask| {
-            answers
-                .fetched_at(&self.path)
-                .zip(running_since(subtask))
-                .map_or(1.0, |(at, since)| (at - since) / RATE_WINDOW_MILLIS)
-        });
+        let age = |subtask| Some(answers.fetched_at(&self.path)? - running_since(subtask)?);
+        let ages =
+            subtasks.iter().map(|task| age(task).map_or(1.0, |age| age / RATE_WINDOW_MILLIS));
         let coverage = ages.map(|age| age.clamp(0.05, 1.0)).sum::<f64>() / f64::from(tasks);
         if coverage < 0.97 && finished.is_none() {
             self.warnings.push(ImportWarning::YoungTasks);
         }
-        let (rate_in, is_back_pressured) =
-            (counted / coverage, get(BACK_PRESSURED, "max") > Some(100.0));
-        let arrival_rate = recording
-            .earlier
-            .values()
-            .find_map(|earlier| self.arrival_rate(earlier, &path, rate_in));
+        let rate_in = counted / coverage;
+        let mut readings = recording.earlier.values();
+        let arrival_rate = readings.find_map(|earlier| self.arrival_rate(earlier, &path, rate_in));
         let is_saturated =
             get(BUSY, "max").unwrap_or(0.0) + get(BACK_PRESSURED, "avg").unwrap_or(0.0) > 900.0;
         if inputs.is_empty() && is_saturated && arrival_rate.is_none() {
@@ -241,7 +222,7 @@ impl<'a> FlinkJob<'a> {
             busy: get(BUSY, "sum")
                 .zip(get(BUSY, "max"))
                 .map(|(sum, max)| [sum / 1e3 / f64::from(tasks), max / 1e3]),
-            is_back_pressured,
+            is_back_pressured: get(BACK_PRESSURED, "max") > Some(100.0),
             name,
         })
     }
@@ -280,11 +261,8 @@ impl<'a> FlinkJob<'a> {
 
     /// Returns the vertex with the busiest task.
     pub(super) fn bottleneck(&self) -> Option<&FlinkVertex<'a>> {
-        self.vertices
-            .iter()
-            .filter_map(|vertex| Some((vertex, vertex.busy?[1])))
-            .max_by(|a, b| a.1.total_cmp(&b.1))
-            .map(|pair| pair.0)
+        let peaks = self.vertices.iter().filter_map(|vertex| Some((vertex, vertex.busy?[1])));
+        peaks.max_by(|a, b| a.1.total_cmp(&b.1)).map(|(vertex, _)| vertex)
     }
 
     pub(super) fn checkpoints(&self) -> impl Iterator<Item = &'a Value> {

@@ -58,6 +58,14 @@ fn millis(value: f64) -> Span {
     Span(round(value.min(1e12) * 1e6) as u64)
 }
 
+fn vertex_key(vertex: &FlinkVertex<'_>, key: &str) -> String {
+    format!("topology.vertices.{}.{key}", vertex.name)
+}
+
+fn max_parallelism(job: &FlinkJob<'_>) -> Option<u64> {
+    job.vertices.iter().filter_map(|vertex| vertex.entry["maxParallelism"].as_u64()).max()
+}
+
 fn exchange(strategy: &str) -> Option<Exchange> {
     Exchange::parse(&strategy.split(['[', '_', '(']).next()?.to_lowercase()).ok()
 }
@@ -108,18 +116,13 @@ impl Twin {
     /// # Errors
     /// If Flink would refuse a value of the configuration.
     pub fn new(job: &FlinkJob<'_>, outage: Option<Outage>) -> Result<Twin, Diagnostic> {
-        let (name, release) =
-            (text(&job.get("")["name"]), text(&job.answers.get("/config")["flink-version"]));
-        let mut twin = Twin {
-            title: format!("`{name}` on Flink {release}"),
-            settings: Vec::new(),
-            options: options(job)?,
-        };
+        let name = text(&job.get("")["name"]);
+        let release = text(&job.answers.get("/config")["flink-version"]);
+        let title = format!("`{name}` on Flink {release}");
+        let mut twin = Twin { title, settings: Vec::new(), options: options(job)? };
         twin.set("name", slug(name), "the job's name");
         twin.set("topology.name", slug(name), "the job's name");
-        let groups =
-            job.vertices.iter().filter_map(|vertex| vertex.entry["maxParallelism"].as_u64()).max();
-        twin.set("topology.max-parallelism", groups.unwrap_or(128), "maxParallelism");
+        twin.set("topology.max-parallelism", max_parallelism(job).unwrap_or(128), "maxParallelism");
         let interval = twin.options.checkpoint_interval().unwrap_or(DEFAULT_INTERVAL);
         let period = interval.max(twin.options.min_pause().unwrap_or_default());
         job.vertices.iter().for_each(|vertex| twin.add_vertex(job, vertex, period));
@@ -131,16 +134,10 @@ impl Twin {
         twin.add_store(job, workers);
         twin.add_buffers(job);
         twin.set("phases.storm", "0%..100%".to_string(), "faults may strike at any time");
-        twin.set(
-            "[fault].at",
-            outage.map_or(duration.scale(2, 5), |outage| span(outage.at)),
-            "chosen: a typical moment between two checkpoints",
-        );
-        twin.set(
-            "[fault].crash",
-            BTreeMap::from([("who".to_string(), "worker-1".to_string())]),
-            "chosen: the busiest task manager is killed",
-        );
+        let at = outage.map_or(duration.scale(2, 5), |outage| span(outage.at));
+        twin.set("[fault].at", at, "chosen: a typical moment between two checkpoints");
+        let target = BTreeMap::from([("who".to_string(), "worker-1".to_string())]);
+        twin.set("[fault].crash", target, "chosen: the busiest task manager is killed");
         Ok(twin)
     }
 
@@ -167,21 +164,42 @@ impl Twin {
     }
 
     fn add_vertex(&mut self, job: &FlinkJob<'_>, vertex: &FlinkVertex<'_>, interval: Span) {
-        let key = |key: &str| format!("topology.vertices.{}.{key}", vertex.name);
-        let (operators, tasks, rate) =
-            (text(&vertex.entry["name"]), f64::from(vertex.tasks), vertex.rate_in);
+        let key = |key| vertex_key(vertex, key);
+        let operators = text(&vertex.entry["name"]);
         self.set(&key("tasks"), vertex.tasks, &format!("parallelism of `{operators}`"));
-        let limit = |vertex: &FlinkVertex<'_>| vertex.entry["maxParallelism"].as_u64();
-        if let Some(own) = limit(vertex)
-            && job.vertices.iter().any(|vertex| limit(vertex) > Some(own))
+        if let Some(own) = vertex.entry["maxParallelism"].as_u64()
+            && max_parallelism(job) > Some(own)
         {
             self.set(&key("max-tasks"), own, "maxParallelism");
         }
-        let inputs: BTreeMap<usize, Exchange> = vertex
-            .inputs
-            .iter()
-            .map(|(from, how)| (*from, exchange(how).unwrap_or(Exchange::Hash)))
-            .collect();
+        let mut edges = job.vertices.iter().flat_map(|reader| &reader.inputs);
+        let is_read = edges.any(|(from, _)| job.vertices[*from].name == vertex.name);
+        self.add_flow(job, vertex, is_read);
+        if !vertex.inputs.is_empty() {
+            self.add_state(job, vertex, interval);
+        }
+        let sync = vertex.snapshot_millis("sync");
+        if sync > 0.0 {
+            let origin = "longest sync duration in the last checkpoint";
+            self.set(&key("snapshot-cpu"), millis(sync), origin);
+        }
+        if operators.contains("Committer") {
+            let why = "it has a committer; write \"plain\" if it is at-least-once";
+            self.assume(&key("sink"), "transactional".to_string(), why);
+        } else if !is_read {
+            let why = "it has no committer; write \"transactional\" if it waits for checkpoints";
+            self.assume(&key("sink"), "plain".to_string(), why);
+            self.set("guarantee", "at-least-once".to_string(), "a plain sink repeats records");
+        }
+    }
+
+    /// Adds the inputs of a vertex, its cost per record, and the shares of records that pass.
+    fn add_flow(&mut self, job: &FlinkJob<'_>, vertex: &FlinkVertex<'_>, is_read: bool) {
+        let key = |key| vertex_key(vertex, key);
+        let (tasks, rate) = (f64::from(vertex.tasks), vertex.rate_in);
+        let or_hash =
+            |&(from, how): &(usize, &str)| (from, exchange(how).unwrap_or(Exchange::Hash));
+        let inputs = BTreeMap::from_iter(vertex.inputs.iter().map(or_hash));
         let named: BTreeMap<String, Exchange> =
             inputs.iter().map(|(from, how)| (job.vertices[*from].name.clone(), *how)).collect();
         match vertex.inputs.iter().find(|(_, how)| exchange(how).is_none()) {
@@ -189,118 +207,63 @@ impl Twin {
             None if named.is_empty() => {}
             None => self.set(&key("inputs"), named, "ship_strategy in the plan"),
         }
-        match vertex.busy {
-            _ if rate == 0.0 => {
-                self.assume(&key("cpu"), Span::ZERO, "it had no record in the last minute")
-            }
-            Some([mean, _]) => self.set(
-                &key("cpu"),
-                millis(mean * 1e3 * tasks / rate),
-                "busyTimeMsPerSecond / records per second",
-            ),
-            None => self.assume(
-                &key("cpu"),
-                Span::ZERO,
-                "Flink has no busy time for an old-style source and its chain, which may be the \
-                 bottleneck",
-            ),
+        if rate == 0.0 {
+            self.assume(&key("cpu"), Span::ZERO, "it had no record in the last minute");
+        } else if let Some([mean, _]) = vertex.busy {
+            let per_record = millis(mean * 1e3 * tasks / rate);
+            self.set(&key("cpu"), per_record, "busyTimeMsPerSecond / records per second");
+        } else {
+            let why = "Flink has no busy time for an old-style source and its chain, which may be \
+                       the bottleneck";
+            self.assume(&key("cpu"), Span::ZERO, why);
         }
-        let is_read = job
-            .vertices
-            .iter()
-            .flat_map(|vertex| &vertex.inputs)
-            .any(|(from, _)| job.vertices[*from].name == vertex.name);
         if is_read && rate > 0.0 {
-            self.set(
-                &key("selectivity"),
-                round(vertex.rate_out / rate),
-                "records out / records in, in the last minute",
-            );
+            let ratio = round(vertex.rate_out / rate);
+            self.set(&key("selectivity"), ratio, "records out / records in, in the last minute");
         }
-        let sent: f64 = inputs
-            .iter()
-            .map(|(from, how)| {
-                job.vertices[*from].rate_out * if *how == Exchange::Broadcast { tasks } else { 1.0 }
-            })
-            .sum();
+        let copies = |how| if how == Exchange::Broadcast { tasks } else { 1.0 };
+        let sent: f64 =
+            inputs.iter().map(|(from, how)| job.vertices[*from].rate_out * copies(*how)).sum();
         if sent > 0.0 && !(0.98..1.02).contains(&(rate / sent)) {
             self.set(&key("intake"), round(rate / sent), "records in / records out of its inputs");
         }
         if inputs.values().any(|how| *how == Exchange::Hash) {
             self.set(&key("skew"), round(vertex.skew), "numRecordsInPerSecond, maximum / mean");
         }
-        match number(&vertex.checkpoint["state_size"]) {
-            _ if inputs.is_empty() => {}
-            None => self.assume(&key("state"), Size(0), "no checkpoint shows its size"),
-            Some(0.0) => {}
-            Some(state) => {
-                self.set(
-                    &key("state"),
-                    Size(round(state) as u64),
-                    "state_size in the last checkpoint",
-                );
-                let period = interval.as_secs_f64();
-                match (changed_share(job), vertex.record_bytes()) {
-                    (Some(share), _) => self.set(
-                        &key("changes"),
-                        Bandwidth(round(state * share / period) as u64),
-                        "median checkpointed_size / interval or pause",
-                    ),
-                    (None, Some(bytes)) => self.assume(
-                        &key("changes"),
-                        Bandwidth(round(bytes * rate) as u64),
-                        "as many bytes as it receives",
-                    ),
-                    (None, None) => {}
-                }
-            }
-        }
-        if vertex.snapshot_millis("sync") > 0.0 {
-            self.set(
-                &key("snapshot-cpu"),
-                millis(vertex.snapshot_millis("sync")),
-                "longest sync duration in the last checkpoint",
-            );
-        }
-        if operators.contains("Committer") {
-            self.assume(
-                &key("sink"),
-                "transactional".to_string(),
-                "it has a committer; write \"plain\" if it is at-least-once",
-            );
-        } else if !is_read {
-            self.assume(
-                &key("sink"),
-                "plain".to_string(),
-                "it has no committer; write \"transactional\" if it waits for checkpoints",
-            );
-            self.set("guarantee", "at-least-once".to_string(), "a plain sink repeats records");
+    }
+
+    fn add_state(&mut self, job: &FlinkJob<'_>, vertex: &FlinkVertex<'_>, interval: Span) {
+        let key = |key| vertex_key(vertex, key);
+        let state = match number(&vertex.checkpoint["state_size"]) {
+            None => return self.assume(&key("state"), Size(0), "no checkpoint shows its size"),
+            Some(0.0) => return,
+            Some(state) => state,
+        };
+        self.set(&key("state"), Size(round(state) as u64), "state_size in the last checkpoint");
+        if let Some(share) = changed_share(job) {
+            let changes = Bandwidth(round(state * share / interval.as_secs_f64()) as u64);
+            self.set(&key("changes"), changes, "median checkpointed_size / interval or pause");
+        } else if let Some(bytes) = vertex.record_bytes() {
+            let changes = Bandwidth(round(bytes * vertex.rate_in) as u64);
+            self.assume(&key("changes"), changes, "as many bytes as it receives");
         }
     }
 
     /// Adds a topic for each source. The fastest is `input`.
     fn add_topics(&mut self, job: &FlinkJob<'_>, duration: Span) {
-        let mut sources: Vec<_> = job
-            .sources()
-            .map(|source| (source, source.arrival_rate.unwrap_or(source.rate_in)))
-            .collect();
-        sources.sort_by(|a, b| b.1.total_cmp(&a.1));
-        for (number, (source, rate)) in sources.into_iter().enumerate() {
-            let key = |key: &str| {
-                if number == 0 {
-                    format!("input.{key}")
-                } else {
-                    format!("topics.{}.{key}", source.name)
-                }
+        let rate = |source: &FlinkVertex<'_>| source.arrival_rate.unwrap_or(source.rate_in);
+        let mut sources = Vec::from_iter(job.sources());
+        sources.sort_by(|a, b| rate(b).total_cmp(&rate(a)));
+        for (number, source) in sources.into_iter().enumerate() {
+            let key = |key: &str| match number {
+                0 => format!("input.{key}"),
+                _ => format!("topics.{}.{key}", source.name),
             };
+            let measured = format!("{}/s", round(rate(source)));
             let (rate, origin) = match source.arrival_rate {
-                _ if rate < 0.01 => ("1/h".into(), "it has finished or is idle"),
-                Some(_) => {
-                    (format!("{}/s", round(rate)), "records read + growth of pendingRecords")
-                }
-                None => {
-                    (format!("{}/s", round(rate)), "numRecordsOutPerSecond of the source operator")
-                }
+                _ if rate(source) < 0.01 => ("1/h".into(), "it has finished or is idle"),
+                Some(_) => (measured, "records read + growth of pendingRecords"),
+                None => (measured, "numRecordsOutPerSecond of the source operator"),
             };
             self.set(&key("rate"), rate, &format!("`{}`: {origin}", source.name));
             self.assume(&key("partitions"), source.tasks, "one for each task");
@@ -308,11 +271,8 @@ impl Twin {
                 let others = (f64::from(source.tasks) - source.skew) / f64::from(source.tasks - 1);
                 let shares = (0..source.tasks)
                     .map(|task| (100.0 * if task == 0 { source.skew } else { others }) as u32);
-                self.set(
-                    &key("shares"),
-                    shares.collect::<Vec<_>>(),
-                    "rate of the busiest task, and the mean of the others",
-                );
+                let origin = "rate of the busiest task, and the mean of the others";
+                self.set(&key("shares"), shares.collect::<Vec<_>>(), origin);
             }
             self.set(&key("for"), duration, "chosen: long enough for one failure");
         }
@@ -323,27 +283,17 @@ impl Twin {
         // Tasks of one vertex need a slot each; those of a slot sharing group share them.
         let mut slots = BTreeMap::<&str, BTreeMap<&str, usize>>::new();
         for vertex in &job.vertices {
-            for host in vertex.subtasks.iter().map(|subtask| &subtask["taskmanager-id"]) {
-                let count = slots
-                    .entry(text(host))
-                    .or_default()
-                    .entry(text(&vertex.entry["slotSharingGroupId"]))
-                    .or_default();
-                *count = vertex
-                    .subtasks
-                    .iter()
-                    .filter(|subtask| subtask["taskmanager-id"] == *host)
-                    .count()
-                    .max(*count);
+            let group = text(&vertex.entry["slotSharingGroupId"]);
+            let hosts = vertex.subtasks.iter().map(|subtask| &subtask["taskmanager-id"]);
+            for host in hosts.clone() {
+                let count = slots.entry(text(host)).or_default().entry(group).or_default();
+                *count = hosts.clone().filter(|other| *other == host).count().max(*count);
             }
         }
         let managers = items(&job.answers.get("/taskmanagers")["taskmanagers"]);
         let free_elsewhere = |host: &str| {
-            managers
-                .iter()
-                .filter(|manager| manager["id"] != host)
-                .filter_map(|manager| number(&manager["freeSlots"]))
-                .sum::<f64>()
+            let others = managers.iter().filter(|manager| manager["id"] != host);
+            others.filter_map(|manager| number(&manager["freeSlots"])).sum::<f64>()
         };
         let movable = slots
             .iter()
@@ -352,36 +302,27 @@ impl Twin {
         let (workers, has_room) = (slots.len(), 2 * movable >= slots.len());
         let widest = job.vertices.iter().map(|vertex| usize::from(vertex.tasks)).max().unwrap_or(1);
         self.set("cluster.profile", Profile::Flink, "slot sharing, and Flink's failure detection");
-        self.set(
-            "cluster.workers",
-            (workers + usize::from(has_room)) as u64,
-            &format!(
-                "{workers} task managers run tasks{}",
-                if has_room { ", and one stands for free slots" } else { "" }
-            ),
-        );
-        self.set(
-            "cluster.spares",
-            u16::from(has_room),
-            &format!("freeSlots can take the tasks of {movable} of {workers} task managers"),
-        );
-        self.assume(
-            "cluster.cores",
-            (job.vertices.len() * widest.div_ceil(workers) + 1).min(1_000) as u64,
-            "one for each task, so a task can be busy all the time",
-        );
-        self.assume(
-            "cluster.restart-delay",
-            Span::secs(10),
-            "time until a new task manager replaces a dead one",
-        );
+        let spare = if has_room { ", and one stands for free slots" } else { "" };
+        let origin = format!("{workers} task managers run tasks{spare}");
+        self.set("cluster.workers", (workers + usize::from(has_room)) as u64, &origin);
+        let origin =
+            format!("freeSlots can take the tasks of {movable} of {workers} task managers");
+        self.set("cluster.spares", u16::from(has_room), &origin);
+        let cores = (job.vertices.len() * widest.div_ceil(workers) + 1).min(1_000) as u64;
+        let why = "one for each task, so a task can be busy all the time";
+        self.assume("cluster.cores", cores, why);
+        let are_all_used = managers.iter().all(|manager| slots.contains_key(text(&manager["id"])));
+        self.add_start_times(job, has_room && are_all_used);
+        workers
+    }
+
+    fn add_start_times(&mut self, job: &FlinkJob<'_>, has_loaded_spare: bool) {
+        let why = "time until a new task manager replaces a dead one";
+        self.assume("cluster.restart-delay", Span::secs(10), why);
         let profile = ClusterSettings::for_profile(Profile::Flink);
         let speed = profile.restore_bandwidth.unwrap_or(Bandwidth(u64::MAX));
-        self.assume(
-            "cluster.restore-bandwidth",
-            speed,
-            "of each task; `calibrate` corrects the time",
-        );
+        let why = "of each task; `calibrate` corrects the time";
+        self.assume("cluster.restore-bandwidth", speed, why);
         // A first start from a savepoint includes a restore, which is simulated on top.
         let states = job.vertices.iter().filter_map(|vertex| {
             Some(number(&vertex.checkpoint["state_size"])? / f64::from(vertex.tasks))
@@ -389,42 +330,24 @@ impl Twin {
         let was_restored = job.get("/checkpoints")["latest"]["restored"].is_object();
         let restore =
             millis(states.filter(|_| was_restored).fold(0.0, f64::max) / speed.0 as f64 * 1e3);
-        let first_start = job
-            .subtasks()
-            .filter(|subtask| subtask["attempt"] == 0)
-            .filter_map(deployment_millis)
-            .reduce(f64::max)
-            .map(millis);
-        match first_start {
-            _ if has_room
-                && managers.iter().all(|manager| slots.contains_key(text(&manager["id"]))) =>
-            {
-                self.set(
-                    "cluster.load-time",
-                    Span::ZERO,
-                    "the task managers with free slots have loaded the job",
-                )
-            }
-            Some(time) => self.set(
-                "cluster.init-time",
-                time - time.min(profile.deploy_time + profile.load_time + restore),
-                "DEPLOYING + INITIALIZING of the first start, less the profile's costs",
-            ),
-            None => self.assume(
-                "cluster.init-time",
-                Span::ZERO,
-                "all tasks have restarted; `calibrate` fits it to failures.csv",
-            ),
+        let first_attempts = job.subtasks().filter(|subtask| subtask["attempt"] == 0);
+        let first_start = first_attempts.filter_map(deployment_millis).reduce(f64::max).map(millis);
+        if has_loaded_spare {
+            let origin = "the task managers with free slots have loaded the job";
+            self.set("cluster.load-time", Span::ZERO, origin);
+        } else if let Some(time) = first_start {
+            let costs = profile.deploy_time + profile.load_time + restore;
+            let origin = "DEPLOYING + INITIALIZING of the first start, less the profile's costs";
+            self.set("cluster.init-time", time - time.min(costs), origin);
+        } else {
+            let why = "all tasks have restarted; `calibrate` fits it to failures.csv";
+            self.assume("cluster.init-time", Span::ZERO, why);
         }
-        workers
     }
 
     fn add_options(&mut self, job: &FlinkJob<'_>) {
-        self.assume(
-            "checkpoint.interval",
-            DEFAULT_INTERVAL,
-            "THE JOB TAKES NO CHECKPOINTS, so it really loses its state in a failure",
-        );
+        let why = "THE JOB TAKES NO CHECKPOINTS, so it really loses its state in a failure";
+        self.assume("checkpoint.interval", DEFAULT_INTERVAL, why);
         let class = text(&job.get("/checkpoints/config")["state_backend"]);
         for ScenarioKey { option, key, value } in complete_keys(&self.options) {
             let origin = match job.config.written_key(option.key) {
@@ -475,48 +398,36 @@ impl Twin {
             job.vertices.iter().map(|vertex| vertex.snapshot_millis(part)).fold(0.0, f64::max)
         };
         // The rest of the duration is the time that barriers wait behind records.
-        let last = job
-            .vertices
-            .iter()
-            .filter_map(|vertex| number(&vertex.checkpoint["end_to_end_duration"]))
-            .fold(1.0, f64::max);
+        let parts = job.vertices.iter().map(|vertex| &vertex.checkpoint["end_to_end_duration"]);
+        let last = parts.filter_map(number).fold(1.0, f64::max);
         let upload = longest("async")
             * job.median("end_to_end_duration").map_or(1.0, |median| median / last);
         let bytes = job.median("checkpointed_size").or(job.median("state_size")).unwrap_or(0.0)
             / workers as f64;
         if bytes >= LARGE_UPLOAD && upload > 0.0 {
+            let origin = "checkpointed_size per task manager / async duration";
             self.set(
                 "network.worker-bandwidth",
                 Bandwidth(round(bytes / upload * 1e3) as u64),
-                "checkpointed_size per task manager / async duration",
+                origin,
             );
         } else {
-            self.assume(
-                "network.worker-bandwidth",
-                Bandwidth(125_000_000),
-                "the checkpoints are too small to measure it",
-            );
+            let why = "the checkpoints are too small to measure it";
+            self.assume("network.worker-bandwidth", Bandwidth(125_000_000), why);
             let is_queued = job.vertices.iter().any(|vertex| {
                 vertex.is_back_pressured || vertex.busy.is_some_and(|[_, max]| max > 0.9)
             });
-            match job.median("end_to_end_duration").filter(|_| !is_queued) {
-                Some(whole) => self.set(
-                    "store.objects.latency",
-                    millis((whole - longest("sync")).clamp(1.0, upload + 500.0)),
+            let (latency, origin) = match job.median("end_to_end_duration").filter(|_| !is_queued) {
+                Some(whole) => (
+                    (whole - longest("sync")).clamp(1.0, upload + 500.0),
                     "median duration of a checkpoint, less its sync part",
                 ),
-                None => self.set(
-                    "store.objects.latency",
-                    millis(upload.max(1.0)),
-                    "async duration of a checkpoint",
-                ),
-            }
+                None => (upload.max(1.0), "async duration of a checkpoint"),
+            };
+            self.set("store.objects.latency", millis(latency), origin);
         }
-        self.assume(
-            "disk.bandwidth",
-            Bandwidth(100_000_000_000),
-            "the store is no limit; else set network.bandwidth",
-        );
+        let why = "the store is no limit; else set network.bandwidth";
+        self.assume("disk.bandwidth", Bandwidth(100_000_000_000), why);
         self.set("network.patience", Span::mins(15), "default of TCP on Linux");
         self.set("network.keepalive", Span::hours(2), "default of TCP on Linux");
         self.set("disk.sync", Span::micros(100), "its time is a part of the async duration");
@@ -527,11 +438,8 @@ impl Twin {
     fn add_buffers(&mut self, job: &FlinkJob<'_>) {
         let segment =
             self.options.value(table::SEGMENT_SIZE).positive_number().unwrap_or(32 << 10) as f64;
-        let Some((vertex, bytes)) =
-            job.bottleneck().and_then(|vertex| Some((vertex, vertex.record_bytes()?)))
-        else {
-            return;
-        };
+        let Some(vertex) = job.bottleneck() else { return };
+        let Some(bytes) = vertex.record_bytes() else { return };
         let per_buffer = segment / bytes;
         let credits = (per_buffer * (4.0 + 16.0 / f64::from(vertex.tasks))).max(1.0);
         self.assume(
@@ -557,11 +465,8 @@ fn changed_share(job: &FlinkJob<'_>) -> Option<f64> {
 fn options(job: &FlinkJob<'_>) -> Result<FlinkOptions, Diagnostic> {
     let config = job.get("/checkpoints/config");
     if config["interval"].is_null() && job.checkpoints().next().is_some() {
-        return Err(Diagnostic::new(
-            "/checkpoints/config",
-            "the job has checkpoints, but no interval",
-        )
-        .help("try again"));
+        let message = "the job has checkpoints, but no interval";
+        return Err(Diagnostic::new("/checkpoints/config", message).help("try again"));
     }
     let mut options = job.config.options(|option| {
         is_imported(option)
@@ -575,25 +480,21 @@ fn options(job: &FlinkJob<'_>) -> Result<FlinkOptions, Diagnostic> {
     let count = |field: &str| Some(OptionValue::Whole(number(&config[field])? as i64));
     // Without checkpoints, the interval is the largest number, and the mode means nothing.
     let is_at_least_once = config["mode"] == "at_least_once" && time("interval").is_some();
+    let mode = is_at_least_once.then(|| OptionValue::Name("at-least-once".into()));
     // The backend of a vendor counts as the default.
     let configured = job.config.options(|option| option.key == table::STATE_BACKEND).ok();
     let configured = configured.and_then(|all| Some(all.get(table::STATE_BACKEND)?.value.clone()));
+    let backend = OptionValue::backend_in(text(&config["state_backend"])).or(configured);
     let own = [
         (table::CHECKPOINT_INTERVAL, time("interval")),
         (table::CHECKPOINT_TIMEOUT, time("timeout")),
         (table::MIN_PAUSE, time("min_pause")),
         (table::MAX_CONCURRENT, count("max_concurrent")),
         (table::TOLERABLE_FAILURES, count("tolerable_failed_checkpoints")),
-        (
-            table::CHECKPOINT_MODE,
-            is_at_least_once.then(|| OptionValue::Name("at-least-once".into())),
-        ),
+        (table::CHECKPOINT_MODE, mode),
         (table::UNALIGNED, config["unaligned_checkpoints"].as_bool().map(OptionValue::Flag)),
         (table::ALIGNED_TIMEOUT, time("aligned_checkpoint_timeout")),
-        (
-            table::STATE_BACKEND,
-            OptionValue::backend_in(text(&config["state_backend"])).or(configured),
-        ),
+        (table::STATE_BACKEND, backend),
     ];
     for (key, value) in own {
         if let Some(value) = value {

@@ -85,6 +85,15 @@ pub(super) struct FlinkOperator {
     pub(super) sinks: Vec<SinkLayout>,
 }
 
+impl FlinkOperator {
+    /// Whether two operators do the same, wherever they stand in their graphs.
+    pub(super) fn is_like(&self, other: &FlinkOperator) -> bool {
+        (self.kind, &self.key, &self.states) == (other.kind, &other.key, &other.states)
+            && (&self.shape, &self.rules) == (&other.shape, &other.rules)
+            && self.projection == other.projection
+    }
+}
+
 /// The rows that an insert writes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SinkLayout {

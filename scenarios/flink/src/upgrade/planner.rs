@@ -25,6 +25,7 @@ use stormglass_sql_operators::step::Step;
 use stormglass_sql_operators::step::constraints::SinkConstraints;
 use stormglass_sql_syntax::OnConflict;
 
+use super::graph::OperatorKind::*;
 use super::graph::{
     BoltLayout, FlinkOperator, NamedState, OperatorKind, SinkLayout, StateShape, assign_ids,
     options,
@@ -140,8 +141,7 @@ impl GraphPlanner<'_> {
         let chains = *options.value(table::CHAINING) != OptionValue::Flag(false);
         let forward = match flow.from[..] {
             [input]
-                if new.key.is_none()
-                    || self.graph[input].kind == OperatorKind::StreamRecordTimestampInserter =>
+                if new.key.is_none() || self.graph[input].kind == StreamRecordTimestampInserter =>
             {
                 Some(&self.graph[input])
             }
@@ -162,11 +162,7 @@ impl GraphPlanner<'_> {
         let table = new.table.map(|at| &self.job.tables[at].description.location);
         new.location = table.unwrap_or(&self.insert.location).clone();
         let equal = self.graph.iter().position(|other| {
-            (other.kind, other.table, &other.inputs, &other.key)
-                == (new.kind, new.table, &new.inputs, &new.key)
-                && (&other.states, &other.shape, &other.rules)
-                    == (&new.states, &new.shape, &new.rules)
-                && other.projection == new.projection
+            other.is_like(&new) && other.table == new.table && other.inputs == new.inputs
         });
         flow.from = vec![equal.unwrap_or(self.graph.len())];
         match equal {
@@ -178,9 +174,9 @@ impl GraphPlanner<'_> {
     /// Adds a `Calc`. That of a union moves into its branches.
     fn add_calc(&mut self, flow: &mut Flow, projection: Vec<StateField>) {
         let rules = std::mem::take(&mut flow.filters);
-        let calc = FlinkOperator { rules, projection, ..operator(OperatorKind::Calc) };
+        let calc = FlinkOperator { rules, projection, ..operator(Calc) };
         for from in &mut flow.from {
-            if self.graph[*from].kind == OperatorKind::Calc {
+            if self.graph[*from].kind == Calc {
                 self.graph[*from].rules.extend(calc.rules.clone());
                 continue;
             }
@@ -214,7 +210,7 @@ impl GraphPlanner<'_> {
             ..SinkLayout::default()
         };
         let Some(table) = target.map(|at| &self.job.tables[at]) else {
-            self.add(&mut flow, operator(OperatorKind::Sink));
+            self.add(&mut flow, operator(Sink));
             return self.graph[flow.from[0]].sinks.push(sink);
         };
         let (description, of_sink) =
@@ -222,7 +218,7 @@ impl GraphPlanner<'_> {
         if SinkConstraints::new(description, settings.length_enforcer, settings.drops_nulls)
             .is_some()
         {
-            self.add(&mut flow, of_sink(OperatorKind::ConstraintEnforcer));
+            self.add(&mut flow, of_sink(ConstraintEnforcer));
         }
         let parallelism = number(description.option("sink.parallelism")).unwrap_or(0);
         let written = table.written_columns();
@@ -237,9 +233,9 @@ impl GraphPlanner<'_> {
         if let Some(bolt) = materializer.or(can_conflict.then(String::new)) {
             let waits = matches!(on_conflict, Some(OnConflict::Nothing | OnConflict::Error));
             if waits {
-                self.add(&mut flow, of_sink(OperatorKind::WatermarkTimestampAssigner));
+                self.add(&mut flow, of_sink(WatermarkTimestampAssigner));
             }
-            let mut new = self.keyed(OperatorKind::SinkMaterializer, &bolt, &flow, &stored, &key);
+            let mut new = self.keyed(SinkMaterializer, &bolt, &flow, &stored, &key);
             let name = if waits { "buffer" } else { "values" };
             new.states = vec![state(name, "list", flow.fields(&stored))];
             self.add(&mut flow, FlinkOperator { parallelism, table: *target, ..new });
@@ -247,25 +243,22 @@ impl GraphPlanner<'_> {
         use TableConnector::*;
         // Each operator, and the name of its state.
         let operators: &[(OperatorKind, &str)] = match description.connector {
-            Kafka | UpsertKafka | TableFormat => &[
-                (OperatorKind::Writer, "writer_raw_states"),
-                (OperatorKind::Committer, "streaming_committer_raw_states"),
-            ],
-            Filesystem if description.option("sink.partition-commit.policy.kind").is_some() => &[
-                (OperatorKind::StreamingFileWriter, "bucket-states"),
-                (OperatorKind::PartitionCommitter, "pending-partitions"),
-                (OperatorKind::Writer, ""),
-            ],
-            Filesystem => {
-                &[(OperatorKind::StreamingFileWriter, "bucket-states"), (OperatorKind::Writer, "")]
+            Kafka | UpsertKafka | TableFormat => {
+                &[(Writer, "writer_raw_states"), (Committer, "streaming_committer_raw_states")]
             }
-            Jdbc | Print => &[(OperatorKind::Sink, "")],
-            _ => &[(OperatorKind::Writer, "")],
+            Filesystem if description.option("sink.partition-commit.policy.kind").is_some() => &[
+                (StreamingFileWriter, "bucket-states"),
+                (PartitionCommitter, "pending-partitions"),
+                (Writer, ""),
+            ],
+            Filesystem => &[(StreamingFileWriter, "bucket-states"), (Writer, "")],
+            Jdbc | Print => &[(Sink, "")],
+            _ => &[(Writer, "")],
         };
-        if operators[0].0 == OperatorKind::Writer
+        if operators[0].0 == Writer
             && query.columns.iter().any(|column| column.role == Role::Rowtime)
         {
-            self.add(&mut flow, of_sink(OperatorKind::StreamRecordTimestampInserter));
+            self.add(&mut flow, of_sink(StreamRecordTimestampInserter));
         }
         for (at, (kind, saved)) in operators.iter().enumerate() {
             let is_single = description.connector == Filesystem && at > 0;
@@ -338,10 +331,7 @@ impl GraphPlanner<'_> {
                 let mut flow = Flow::default();
                 flow.append(relation);
                 flow.set_fields(&Vec::from_iter(needed.clone()));
-                self.add(
-                    &mut flow,
-                    FlinkOperator { kind: OperatorKind::Values, ..FlinkOperator::default() },
-                );
+                self.add(&mut flow, FlinkOperator { kind: Values, ..FlinkOperator::default() });
                 flow
             }
             Operator::Step(Step::Filter(condition)) => {
@@ -386,9 +376,8 @@ impl GraphPlanner<'_> {
     /// Moves the filters of a flow into the `ChangelogNormalize` before it, unless that is shared.
     fn push_into_normalizer(&mut self, flow: &mut Flow, condition: &Expression) {
         let [from] = flow.from[..] else { return };
-        let FlinkOperator {
-            kind: OperatorKind::ChangelogNormalize, table: Some(table), rules, ..
-        } = &mut self.graph[from]
+        let FlinkOperator { kind: ChangelogNormalize, table: Some(table), rules, .. } =
+            &mut self.graph[from]
         else {
             return;
         };
@@ -403,10 +392,10 @@ impl GraphPlanner<'_> {
         let input = &relation.inputs[0];
         let (kind, read): (_, ColumnSet) = match &relation.operator {
             Operator::LookupJoin { on, .. } => {
-                (Some(OperatorKind::LookupJoin), on.iter().flat_map(columns_read).collect())
+                (Some(LookupJoin), on.iter().flat_map(columns_read).collect())
             }
             Operator::CurrentWatermark => (None, ColumnSet::new()),
-            _ => (Some(OperatorKind::Correlate), (0..input.width()).collect()),
+            _ => (Some(Correlate), (0..input.width()).collect()),
         };
         let own = needed_of(input, needed, read.clone());
         let mut flow = self.plan(input, &own, false);
@@ -496,33 +485,28 @@ impl GraphPlanner<'_> {
             parallelism: number(description.option("scan.parallelism")).unwrap_or(0),
             states: vec![state("SourceReaderState", "list", Vec::new())],
             is_recorded: matches!(connector, Kafka | UpsertKafka),
-            ..operator(OperatorKind::Source)
+            ..operator(Source)
         };
         self.add(&mut flow, source);
         if description.watermark.is_some()
             && matches!(connector, Filesystem | Jdbc | Cdc | Generator)
         {
             fields = self.project(&mut flow, &needed);
-            self.add(&mut flow, operator(OperatorKind::WatermarkAssigner));
+            self.add(&mut flow, operator(WatermarkAssigner));
         }
         if self.insert.settings.mini_batch().is_some() {
-            self.add(&mut flow, operator(OperatorKind::MiniBatchAssigner));
+            self.add(&mut flow, operator(MiniBatchAssigner));
         }
         // The versions of a temporal join, which are not traced, need no old rows either.
         let omits_before = normalizer.is_some() || traced.is_none_or(|stage| stage.omits_before);
         if table.mode == ChangelogMode::All && omits_before {
-            self.add(&mut flow, operator(OperatorKind::DropUpdateBefore));
+            self.add(&mut flow, operator(DropUpdateBefore));
         }
         if let Some(traced) = normalizer {
             fields.retain(|at| normalized.contains(at));
             let stored = self.project(&mut flow, &fields.into_iter().collect());
-            let mut new = self.keyed(
-                OperatorKind::ChangelogNormalize,
-                &traced.component,
-                &flow,
-                &stored,
-                &table.key,
-            );
+            let mut new =
+                self.keyed(ChangelogNormalize, &traced.component, &flow, &stored, &table.key);
             new.states = vec![state("deduplicate-state", "value", flow.fields(&stored))];
             self.add(&mut flow, FlinkOperator { table: Some(at), ..new });
         }

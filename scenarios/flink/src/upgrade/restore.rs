@@ -78,10 +78,8 @@ fn rules(version: &JobVersion, at: usize) -> BTreeSet<String> {
 }
 
 fn source<'a>(version: &'a JobVersion, operator: &FlinkOperator) -> Option<&'a TableDescription> {
-    operator
-        .table
-        .filter(|_| operator.inputs.is_empty())
-        .map(|at| &*version.job.tables[at].description)
+    let at = operator.table.filter(|_| operator.inputs.is_empty())?;
+    Some(&version.job.tables[at].description)
 }
 
 /// Returns the places from which an operator gets its rows.
@@ -159,11 +157,8 @@ impl Restore<'_> {
         for (at, sink) in sinks::sinks(new) {
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
             let effect = sinks::effect([old, new], at, sink, resumes);
-            if effect.is_some()
-                || upstream(&new.graph, at)
-                    .iter()
-                    .any(|operator| self.affected.contains(&operator.id))
-            {
+            let before = upstream(&new.graph, at);
+            if effect.is_some() || before.iter().any(|is| self.affected.contains(&is.id)) {
                 attempt.affected_sinks.insert(sink.name.clone());
             }
             attempt.sinks.extend(effect.map(|effect| StateFinding {
@@ -222,11 +217,8 @@ impl Restore<'_> {
     fn assign_offsets(&mut self, is: &FlinkOperator) -> Vec<(String, (StateEffect, UpgradeCause))> {
         let (old, mut effects) = (self.old.version, Vec::new());
         let Some((table, at)) = source(self.new.version, is).zip(is.table) else { return effects };
-        let saved = old
-            .graph
-            .iter()
-            .find(|operator| operator.id == is.id)
-            .and_then(|operator| source(old, operator));
+        let was = old.graph.iter().find(|operator| operator.id == is.id);
+        let saved = was.and_then(|was| source(old, was));
         let (own, saved_places) = (places(table), saved.map(places).unwrap_or_default());
         let default = if table.connector == TableConnector::Kafka { "group-offsets" } else { "" };
         let mode = table.option("scan.startup.mode").unwrap_or(default).to_ascii_lowercase();
@@ -280,11 +272,8 @@ impl Restore<'_> {
     /// Returns the first offset of each place that a new operator gets rows from.
     fn starts(&self, at: usize) -> Vec<(&String, usize)> {
         let before = upstream(&self.new.version.graph, at);
-        let reads = |table| {
-            before
-                .iter()
-                .any(|operator| operator.inputs.is_empty() && operator.table == Some(table))
-        };
+        let sources = before.iter().filter(|operator| operator.inputs.is_empty());
+        let reads = |table| sources.clone().any(|source| source.table == Some(table));
         let own = self.new.offsets.iter().filter(|((table, _), _)| reads(*table));
         own.map(|((_, place), start)| (place, *start)).collect()
     }

@@ -26,11 +26,8 @@ pub(super) fn effect(
     let place = is.place.as_ref()?;
     let difference = |(before, was): (usize, &SinkLayout)| {
         let by_name = |sink: &SinkLayout| -> BTreeSet<_> {
-            sink.names
-                .iter()
-                .cloned()
-                .zip(sink.row.iter().map(|field| field.meaning.clone()))
-                .collect()
+            let meanings = sink.row.iter().map(|field| field.meaning.clone());
+            sink.names.iter().cloned().zip(meanings).collect()
         };
         let key = |sink: &SinkLayout| {
             let fields = Vec::from_iter(sink.key.iter().map(|at| sink.row[*at].clone()));

@@ -1,11 +1,11 @@
 //! A check as text, and as JUnit XML.
 
-use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use quick_junit::{Report, TestCase, TestSuite};
 use stormglass_flink::hazard_search::STATE_SAMPLE;
 use stormglass_studies::sweep::grid::Unit;
 
 use super::report::{CheckReport, ReportedHazard};
-use crate::command::result::ExitStatus;
+use crate::command::result::{ExitStatus, junit_status};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::plot::quantity;
 
@@ -60,26 +60,23 @@ fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal) -> String 
         table.styled_row([(label.to_string(), style)].into_iter().chain(cells));
     };
     let nothing = if finding.correct.is_empty() { "(no row)" } else { "(no more)" };
-    for (label, style, rows) in [
-        ("correct", Style::Dim, &finding.correct),
-        ("expected", Style::Green, &finding.expected),
-        ("actual", Style::Red, &finding.actual),
-        ("retracted", Style::Red, &finding.unmatched),
+    for (label, style, rows, is_always_shown) in [
+        ("correct", Style::Dim, &finding.correct, false),
+        ("expected", Style::Green, &finding.expected, true),
+        ("actual", Style::Red, &finding.actual, true),
+        ("retracted", Style::Red, &finding.unmatched, false),
     ] {
         rows.iter().take(SHOWN_ROWS).for_each(|row| add(label, style, row.clone()));
         match rows.len() {
-            0 if matches!(label, "expected" | "actual") => add(label, style, vec![nothing.into()]),
+            0 if is_always_shown => add(label, style, vec![nothing.into()]),
             ..=SHOWN_ROWS => {}
             all => add(label, style, vec![format!("({} more)", all - SHOWN_ROWS)]),
         }
     }
     let label =
         if finding.remedy_tried { "Remedy, tried on this case" } else { "Advice, not tried" };
-    format!(
-        "{out}\n{}\n{}",
-        table.render(2, terminal),
-        terminal.paragraph(&format!("{label}: {}.", finding.remedy))
-    )
+    let remedy = terminal.paragraph(&format!("{label}: {}.", finding.remedy));
+    format!("{out}\n{}\n{remedy}", table.render(2, terminal))
 }
 
 fn state(report: &CheckReport, terminal: Terminal) -> String {
@@ -92,14 +89,10 @@ fn state(report: &CheckReport, terminal: Terminal) -> String {
         ("growth", Align::Left),
     ]);
     for state in &report.state {
-        let sizes = [state.sample_bytes, state.day_bytes, state.month_bytes]
+        let [sample, day, month] = [state.sample_bytes, state.day_bytes, state.month_bytes]
             .map(|size| size.map_or("unknown".into(), |bytes| quantity(bytes as f64, Unit::Bytes)));
-        table.row(
-            [state.line.to_string(), state.operator.into()]
-                .into_iter()
-                .chain(sizes)
-                .chain([state.growth.clone()]),
-        );
+        let line = state.line.to_string();
+        table.row([line, state.operator.into(), sample, day, month, state.growth.clone()]);
     }
     table.render(2, terminal)
 }
@@ -107,27 +100,18 @@ fn state(report: &CheckReport, terminal: Terminal) -> String {
 /// Returns one test case for the script, and one for each hazard. An allowed one is skipped.
 pub(super) fn junit(report: &CheckReport) -> String {
     let mut suite = TestSuite::new(&report.script);
-    let mut add = |name: &str, mut status: TestCaseStatus, message: &str, text: String| {
+    let mut add = |name: &str, exit, message: &str, text: String| {
+        let mut status = junit_status(exit);
         status.set_message(message).set_description(&text);
         let mut case = TestCase::new(name, status);
         case.set_classname(&report.script).set_system_out(text);
         suite.add_test_case(case);
     };
-    let failure = || TestCaseStatus::non_success(NonSuccessKind::Failure);
-    let status = match report.exit {
-        ExitStatus::Holds => TestCaseStatus::success(),
-        ExitStatus::Broken => failure(),
-        _ => TestCaseStatus::skipped(),
-    };
-    add("check", status, &report.summary, report.warnings.join("\n"));
+    add("check", report.exit, &report.summary, report.warnings.join("\n"));
     for finding in &report.findings {
-        let status = if finding.allowed { TestCaseStatus::skipped() } else { failure() };
-        add(
-            &format!("{} in {}", finding.hazard, finding.sink),
-            status,
-            &finding.cause,
-            hazard(&report.script, finding, Terminal::NONE),
-        );
+        let exit = if finding.allowed { ExitStatus::CouldNotJudge } else { ExitStatus::Broken };
+        let text = hazard(&report.script, finding, Terminal::NONE);
+        add(&format!("{} in {}", finding.hazard, finding.sink), exit, &finding.cause, text);
     }
     Report::unnamed().add_test_suite(suite).to_string().expect("writing to memory cannot fail")
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use stormglass_flink::import::{JobManager, RecordingStep};
 use stormglass_format::problem::Diagnostic;
 use stormglass_sim::time::Span;
+use ureq::http::uri::Authority;
 use ureq::http::{HeaderName, HeaderValue, Uri};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 
@@ -40,9 +41,7 @@ impl<'a> RestClient<'a> {
         let uri = address.parse::<Uri>().ok().filter(|uri| {
             matches!(uri.scheme_str(), Some("http" | "https")) && uri.query().is_none()
         });
-        let Some(authority) =
-            uri.as_ref().and_then(Uri::authority).map(|authority| authority.as_str())
-        else {
+        let Some(authority) = uri.as_ref().and_then(Uri::authority).map(Authority::as_str) else {
             return Err(Diagnostic::new("", "the job manager is neither a file nor an address")
                 .help("write e.g. http://localhost:8081, without a query"));
         };
@@ -52,49 +51,46 @@ impl<'a> RestClient<'a> {
         let mut tls = TlsConfig::builder()
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
         if let Some(path) = ca_cert {
-            let certificates: Vec<_> = parse_pem(files::read(path)?.as_bytes())
-                .filter_map(|item| {
-                    if let Ok(PemItem::Certificate(certificate)) = item {
-                        Some(certificate)
-                    } else {
-                        None
-                    }
-                })
-                .collect();
-            if certificates.is_empty() {
-                return Err(Diagnostic::new(
-                    &path.display().to_string(),
-                    "there is no certificate in this file",
-                )
-                .help("name a PEM file"));
-            }
-            tls = tls.root_certs(RootCerts::new_with_certs(&certificates));
+            tls = tls.root_certs(read_certificates(path)?);
         }
-        let lines = headers.iter().map(|header| {
-            header.strip_prefix('@').map_or(Ok(header.clone()), |file| files::read(Path::new(file)))
-        });
-        let lines = lines.collect::<Result<Vec<_>, _>>()?.join("\n");
-        let headers = lines.lines().filter(|line| !line.trim().is_empty()).map(|line| {
-            let (name, value) = line.split_once(':')?;
-            Some((name.trim().parse().ok()?, value.trim().parse().ok()?))
-        });
-        let headers = headers.collect::<Option<_>>().ok_or_else(|| {
-            Diagnostic::new("--header", "this is no header")
-                .help("write 'Authorization: Bearer TOKEN'")
-        })?;
-        let config = ureq::Agent::config_builder()
+        let headers = read_headers(headers)?;
+        let agent = ureq::Agent::config_builder()
             .timeout_global(Some(*timeout))
             .max_redirects(0)
             .http_status_as_error(false)
-            .tls_config(tls.build());
-        Ok(RestClient {
-            status,
-            agent: config.build().into(),
-            address: address.into(),
-            shown_address,
-            headers,
-        })
+            .tls_config(tls.build())
+            .build()
+            .into();
+        Ok(RestClient { status, agent, address: address.into(), shown_address, headers })
     }
+}
+
+fn read_certificates(path: &Path) -> Result<RootCerts, Diagnostic> {
+    let mut certificates = Vec::new();
+    for item in parse_pem(files::read(path)?.as_bytes()) {
+        if let Ok(PemItem::Certificate(certificate)) = item {
+            certificates.push(certificate);
+        }
+    }
+    if certificates.is_empty() {
+        let message = "there is no certificate in this file";
+        return Err(Diagnostic::new(&path.display().to_string(), message).help("name a PEM file"));
+    }
+    Ok(RootCerts::new_with_certs(&certificates))
+}
+
+fn read_headers(arguments: &[String]) -> Result<Vec<(HeaderName, HeaderValue)>, Diagnostic> {
+    let lines = arguments.iter().map(|header| {
+        header.strip_prefix('@').map_or(Ok(header.clone()), |file| files::read(Path::new(file)))
+    });
+    let lines = lines.collect::<Result<Vec<_>, _>>()?.join("\n");
+    let headers = lines.lines().filter(|line| !line.trim().is_empty()).map(|line| {
+        let (name, value) = line.split_once(':')?;
+        Some((name.trim().parse().ok()?, value.trim().parse().ok()?))
+    });
+    headers.collect::<Option<_>>().ok_or_else(|| {
+        Diagnostic::new("--header", "this is no header").help("write 'Authorization: Bearer TOKEN'")
+    })
 }
 
 impl JobManager for RestClient<'_> {
@@ -114,26 +110,19 @@ impl JobManager for RestClient<'_> {
             error => problem(format!("the request failed: {error}"), ADDRESS),
         };
         let query = (!metrics.is_empty()).then(|| ("get", metrics.join(",")));
-        let request = self.agent.get(format!("{}{path}", self.address)).query_pairs(query);
-        let mut reply = self
-            .headers
-            .iter()
-            .fold(request, |request, (name, value)| request.header(name, value))
-            .call()
-            .map_err(failed)?;
-        let refused = |help| Err(problem(format!("the answer is HTTP {}", reply.status()), help));
-        match reply.status().as_u16() {
-            200 => {}
-            404 => return Ok(Value::Null),
-            401 | 403 => {
-                return refused("give a valid token: --header 'Authorization: Bearer TOKEN'");
-            }
-            300..=399 => {
-                return refused(
-                    "name the address to which it leads, or give a token with --header",
-                );
-            }
-            _ => return refused("the job manager may be starting or electing a leader: try again"),
+        let mut request = self.agent.get(format!("{}{path}", self.address)).query_pairs(query);
+        for (name, value) in &self.headers {
+            request = request.header(name, value);
+        }
+        let mut reply = request.call().map_err(failed)?;
+        if reply.status() != 200 {
+            let help = match reply.status().as_u16() {
+                404 => return Ok(Value::Null),
+                401 | 403 => "give a valid token: --header 'Authorization: Bearer TOKEN'",
+                300..=399 => "name the address to which it leads, or give a token with --header",
+                _ => "the job manager may be starting or electing a leader: try again",
+            };
+            return Err(problem(format!("the answer is HTTP {}", reply.status()), help));
         }
         let body = reply.body_mut().with_config().limit(MAX_BYTES).read_to_vec().map_err(failed)?;
         serde_json::from_slice(&body).map_err(|_| problem("the answer is not JSON".into(), ADDRESS))

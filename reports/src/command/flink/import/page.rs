@@ -13,7 +13,7 @@ use crate::command::studies::advise::page::{format_duration, no_recovery};
 use crate::files::flink_config::unused_notes;
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::plot::quantity;
-use crate::text::words::plural;
+use crate::text::words::{count, plural};
 
 pub(super) struct ImportPage<'a> {
     pub(super) job: &'a FlinkJob<'a>,
@@ -69,10 +69,7 @@ impl ImportPage<'_> {
     }
 
     pub(super) fn json(&self) -> Value {
-        let assumed: Vec<_> = self
-            .assumptions()
-            .map(|(setting, why)| json!({ "setting": setting, "why": why }))
-            .collect();
+        let assumed = self.assumptions().map(|(key, why)| json!({ "setting": key, "why": why }));
         json!({
             "vertices": self.comparison.vertices,
             "bottleneck": self.comparison.bottleneck,
@@ -81,7 +78,7 @@ impl ImportPage<'_> {
             "no_recovery": self.candidate.worst.err(),
             "failures": self.failures.len(),
             "warnings": self.warnings(),
-            "assumed": assumed,
+            "assumed": Value::from_iter(assumed),
         })
     }
 
@@ -92,15 +89,11 @@ impl ImportPage<'_> {
         let mut table = Table::new(&[&[("vertex", Align::Left)], &numbers[..]].concat());
         for row in &self.comparison.vertices {
             let share = |value: f64| format!("{:.0}%", value * 100.0);
-            table.row(
-                [
-                    [row.name.into(), row.tasks.to_string()],
-                    cells(row.busy, share),
-                    cells(row.busiest_task, share),
-                    cells(row.records_per_s, |rate| quantity(rate, Unit::Number)),
-                ]
-                .concat(),
-            );
+            let mut line = vec![row.name.into(), row.tasks.to_string()];
+            line.extend(cells(row.busy, share));
+            line.extend(cells(row.busiest_task, share));
+            line.extend(cells(row.records_per_s, |rate| quantity(rate, Unit::Number)));
+            table.row(line);
         }
         let [scenario, failures] = ["scenario.toml", "failures.csv"]
             .map(|name| self.folder.join(name).display().to_string());
@@ -111,35 +104,26 @@ impl ImportPage<'_> {
         entries.extend(self.candidate.worst.err().map(|why| {
             ("after a kill", format!("the job does not recover: {}", no_recovery(why)))
         }));
-        entries.extend(self.candidate.outages.map(|outages| {
+        if let Some(outages) = self.candidate.outages {
             let [resumed, mean, worst] =
                 [outages.resumed, outages.mean, outages.worst.recovery].map(format_duration);
-            (
-                "after a kill",
-                format!(
-                    "simulated at a scale of 1:{}, tasks run again after {resumed} and have \
-                     caught up after {mean} on average, {worst} at worst",
-                    crate::text::words::count(outages.typical.scale)
-                ),
-            )
-        }));
+            let text = format!(
+                "simulated at a scale of 1:{}, tasks run again after {resumed} and have caught up \
+                 after {mean} on average, {worst} at worst",
+                count(outages.typical.scale)
+            );
+            entries.push(("after a kill", text));
+        }
         if !self.failures.is_empty() {
+            let all = plural(self.failures.len() as u64, "failure");
             let lost = self.failures.iter().filter(|failure| failure.is_worker_loss).count();
-            entries.push((
-                "history",
-                format!(
-                    "{}, {lost} by a lost task manager: see {failures}",
-                    plural(self.failures.len() as u64, "failure")
-                ),
-            ));
+            let text = format!("{all}, {lost} by a lost task manager: see {failures}");
+            entries.push(("history", text));
         }
         entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));
-        let assumed = self.assumptions().map(|(setting, why)| format!("{setting}: {why}"));
-        entries.extend(
-            assumed
-                .enumerate()
-                .map(|(number, text)| (if number == 0 { "assumed" } else { "" }, text)),
-        );
+        for (number, (setting, why)) in self.assumptions().enumerate() {
+            entries.push((if number == 0 { "assumed" } else { "" }, format!("{setting}: {why}")));
+        }
         entries.extend(unused_notes(&self.job.config, self.twin.unused_keys(self.job)));
         let title = terminal
             .styled(Style::Bold, &format!("Wrote {scenario} for the job {}", self.twin.title));

@@ -1,10 +1,10 @@
 //! The report on an upgrade as a page, and as JUnit XML.
 
-use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use stormglass_flink::upgrade::SinkDifference;
+use quick_junit::{Report, TestCase, TestSuite};
+use stormglass_flink::upgrade::{SinkDifference, StateEffect};
 
 use super::report::{StartReport, StateReport, UpgradeReport};
-use crate::command::result::ExitStatus;
+use crate::command::result::{ExitStatus, junit_status};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::text::words::plural;
 
@@ -14,9 +14,9 @@ fn states(all: &[StateReport], terminal: Terminal) -> String {
     let (left, mut out) = (width + 14, String::new());
     for state in all {
         for effect in &state.effects {
-            let style = match effect.effect {
+            let style = match effect.kind {
                 _ if effect.harmful => Style::Red,
-                "kept" => Style::Green,
+                StateEffect::Kept => Style::Green,
                 _ => Style::Yellow,
             };
             let label = terminal.styled(style, &format!("{:8}", effect.effect));
@@ -37,11 +37,8 @@ fn rows(difference: &SinkDifference, terminal: Terminal) -> String {
     for (label, sample) in [("unexpected", unexpected), ("missing", missing)] {
         let mut label = format!("{} {label}", sample.count);
         for row in &sample.first {
-            table.row(
-                [std::mem::take(&mut label)]
-                    .into_iter()
-                    .chain(row.iter().map(|cell| printable(cell))),
-            );
+            let cells = row.iter().map(|cell| printable(cell));
+            table.row([std::mem::take(&mut label)].into_iter().chain(cells));
         }
     }
     table.render(2, terminal)
@@ -90,17 +87,12 @@ pub(super) fn page(report: &UpgradeReport, terminal: Terminal) -> String {
 /// Renders one test case, whose description is the page.
 pub(super) fn junit(report: &UpgradeReport) -> String {
     let start = &report.starts[0];
-    let mut status = match start.exit {
-        ExitStatus::Holds => TestCaseStatus::success(),
-        ExitStatus::Broken => TestCaseStatus::non_success(NonSuccessKind::Failure),
-        _ => TestCaseStatus::skipped(),
-    };
+    let mut status = junit_status(start.exit);
     status.set_type(start.verdict).set_message(&start.sentence);
     status.set_description(page(report, Terminal::NONE));
     let mut case = TestCase::new(format!("upgrade from {}", report.old), status);
     case.set_classname(&report.new);
-    let (mut suite, mut xml) = (TestSuite::new(&report.new), Report::unnamed());
+    let mut suite = TestSuite::new(&report.new);
     suite.add_test_case(case);
-    xml.add_test_suite(suite);
-    xml.to_string().expect("writing to memory cannot fail")
+    Report::unnamed().add_test_suite(suite).to_string().expect("writing to memory cannot fail")
 }

@@ -49,6 +49,8 @@ pub(super) struct StateReport {
 
 #[derive(Debug, Serialize)]
 pub(super) struct EffectReport {
+    #[serde(skip)]
+    pub(super) kind: StateEffect,
     pub(super) effect: &'static str,
     pub(super) harmful: bool,
     pub(super) why: String,
@@ -103,12 +105,9 @@ fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
     }
 }
 
-fn state_report(
-    state: &StateFinding,
-    files: [&str; 2],
-    scripts: [&ScenarioScript; 2],
-) -> StateReport {
+fn state_report(state: &StateFinding, scripts: [&ScenarioScript; 2]) -> StateReport {
     let report = |effect: StateEffect, why| EffectReport {
+        kind: effect,
         effect: effect.name(),
         harmful: effect.is_harmful(),
         why,
@@ -120,7 +119,7 @@ fn state_report(
     StateReport {
         operator: format!("{} {table}", state.operator).trim().into(),
         states: state.states.clone(),
-        file: files[side].into(),
+        file: scripts[side].file.clone(),
         line: scripts[side].line(&state.location),
         effects,
     }
@@ -143,7 +142,6 @@ impl StartReport {
         attempt: &RestoreAttempt,
         allowed: &[StateEffect],
         findings: &UpgradeFindings,
-        files: [&str; 2],
         scripts: [&ScenarioScript; 2],
     ) -> StartReport {
         let (verdict, sinks) = findings.judge(attempt, scripts[1].script(), allowed);
@@ -155,15 +153,12 @@ impl StartReport {
         let restores = |sentence: &str| ("restores", ExitStatus::Holds, sentence.to_string());
         let unknown =
             |sentence: &str| ("not judged", ExitStatus::CouldNotJudge, sentence.to_string());
+        use RefusalPhase::*;
         use StartVerdict::*;
         let (verdict, exit, sentence) = match verdict {
-            Refused(RefusalPhase::Submission) => {
-                refused("Flink rejects the savepoint at submission")
-            }
-            Refused(RefusalPhase::TaskStart) => {
-                refused("the job is accepted, and fails at task start")
-            }
-            Refused(RefusalPhase::Running) => {
+            Refused(Submission) => refused("Flink rejects the savepoint at submission"),
+            Refused(TaskStart) => refused("the job is accepted, and fails at task start"),
+            Refused(Running) => {
                 let error =
                     attempt.failure.as_ref().map_or(String::new(), |why| format!(": {why}"));
                 refused(&format!("the job starts, and fails while running{error}"))
@@ -196,25 +191,20 @@ impl StartReport {
             verdict,
             sentence,
             phase: attempt.refusal().map(RefusalPhase::name),
-            states: states.map(|state| state_report(state, files, scripts)).collect(),
+            states: states.map(|state| state_report(state, scripts)).collect(),
             sinks,
             exit,
         }
     }
 }
 
-fn notes(
-    findings: &UpgradeFindings,
-    files: [&str; 2],
-    scripts: [&ScenarioScript; 2],
-) -> Vec<String> {
-    let errors = files.iter().zip(&findings.input_errors);
-    let mut notes = Vec::from_iter(errors.filter_map(|(file, error)| {
-        let error = error.as_ref()?;
-        Some(format!(
-            "{file} fails on the input: {error}. Give records for both jobs with --input."
-        ))
-    }));
+fn notes(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (script, error) in scripts.iter().zip(&findings.input_errors) {
+        let Some(error) = error else { continue };
+        let remedy = "Give records for both jobs with --input.";
+        notes.push(format!("{} fails on the input: {error}. {remedy}", script.file));
+    }
     for (table, keys) in &findings.changed_options {
         let keys = Vec::from_iter(keys.iter().cloned()).join(", ");
         notes.push(format!("Changed options of {table}, which Flink does not check: {keys}."));
@@ -245,7 +235,6 @@ fn notes(
 
 impl UpgradeReport {
     pub(super) fn new(
-        files: [&str; 2],
         scripts: [&ScenarioScript; 2],
         input: &UpgradeInput,
         findings: &Result<UpgradeFindings, UpgradeObstacle>,
@@ -255,7 +244,7 @@ impl UpgradeReport {
             Ok(all) => all
                 .attempts
                 .iter()
-                .map(|attempt| StartReport::new(attempt, allowed, all, files, scripts))
+                .map(|attempt| StartReport::new(attempt, allowed, all, scripts))
                 .collect(),
             Err(obstacle) => vec![StartReport::not_judged(match obstacle {
                 UpgradeObstacle::Batch => "a batch job has no savepoints".into(),
@@ -267,13 +256,13 @@ impl UpgradeReport {
             })],
         };
         UpgradeReport {
-            old: files[0].into(),
-            new: files[1].into(),
+            old: scripts[0].file.clone(),
+            new: scripts[1].file.clone(),
             records_before: input.stop,
             records_after: input.records.len() - input.stop,
             starts,
             chains: findings.as_ref().map(|findings| findings.chains.clone()).unwrap_or_default(),
-            notes: findings.as_ref().map_or(Vec::new(), |findings| notes(findings, files, scripts)),
+            notes: findings.as_ref().map_or(Vec::new(), |findings| notes(findings, scripts)),
         }
     }
 }

@@ -17,6 +17,7 @@ use stormglass_sql_operators::state::SqlCell;
 use stormglass_sql_operators::step::Step;
 
 use super::{Flow, GraphPlanner, PendingWindow, needed_of, operator, state};
+use crate::upgrade::graph::OperatorKind::*;
 use crate::upgrade::graph::{FlinkOperator, OperatorKind, StateShape};
 
 /// Returns grouping columns without the constant that sends all rows to one of our tasks.
@@ -59,7 +60,7 @@ impl GraphPlanner<'_> {
             return flow;
         }
         let mut fields = self.project(&mut flow, &read);
-        let mut new = FlinkOperator { shape, ..operator(OperatorKind::WindowTableFunction) };
+        let mut new = FlinkOperator { shape, ..operator(WindowTableFunction) };
         if rule.is_some() {
             new = self.keyed(new.kind, bolt, &flow, &fields, partition);
             new.states = vec![state("session-rows", "map", flow.fields(&fields))];
@@ -118,23 +119,19 @@ impl GraphPlanner<'_> {
         let stores_rows = is_session || clock.is_some();
         let can_split = !settings.is_one_phase && calls.iter().all(AggregateCall::can_merge);
         let (local, kind) = match is_windowed {
-            true if is_old_syntax => (None, OperatorKind::GroupWindowAggregate),
+            true if is_old_syntax => (None, GroupWindowAggregate),
             true if can_split && !stores_rows => {
-                (Some(OperatorKind::LocalWindowAggregate), OperatorKind::GlobalWindowAggregate)
+                (Some(LocalWindowAggregate), GlobalWindowAggregate)
             }
-            true => (None, OperatorKind::WindowAggregate),
+            true => (None, WindowAggregate),
             false if can_split && settings.mini_batch().is_some() => {
-                (Some(OperatorKind::LocalGroupAggregate), OperatorKind::GlobalGroupAggregate)
+                (Some(LocalGroupAggregate), GlobalGroupAggregate)
             }
-            false => (None, OperatorKind::GroupAggregate),
+            false => (None, GroupAggregate),
         };
-        let accumulators = AccumulatorRow::new(
-            calls,
-            &used,
-            &flow.columns,
-            flow.has_updates,
-            hops && !is_old_syntax,
-        );
+        let has_slices = hops && !is_old_syntax;
+        let accumulators =
+            AccumulatorRow::new(calls, &used, &flow.columns, flow.has_updates, has_slices);
         if let Some(local) = local {
             let projection = [flow.fields(&key), accumulators.fields.clone()].concat();
             self.add(
@@ -202,11 +199,8 @@ impl GraphPlanner<'_> {
                 None => others.push(condition),
             }
         }
-        let read: ColumnSet = others
-            .iter()
-            .flat_map(|condition| columns_read(condition))
-            .chain(needed.clone())
-            .collect();
+        let mut read = needed.clone();
+        read.extend(others.iter().flat_map(|condition| columns_read(condition)));
         let sides = [0, 1].map(|side| {
             let input = &relation.inputs[side];
             let own = read.iter().filter_map(|at| at.checked_sub(side * width)).collect();
@@ -226,12 +220,12 @@ impl GraphPlanner<'_> {
                 component.timing.watermark_slot.is_some() && component.timing.timer_slot == Some(2)
             });
         let (kind, names) = match as_of {
-            Some(_) => (OperatorKind::TemporalJoin, ["left", "right"]),
+            Some(_) => (TemporalJoin, ["left", "right"]),
             None if self.has_cell(bolt, SqlCell::LeftCleanup) => {
-                (OperatorKind::IntervalJoin, ["IntervalJoinLeftCache", "IntervalJoinRightCache"])
+                (IntervalJoin, ["IntervalJoinLeftCache", "IntervalJoinRightCache"])
             }
-            None if is_windowed => (OperatorKind::WindowJoin, ["left-records", "right-records"]),
-            None => (OperatorKind::Join, ["left-records", "right-records"]),
+            None if is_windowed => (WindowJoin, ["left-records", "right-records"]),
+            None => (Join, ["left-records", "right-records"]),
         };
         let mut new = self.keyed(kind, bolt, left, left_stored, left_key);
         new.bolts[0].rows.push((right.columns.clone(), right_stored.clone()));
@@ -247,21 +241,16 @@ impl GraphPlanner<'_> {
             let is_unique =
                 |by: &[usize]| unique.iter().any(|key| key.iter().all(|at| by.contains(at)));
             let kinds = match kind {
-                OperatorKind::WindowJoin => ["list"; 2],
-                OperatorKind::Join if is_unique(key) => ["value", "value with match count"],
-                OperatorKind::Join if is_unique(stored) => {
-                    ["map by key", "map by key with match counts"]
-                }
-                OperatorKind::Join => ["map", "map with match counts"],
+                WindowJoin => ["list"; 2],
+                Join if is_unique(key) => ["value", "value with match count"],
+                Join if is_unique(stored) => ["map by key", "map by key with match counts"],
+                Join => ["map", "map with match counts"],
                 _ => ["map"; 2],
             };
-            new.states.push(state(
-                names[side],
-                kinds[usize::from(counts_matches(side))],
-                flow.fields(stored),
-            ));
+            let layout = kinds[usize::from(counts_matches(side))];
+            new.states.push(state(names[side], layout, flow.fields(stored)));
         }
-        new.is_recorded = matches!(kind, OperatorKind::Join | OperatorKind::IntervalJoin)
+        new.is_recorded = matches!(kind, Join | IntervalJoin)
             && !(is_semi || has_constants || left.has_updates || right.has_updates);
         let mut flow = Flow { from: [&left.from[..], &right.from].concat(), ..Flow::default() };
         flow.has_updates = left.has_updates || right.has_updates;
@@ -302,20 +291,16 @@ impl GraphPlanner<'_> {
         let both = [&sort_key[..], &row].concat();
         let waits = self.topology.find(bolt).is_some_and(|bolt| bolt.timing.timer_slot.is_some());
         let (kind, saved) = match self.has_cell(bolt, SqlCell::Row) {
-            true if order[0].descending => {
-                (OperatorKind::Deduplicate, state("deduplicate-state", "value", row))
-            }
-            true if waits => {
-                (OperatorKind::Deduplicate, state("waiting-to-emit-on-timer", "value", row))
-            }
+            true if order[0].descending => (Deduplicate, state("deduplicate-state", "value", row)),
+            true if waits => (Deduplicate, state("waiting-to-emit-on-timer", "value", row)),
             true => {
                 let seen = vec![StateField::new("TRUE", "BOOLEAN")];
-                (OperatorKind::Deduplicate, state("deduplicate-state", "value", seen))
+                (Deduplicate, state("deduplicate-state", "value", seen))
             }
-            false if waits => (OperatorKind::WindowRank, state("window_rank", "map", both)),
-            false if flow.has_updates => (OperatorKind::Rank, state("data-state", "map", both)),
-            false if *to == 1 => (OperatorKind::Rank, state("Top1-Rank-State", "value", row)),
-            false => (OperatorKind::Rank, state("data-state-with-append", "map", both)),
+            false if waits => (WindowRank, state("window_rank", "map", both)),
+            false if flow.has_updates => (Rank, state("data-state", "map", both)),
+            false if *to == 1 => (Rank, state("Top1-Rank-State", "value", row)),
+            false => (Rank, state("data-state-with-append", "map", both)),
         };
         // The key has the order of the input.
         let key = Vec::from_iter(ColumnSet::from_iter(variable(input, partition)));
@@ -323,12 +308,12 @@ impl GraphPlanner<'_> {
         new.bolts[0].key =
             partition.iter().map(|at| key.iter().position(|other| other == at)).collect();
         new.bolts[0].order.clone_from(order);
-        (new.states, new.is_recorded) =
-            (vec![saved], kind != OperatorKind::WindowRank && !flow.has_updates);
-        if kind != OperatorKind::WindowRank {
+        new.states = vec![saved];
+        new.is_recorded = kind != WindowRank && !flow.has_updates;
+        if kind != WindowRank {
             new.shape = StateShape::Rows(*to);
         }
-        if kind == OperatorKind::Rank && flow.has_updates {
+        if kind == Rank && flow.has_updates {
             // The comparator is a part of this state's type.
             let directions = order.iter().map(|by| if by.descending { "DESC" } else { "ASC" });
             let fields = directions.map(|direction| StateField::new("", direction)).collect();
@@ -364,7 +349,7 @@ impl GraphPlanner<'_> {
             flow.copies.fill(None);
         }
         let mut stored = self.project(&mut flow, &read);
-        let mut new = self.keyed(OperatorKind::OverAggregate, bolt, &flow, &stored, partition);
+        let mut new = self.keyed(OverAggregate, bolt, &flow, &stored, partition);
         let (all, is_bounded) = (Vec::from_iter(0..calls.len()), frame.preceding.is_some());
         let accumulators = AccumulatorRow::new(calls, &all, &flow.columns, is_bounded, false);
         new.states = vec![
@@ -396,7 +381,7 @@ impl GraphPlanner<'_> {
         let mut flow = self.plan(input, &all, false);
         let stored = self.project(&mut flow, &all);
         let Operator::Match(pattern) = &relation.operator else {
-            let mut new = self.keyed(OperatorKind::TemporalSort, bolt, &flow, &stored, &[]);
+            let mut new = self.keyed(TemporalSort, bolt, &flow, &stored, &[]);
             new.states = vec![state("dataState", "map", flow.fields(&stored))];
             self.add(&mut flow, new);
             return flow;
@@ -406,14 +391,11 @@ impl GraphPlanner<'_> {
         let bolt = topology
             .find(bolt)
             .map_or("", |component| &topology.component(component.inputs[0].from).name);
-        let mut new = self.keyed(OperatorKind::Match, bolt, &flow, &stored, &pattern.partition);
+        let mut new = self.keyed(Match, bolt, &flow, &stored, &pattern.partition);
         if pattern.is_event_time {
             // The shuffle comes before this operator, and the pattern is chained to it.
             let key = new.key.clone();
-            self.add(
-                &mut flow,
-                FlinkOperator { key, ..operator(OperatorKind::StreamRecordTimestampInserter) },
-            );
+            self.add(&mut flow, FlinkOperator { key, ..operator(StreamRecordTimestampInserter) });
         }
         new.states = vec![state("sharedBuffer-events", "map", flow.fields(&stored))];
         let mut variables = Vec::new();
