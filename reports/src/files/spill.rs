@@ -75,10 +75,8 @@ impl SegmentStore for SpillFile {
         buffer.resize((end - start) as usize, 0);
         let read = file.seek(SeekFrom::Start(start)).and_then(|_| file.read_exact(buffer));
         let records = read.ok().and_then(|()| Record::decode_all(buffer, arrivals));
-        loaded.push_front((
-            segment,
-            records.expect("the temporary copy of the input is readable").into(),
-        ));
+        let records = records.expect("the temporary copy of the input is readable");
+        loaded.push_front((segment, records.into()));
         Arc::clone(&loaded[0].1)
     }
 }

@@ -16,7 +16,7 @@ pub use self::finding::CheckFinding;
 pub use self::recording::{recorded_case, text_of};
 pub use self::remedies::TriedRemedy;
 pub use self::state::{OperatorSize, STATE_SAMPLE, state_sizes};
-use self::subject::{Subject, Void};
+use self::subject::{Comparison, Subject, Void};
 pub use self::trial::CheckTrial;
 pub use self::verdict::{CheckVerdict, CheckWarning, judge};
 
@@ -116,23 +116,18 @@ impl SinkCheck {
         for seed in seeds.clone().take_while(|_| subject.work.get() < budget) {
             let mut cases =
                 subject.draw(trial, seed).into_iter().map(|case| (subject.compare(&case), case));
-            let Some(first) = cases.next() else { continue };
+            let Some((mut result, mut case)) = cases.next() else { continue };
             // Histories with ties are rare, so each of their events is moved in turn.
-            let has_ties = trial == CheckTrial::Reordering
-                && first.0.as_ref().is_ok_and(|comparison| {
-                    comparison.undetermined.is_some() && comparison.wrong.is_empty()
-                });
-            let other = has_ties.then(|| {
-                cases.find(|(comparison, _)| {
-                    comparison.as_ref().is_ok_and(|comparison| !comparison.wrong.is_empty())
-                })
-            });
-            let (result, case) = other.flatten().unwrap_or(first);
+            let has_ties = |first: &Comparison| first.undetermined.is_some() && !first.is_wrong();
+            if trial == CheckTrial::Reordering && result.as_ref().is_ok_and(has_ties) {
+                let other = cases.find(|(other, _)| other.as_ref().is_ok_and(Comparison::is_wrong));
+                (result, case) = other.unwrap_or((result, case));
+            }
             match result {
                 Ok(comparison) => {
                     compared +=
-                        u64::from(!comparison.run.found.is_empty() || !comparison.wrong.is_empty());
-                    wrong.extend((!comparison.wrong.is_empty()).then_some((case, comparison)));
+                        u64::from(!comparison.run.found.is_empty() || comparison.is_wrong());
+                    wrong.extend(comparison.is_wrong().then_some((case, comparison)));
                 }
                 Err(Void::Undetermined(why)) if trial == CheckTrial::Changes => {
                     *self.undetermined.entry(why).or_default() += 1

@@ -121,15 +121,12 @@ impl<'a> Analysis<'a> {
         let mut slots = Vec::new();
         for (at, column) in table.columns.iter().enumerate() {
             // Tables over the same records share the fields that both declare.
-            let shared = all.iter().zip(&self.tables).find_map(|(other, usage)| {
-                let (own, other) = (&table.description, &other.description);
-                if own.storage != other.storage {
-                    return None;
-                }
-                usage.slots[other
-                    .columns
-                    .iter()
-                    .position(|other| other.name == column.name && other.ty == column.ty)?]
+            let earlier = all.iter().map(|other| &other.description).zip(&self.tables);
+            let mut sharing =
+                earlier.filter(|(other, _)| other.storage == table.description.storage);
+            let shared = sharing.find_map(|(other, usage)| {
+                let mut fields = other.columns.iter().map(|field| (&field.name, field.ty));
+                usage.slots[fields.position(|field| field == (&column.name, column.ty))?]
             });
             slots.push(match self.tables.get(original) {
                 Some(original) => original.slots[at],
@@ -428,10 +425,10 @@ impl<'a> Analysis<'a> {
                 let unit = 10_i64.pow(9 - digits.clamp(0, 9) as u32);
                 self.extract(first, Access::Epoch(unit), TIMESTAMP)
             }
-            ("JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS", Some(path)) => {
-                let ty = if name == "JSON_VALUE" { ty } else { STRING };
-                let part = self.extract(first, Access::Json(path), ty);
-                if name == "JSON_VALUE" { part } else { Lineage::default() }
+            ("JSON_VALUE", Some(path)) => self.extract(first, Access::Json(path), ty),
+            ("JSON_QUERY" | "JSON_EXISTS", Some(path)) => {
+                self.extract(first, Access::Json(path), STRING);
+                Lineage::default()
             }
             ("SPLIT_INDEX", Some(separator)) => match number(2) {
                 Some(at @ 0..100) => self.extract(first, Access::Split(separator, at as usize), ty),

@@ -117,8 +117,7 @@ impl<'a> HistorySource<'a> {
             period: self.period() as u64,
             entity,
             passes: values.chance(85),
-            is_required: false,
-            is_key: false,
+            ..RowDraw::default()
         };
         let source = RowSource { table, usage: &uses[uses[at].original] };
         let mut row = source.row(values, draw, None);

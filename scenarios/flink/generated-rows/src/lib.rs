@@ -258,8 +258,8 @@ impl TableWriter<'_, '_> {
             let time = self.timeline.time(position, self.count);
             let time = time - if has_changes || is_generator { 0 } else { self.disorder() };
             let passes = self.values.chance(50);
-            let (period, is_required, is_key) = (self.timeline.period as u64, false, false);
-            let draw = RowDraw { position, time, period, entity, passes, is_required, is_key };
+            let period = self.timeline.period as u64;
+            let draw = RowDraw { position, time, period, entity, passes, ..RowDraw::default() };
             let source = RowSource { table: self.table, usage: self.usage };
             let mut row = source.row(self.values, draw, None);
             let key = match has_key {

@@ -1,10 +1,8 @@
 //! Draws the values of slots.
 
-use std::sync::Arc;
-
 use stormglass_api::value::Value;
 use stormglass_sql::catalog::datagen::{FieldOptions, FieldRule, parse_regex};
-use stormglass_sql_functions::cast;
+use stormglass_sql_functions::cast::{self, list};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::datetime::pattern::{DatePattern, PatternUse};
 use stormglass_sql_functions::dice::Dice;
@@ -17,7 +15,7 @@ use crate::slots::{Access, Slots};
 const GROUPS: u64 = 6;
 
 /// The circumstances of one row.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RowDraw {
     pub(super) position: usize,
     pub(super) time: i64,
@@ -69,10 +67,6 @@ fn largest(ty: SqlType) -> u64 {
         SqlType::Int => i32::MAX as u64,
         _ => i64::MAX as u64,
     }
-}
-
-fn list(values: Vec<Value>) -> Value {
-    Value::List(Arc::new(values))
 }
 
 impl<'a> ValueSource<'a> {
@@ -174,10 +168,6 @@ impl<'a> ValueSource<'a> {
         }
     }
 
-    fn pick(random: &mut Dice, values: &[Value]) -> Value {
-        values[random.below(values.len() as u64) as usize].clone()
-    }
-
     pub(super) fn draw(&mut self, slot: usize, mut row: RowDraw) -> Value {
         let slots = self.slots;
         let may_be_null = !row.is_required && !slots.any(slot, &|at| slots[at].is_required);
@@ -201,11 +191,10 @@ impl<'a> ValueSource<'a> {
             Some(FieldRule::Range(..)) if row.passes && self.can_pass(slot) => {
                 self.scalar(slot, row)
             }
-            Some(rule) => convert(
-                &patterns::draw_by_rule(rule, row.position, row.time, &mut self.random).into(),
-                STRING,
-                ty,
-            ),
+            Some(rule) => {
+                let text = patterns::draw_by_rule(rule, row.position, row.time, &mut self.random);
+                convert(&text.into(), STRING, ty)
+            }
         }
     }
 
@@ -222,7 +211,7 @@ impl<'a> ValueSource<'a> {
         if !own.is_event_time && (row.passes && passing || all > 0 && self.chance(40)) {
             let choices = &self.choices[slot];
             let values = if row.passes && passing { &choices.passing } else { &choices.all };
-            let value = Self::pick(&mut self.random, values);
+            let value = self.random.pick(values).clone();
             if value != Value::Null {
                 return value;
             }
@@ -264,7 +253,7 @@ impl<'a> ValueSource<'a> {
         let own = &self.slots[slot];
         if let SqlType::Row(_) = own.ty {
             let row = RowDraw { is_required: row.is_required || own.is_required, ..row };
-            return list(own.parts.iter().map(|(_, field)| self.draw(*field, row)).collect());
+            return list(own.parts.iter().map(|(_, field)| self.draw(*field, row)));
         }
         let length = self.options[slot].as_ref().and_then(|options| options.length);
         let length = length.unwrap_or_else(|| {
@@ -272,7 +261,7 @@ impl<'a> ValueSource<'a> {
         });
         let (row, first) = (RowDraw { is_required: true, ..row }, own.parts[0].1);
         let Some((_, value)) = own.parts.get(1) else {
-            return list((0..length.min(100)).map(|_| self.draw(first, row)).collect());
+            return list((0..length.min(100)).map(|_| self.draw(first, row)));
         };
         // A map has the keys that the queries ask for.
         let has_all = row.passes || self.slots.any(*value, &|at| self.slots[at].is_required);
@@ -283,7 +272,7 @@ impl<'a> ValueSource<'a> {
                 keys.push(key);
             }
         }
-        list(keys.into_iter().map(|key| list(vec![key, self.draw(*value, row)])).collect())
+        list(keys.into_iter().map(|key| list(vec![key, self.draw(*value, row)])))
     }
 
     /// Composes a text or a number of the parts that the queries extract, if there are any.
@@ -297,10 +286,9 @@ impl<'a> ValueSource<'a> {
             parts.find(|(_, part)| slots[slot].ty.is_text() || row.passes && is_tested(*part))
         })?;
         let text_of = |source: &mut Self, part: usize| {
-            let ty = if let SqlType::TimestampLtz(_) = slots[part].ty {
-                SqlType::Timestamp(3)
-            } else {
-                slots[part].ty
+            let ty = match slots[part].ty {
+                SqlType::TimestampLtz(_) => SqlType::Timestamp(3),
+                ty => ty,
             };
             cast::to_text(&source.draw(part, row), ty)
         };

@@ -2,7 +2,7 @@
 
 use stormglass_flink_rules::options::table;
 use stormglass_format::scenario::{Alignment, Scenario, StateBackend};
-use stormglass_sim::settings::{SettingsValue, TreeNode};
+use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text;
 
@@ -37,13 +37,11 @@ pub fn advised_options(scenario: &Scenario) -> Vec<(String, String)> {
     let strategy = scenario.restart_strategy.map(|strategy| strategy.write());
     for named in strategy.iter().flat_map(TreeNode::entries) {
         options.push((table::RESTART_STRATEGY.into(), named.key.clone()));
-        options.extend(named.value.entries().iter().map(|parameter| {
-            let duration = parameter.value.as_text().and_then(|text| Span::parse(text).ok());
-            (
-                format!("restart-strategy.{}.{}", named.key, parameter.key),
-                duration.map_or(parameter.value.to_string(), span),
-            )
-        }));
+        for TreeEntry { key, value, .. } in named.value.entries() {
+            let duration = value.as_text().and_then(|text| Span::parse(text).ok());
+            let value = duration.map_or(value.to_string(), span);
+            options.push((format!("restart-strategy.{}.{key}", named.key), value));
+        }
     }
     options
 }

@@ -77,14 +77,11 @@ fn as_text(node: &YamlNode, is_nested: bool) -> String {
         YamlValue::List(items) => {
             format!("[{}]", join(items.iter().map(|item| as_text(item, true)).collect()))
         }
-        YamlValue::Map(keys) => format!(
-            "{{{}}}",
-            join(
-                keys.iter()
-                    .map(|(key, value)| format!("{key}: {}", as_text(value, true)))
-                    .collect()
-            )
-        ),
+        YamlValue::Map(keys) => {
+            let entries =
+                keys.iter().map(|(key, value)| format!("{key}: {}", as_text(value, true)));
+            format!("{{{}}}", join(entries.collect()))
+        }
     }
 }
 
@@ -93,13 +90,11 @@ fn number_or_flag(text: &str) -> Option<String> {
     let integer = [("0x", 16), ("0o", 8), ("", 10)]
         .iter()
         .find_map(|(prefix, radix)| i128::from_str_radix(text.strip_prefix(prefix)?, *radix).ok());
-    let real = || text.parse::<f64>().ok().filter(|number| number.is_finite());
+    let real = text.parse::<f64>().ok().filter(|number| number.is_finite());
     match text {
         "true" | "True" | "TRUE" | "false" | "False" | "FALSE" => Some(text.to_lowercase()),
-        _ => integer.map(|number| number.to_string()).or_else(|| {
-            real().map(|number| {
-                if number % 1.0 == 0.0 { format!("{number:.1}") } else { number.to_string() }
-            })
-        }),
+        _ if let Some(number) = integer => Some(number.to_string()),
+        _ if real? % 1.0 == 0.0 => Some(format!("{:.1}", real?)),
+        _ => Some(real?.to_string()),
     }
 }

@@ -107,11 +107,8 @@ impl Case {
         };
         let ended =
             tables.iter().enumerate().filter(ends).map(|(_, table)| table.name.clone()).collect();
-        steps.push(InputStep {
-            clock: steps[steps.len() - 1].clock + 1,
-            ended,
-            ..InputStep::default()
-        });
+        let clock = steps[steps.len() - 1].clock + 1;
+        steps.push(InputStep { clock, ended, ..InputStep::default() });
         Ok((steps, writers.into_iter().map(|writer| writer.contents).collect()))
     }
 }

@@ -18,13 +18,10 @@ pub fn text_of(bytes: Option<&[u8]>) -> Option<String> {
 pub fn recorded_case(script: &Script, text: &str, finding: &CheckFinding) -> Json {
     let mut case = json!({ "script": text, "order": "per-key", "inputs": {} });
     let (steps, sources) = (&finding.steps, script.sources());
-    let records = steps
-        .iter()
-        .enumerate()
-        .flat_map(|(at, step)| step.records.iter().map(move |record| (at, record)));
-    for (step, StepRecord { table, record, .. }) in
-        records.chain((steps.len()..).zip(&finding.closing))
-    {
+    let numbered = steps.iter().enumerate();
+    let records = numbered.flat_map(|(at, step)| std::iter::repeat(at).zip(&step.records));
+    let closing = (steps.len()..).zip(&finding.closing);
+    for (step, StepRecord { table, record, .. }) in records.chain(closing) {
         let Some(table) = sources.iter().find(|source| source.name == *table) else { continue };
         let (mut key, mut value) = (text_of(record.key()), text_of(record.value()));
         if table.connector == TableConnector::Jdbc
@@ -36,19 +33,15 @@ pub fn recorded_case(script: &Script, text: &str, finding: &CheckFinding) -> Jso
             key = (!row.is_empty()).then(|| json!(row).to_string());
         }
         // Kafka 4 refuses a timestamp that is more than an hour ahead of its clock.
-        let is_read = table
-            .columns
-            .iter()
-            .any(|column| matches!(column.origin, ColumnOrigin::Metadata { .. }))
+        let mut origins = table.columns.iter().map(|column| &column.origin);
+        let is_read = origins.any(|origin| matches!(origin, ColumnOrigin::Metadata { .. }))
             || table.options.iter().any(|option| option.key.ends_with("timestamp-millis"));
         let timestamp = if is_read { record.timestamp() } else { step as i64 + RECORD_TIME };
         let mut entry = json!({ "step": step, "timestamp": timestamp, "key": key, "value": value });
+        let headers =
+            record.headers().iter().map(|(name, value)| json!([name, text_of(Some(value))]));
         if !record.headers().is_empty() {
-            entry["headers"] = record
-                .headers()
-                .iter()
-                .map(|(name, value)| json!([name, text_of(Some(value))]))
-                .collect();
+            entry["headers"] = headers.collect();
         }
         match &mut case["inputs"][&table.place] {
             // Two tables can read one place.

@@ -193,8 +193,7 @@ impl Subject<'_> {
             let pairs = (0..count).flat_map(|first| (0..first).map(move |second| (first, second)));
             let smaller = (0..count).rev().map(|at| (at, at)).chain(pairs).map(without);
             let wrong = smaller.take_while(|_| has_time()).find_map(|case| {
-                let comparison =
-                    self.compare(&case).ok().filter(|comparison| !comparison.wrong.is_empty())?;
+                let comparison = self.compare(&case).ok().filter(Comparison::is_wrong)?;
                 Some((case, comparison))
             });
             match wrong {

@@ -70,6 +70,12 @@ pub(super) struct Comparison {
     pub(super) wrong: RowCounts,
 }
 
+impl Comparison {
+    pub(super) fn is_wrong(&self) -> bool {
+        !self.wrong.is_empty()
+    }
+}
+
 /// The reason why a case has no comparison.
 pub(super) enum Void {
     /// The case has late rows, or is wrong without its disturbance.
@@ -169,9 +175,7 @@ impl<'a> Subject<'a> {
         // Several schedules, so that neither a smaller case nor a remedy is right by luck.
         if case.trial == CheckTrial::Races && self.plans(HazardKind::Disorder) {
             let other = |seed| self.compare_once(&Case { seed, ..case.clone() }).ok();
-            if let Some(wrong) =
-                (0..SCHEDULES).filter_map(other).find(|comparison| !comparison.wrong.is_empty())
-            {
+            if let Some(wrong) = (0..SCHEDULES).filter_map(other).find(Comparison::is_wrong) {
                 return Ok(wrong);
             }
         }

@@ -90,11 +90,8 @@ impl Answers {
     }
 
     pub(super) fn config(&self) -> FlinkConfig {
-        let version = if text(&self.get("/config")["flink-version"]).starts_with("1.") {
-            FlinkVersion::V1_20
-        } else {
-            FlinkVersion::V2_3
-        };
+        let is_flink_1 = text(&self.get("/config")["flink-version"]).starts_with("1.");
+        let version = if is_flink_1 { FlinkVersion::V1_20 } else { FlinkVersion::V2_3 };
         let pairs = items(self.get(CONFIG_PATH))
             .iter()
             .map(|entry| (text(&entry["key"]).into(), text(&entry["value"]).into()));
@@ -142,11 +139,8 @@ fn harmless(field: &str, value: Value) -> Option<Value> {
         Value::String(id) if id.starts_with("Source__") => {
             format!("Source__.{}", id.rsplit('.').next()?).into()
         }
-        Value::String(text) => TEXT_FIELDS
-            .split(' ')
-            .any(|known| known == field)
-            .then(|| text.replace(char::is_control, " "))?
-            .into(),
+        Value::String(_) if TEXT_FIELDS.split(' ').all(|known| known != field) => return None,
+        Value::String(text) => text.replace(char::is_control, " ").into(),
         other => other,
     })
 }
@@ -187,11 +181,8 @@ impl Recording {
     }
 
     pub fn without_secrets(self) -> Recording {
-        let earlier = self
-            .earlier
-            .into_iter()
-            .map(|(name, answers)| (name, answers.without_secrets()))
-            .collect();
+        let readings = self.earlier.into_iter();
+        let earlier = readings.map(|(name, answers)| (name, answers.without_secrets())).collect();
         Recording { job_id: self.job_id, latest: self.latest.without_secrets(), earlier }
     }
 }
@@ -208,8 +199,6 @@ pub(super) fn running_since(subtask: &Value) -> Option<f64> {
 
 /// Returns the time that a subtask needed to start and to restore its state.
 pub(super) fn deployment_millis(subtask: &Value) -> Option<f64> {
-    ["DEPLOYING", "INITIALIZING"]
-        .iter()
-        .map(|status| number(&subtask["status-duration"][status]))
-        .sum()
+    let durations = &subtask["status-duration"];
+    Some(number(&durations["DEPLOYING"])? + number(&durations["INITIALIZING"])?)
 }

@@ -34,18 +34,16 @@ pub enum RecordingStep {
     Reading(Span),
 }
 
-/// Asks for a path, and adds the reply to `answers`.
-fn add(
-    manager: &dyn JobManager,
-    answers: &mut Answers,
-    path: &str,
-    metrics: &[&str],
-) -> Result<Value, Diagnostic> {
-    let reply = manager.get(path, metrics)?;
-    answers
-        .rest
-        .insert(format!("{path}{}", if metrics.is_empty() { "" } else { "?get" }), reply.clone());
-    Ok(reply)
+impl Answers {
+    /// Asks for a path, and keeps the reply.
+    fn ask(&mut self, manager: &dyn JobManager, path: &str) -> Result<(), Diagnostic> {
+        self.rest.insert(path.into(), manager.get(path, &[])?);
+        Ok(())
+    }
+
+    fn vertex_ids(&self, job: &str) -> Vec<String> {
+        items(&self.get(job)["vertices"]).iter().map(|vertex| text(&vertex["id"]).into()).collect()
+    }
 }
 
 /// Returns the id of the only running job, or of the one with this name or id.
@@ -59,13 +57,8 @@ fn choose(manager: &dyn JobManager, wanted: Option<&str>) -> Result<String, Diag
     let matching = jobs.iter().filter(|job| {
         job["state"] == "RUNNING" && wanted.is_none_or(|wanted| is_named(job, wanted))
     });
-    let all = jobs
-        .iter()
-        .take(20)
-        .map(|job| {
-            format!("\n{} {} {}", text(&job["jid"]), text(&job["state"]), text(&job["name"]))
-        })
-        .collect::<String>();
+    let line = |job: &Value| ["jid", "state", "name"].map(|field| text(&job[field])).join(" ");
+    let all: String = jobs.iter().take(20).map(|job| format!("\n{}", line(job))).collect();
     let named = wanted.map_or(String::new(), |wanted| format!(" named `{wanted}`"));
     match matching.collect::<Vec<_>>()[..] {
         [job] => Ok(text(&job["jid"]).into()),
@@ -81,8 +74,9 @@ fn choose(manager: &dyn JobManager, wanted: Option<&str>) -> Result<String, Diag
 /// Reads the graph and the subtasks.
 fn graph(manager: &dyn JobManager, job: &str) -> Result<Answers, Diagnostic> {
     let mut answers = Answers::default();
-    for vertex in items(&add(manager, &mut answers, job, &[])?["vertices"]) {
-        add(manager, &mut answers, &format!("{job}/vertices/{}", text(&vertex["id"])), &[])?;
+    answers.ask(manager, job)?;
+    for vertex in answers.vertex_ids(job) {
+        answers.ask(manager, &format!("{job}/vertices/{vertex}"))?;
     }
     Ok(answers)
 }
@@ -92,16 +86,18 @@ fn reading(manager: &dyn JobManager, job: &str, wait: Span) -> Result<Answers, D
     manager.get(&format!("{job}/metrics"), &[])?;
     manager.wait(wait);
     let mut answers = graph(manager, job)?;
-    add(manager, &mut answers, &format!("{job}/metrics"), &["runningTime"])?;
-    for vertex in items(&answers.get(job)["vertices"].clone()) {
-        let path = format!("{job}/vertices/{}/subtasks/metrics", text(&vertex["id"]));
+    let running_time = manager.get(&format!("{job}/metrics"), &["runningTime"])?;
+    answers.rest.insert(format!("{job}/metrics?get"), running_time);
+    for vertex in answers.vertex_ids(job) {
+        let path = format!("{job}/vertices/{vertex}/subtasks/metrics");
         let known = manager.get(&path, &[])?;
         let is_wanted = |id: &&str| {
             id.starts_with("Source__")
                 && id.split_once('.').is_some_and(|(_, name)| SOURCE_METRICS.contains(&name))
         };
         let of_source = items(&known).iter().map(|metric| text(&metric["id"])).filter(is_wanted);
-        add(manager, &mut answers, &path, &of_source.chain(VERTEX_METRICS).collect::<Vec<_>>())?;
+        let metrics = manager.get(&path, &Vec::from_iter(of_source.chain(VERTEX_METRICS)))?;
+        answers.rest.insert(format!("{path}?get"), metrics);
     }
     Ok(answers)
 }
@@ -123,37 +119,26 @@ pub fn record(
     let now = number(&graph.get(&job)["now"]).unwrap_or(0.0);
     let subtasks =
         items(&graph.get(&job)["vertices"]).iter().flat_map(|vertex| graph.subtasks(&job, vertex));
-    let age = subtasks
-        .map(|subtask| {
-            now - running_since(subtask).or(number(&subtask["start-time"])).unwrap_or(now)
-        })
-        .fold(f64::MAX, f64::min);
+    let start = |subtask| running_since(subtask).or(number(&subtask["start-time"]));
+    let age = subtasks.map(|subtask| now - start(subtask).unwrap_or(now)).fold(f64::MAX, f64::min);
     manager.on_step(RecordingStep::Waiting);
     manager.wait(Span::millis((RATE_WINDOW_MILLIS - age.max(0.0)) as u64));
     manager.on_step(RecordingStep::Reading(window));
     recording.earlier.insert("first reading".into(), reading(manager, &job, wait)?);
     manager.wait(window - wait);
     let mut latest = reading(manager, &job, wait)?;
-    let of_job = ["config", "checkpoints/config", "exceptions", "checkpoints"]
-        .map(|name| format!("{job}/{name}"));
-    for path in ["/config", CONFIG_PATH, "/taskmanagers"]
-        .into_iter()
-        .chain(of_job.iter().map(String::as_str))
-    {
-        add(manager, &mut latest, path, &[])?;
+    for path in ["/config", CONFIG_PATH, "/taskmanagers"] {
+        latest.ask(manager, path)?;
+    }
+    for path in ["config", "checkpoints/config", "exceptions", "checkpoints"] {
+        latest.ask(manager, &format!("{job}/{path}"))?;
     }
     // For an id that is not in the history, Flink may answer with another job's checkpoint.
-    let id = completed_checkpoints(&latest, &job)
-        .next()
-        .and_then(|checkpoint| checkpoint["id"].as_u64());
-    for vertex in items(&graph.get(&job)["vertices"]) {
-        let Some(id) = id else { break };
-        add(
-            manager,
-            &mut latest,
-            &format!("{job}/checkpoints/details/{id}/subtasks/{}", text(&vertex["id"])),
-            &[],
-        )?;
+    let newest = completed_checkpoints(&latest, &job).next();
+    if let Some(id) = newest.and_then(|checkpoint| checkpoint["id"].as_u64()) {
+        for vertex in graph.vertex_ids(&job) {
+            latest.ask(manager, &format!("{job}/checkpoints/details/{id}/subtasks/{vertex}"))?;
+        }
     }
     Ok(Recording { latest, ..recording })
 }

@@ -4,22 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_api::value::Value;
+use stormglass_sim::units::Names;
+
+use self::StateEffect::*;
 
 /// Published changes by sink. Each begins with its kind, such as `+I`.
 pub type SinkChanges = BTreeMap<String, Vec<Vec<Value>>>;
 
 /// The phase in which Flink refuses a savepoint.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
 pub enum RefusalPhase {
     Submission,
+    #[name = "task start"]
     TaskStart,
     Running,
-}
-
-impl RefusalPhase {
-    pub fn name(self) -> &'static str {
-        ["submission", "task start", "running"][self as usize]
-    }
 }
 
 /// The effect of an upgrade on a state, from harmless to severe.
@@ -45,34 +43,26 @@ pub enum StateEffect {
 
 impl StateEffect {
     /// The harmful effects with which a job runs.
-    pub const SILENT: [Self; 7] = [
-        Self::Outdated,
-        Self::Expired,
-        Self::Split,
-        Self::Replayed,
-        Self::Lost,
-        Self::Doubled,
-        Self::Mixed,
-    ];
+    pub const SILENT: [Self; 7] = [Outdated, Expired, Split, Replayed, Lost, Doubled, Mixed];
 
     pub fn name(self) -> &'static str {
         match self {
-            StateEffect::Kept => "kept",
-            StateEffect::Dropped => "dropped",
-            StateEffect::Stale => "stale",
-            StateEffect::Outdated => "outdated",
-            StateEffect::Expired => "expired",
-            StateEffect::Split => "split",
-            StateEffect::Replayed => "replayed",
-            StateEffect::Lost => "lost",
-            StateEffect::Doubled => "doubled",
-            StateEffect::Mixed => "mixed",
-            StateEffect::Refused(_) => "refused",
+            Kept => "kept",
+            Dropped => "dropped",
+            Stale => "stale",
+            Outdated => "outdated",
+            Expired => "expired",
+            Split => "split",
+            Replayed => "replayed",
+            Lost => "lost",
+            Doubled => "doubled",
+            Mixed => "mixed",
+            Refused(_) => "refused",
         }
     }
 
     pub fn is_harmful(self) -> bool {
-        self > StateEffect::Stale
+        self > Stale
     }
 }
 
@@ -165,7 +155,7 @@ impl RestoreAttempt {
     /// Returns the first phase that fails.
     pub fn refusal(&self) -> Option<RefusalPhase> {
         let phases = self.effects().filter_map(|effect| match effect {
-            StateEffect::Refused(phase) => Some(phase),
+            Refused(phase) => Some(phase),
             _ => None,
         });
         phases.min().or(self.failure.as_ref().map(|_| RefusalPhase::Running))

@@ -105,10 +105,8 @@ impl UpgradeInput {
         }
         records.sort_by_key(|(_, record)| record.arrival);
         let time = Instant::ZERO + Span::nanos(length / 100 * 55);
-        Ok(UpgradeInput {
-            stop: records.partition_point(|record| record.1.arrival < time),
-            records,
-        })
+        let stop = records.partition_point(|(_, record)| record.arrival < time);
+        Ok(UpgradeInput { records, stop })
     }
 
     /// Returns the number of records of a place before the stop.

@@ -22,7 +22,6 @@ use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::state::SqlCell;
 use stormglass_sql_operators::step::Step;
-use stormglass_sql_operators::step::constraints::SinkConstraints;
 use stormglass_sql_syntax::OnConflict;
 
 use super::graph::OperatorKind::*;
@@ -213,11 +212,9 @@ impl GraphPlanner<'_> {
             self.add(&mut flow, operator(Sink));
             return self.graph[flow.from[0]].sinks.push(sink);
         };
-        let (description, of_sink) =
-            (&table.description, |kind| FlinkOperator { table: *target, ..operator(kind) });
-        if SinkConstraints::new(description, settings.length_enforcer, settings.drops_nulls)
-            .is_some()
-        {
+        let description = &table.description;
+        let of_sink = |kind| FlinkOperator { table: *target, ..operator(kind) };
+        if self.insert.constraints(description).is_some() {
             self.add(&mut flow, of_sink(ConstraintEnforcer));
         }
         let parallelism = number(description.option("sink.parallelism")).unwrap_or(0);
@@ -241,6 +238,7 @@ impl GraphPlanner<'_> {
             self.add(&mut flow, FlinkOperator { parallelism, table: *target, ..new });
         }
         use TableConnector::*;
+        let is_recorded = matches!(description.connector, Kafka | UpsertKafka | Print | Blackhole);
         // Each operator, and the name of its state.
         let operators: &[(OperatorKind, &str)] = match description.connector {
             Kafka | UpsertKafka | TableFormat => {
@@ -262,15 +260,9 @@ impl GraphPlanner<'_> {
         }
         for (at, (kind, saved)) in operators.iter().enumerate() {
             let is_single = description.connector == Filesystem && at > 0;
-            let new = FlinkOperator {
-                states: Vec::from_iter((!saved.is_empty()).then(|| state(saved, "list", vec![]))),
-                parallelism: if is_single { 1 } else { parallelism },
-                is_recorded: matches!(
-                    description.connector,
-                    Kafka | UpsertKafka | Print | Blackhole
-                ),
-                ..of_sink(*kind)
-            };
+            let parallelism = if is_single { 1 } else { parallelism };
+            let states = Vec::from_iter((!saved.is_empty()).then(|| state(saved, "list", vec![])));
+            let new = FlinkOperator { states, parallelism, is_recorded, ..of_sink(*kind) };
             self.add(&mut flow, new);
         }
         sink.place = (description.connector != Blackhole).then(|| description.place.clone());
@@ -472,10 +464,9 @@ impl GraphPlanner<'_> {
         let mut flow = Flow { columns: self.columns_of(table), ..Flow::default() };
         flow.set_fields(&fields);
         // A `Calc` casts metadata to its declared type.
-        fields
-            .iter()
-            .filter(|at| *origin(at) != ColumnOrigin::Physical)
-            .for_each(|at| flow.copies[*at] = None);
+        for at in fields.iter().filter(|at| *origin(at) != ColumnOrigin::Physical) {
+            flow.copies[*at] = None;
+        }
         let watermark = |(time, delay): (usize, i64)| {
             format!("WATERMARK {} - {delay} ms", flow.columns[time].meaning)
         };

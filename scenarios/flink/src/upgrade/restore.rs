@@ -106,7 +106,8 @@ struct Restore<'a> {
     new: RunningJob<'a>,
     input: &'a UpgradeInput,
     options: UpgradeOptions,
-    has_inexact_rows: bool,
+    /// The findings so far.
+    attempt: RestoreAttempt,
     /// Ids of the new operators whose state is not simply kept.
     affected: BTreeSet<u64>,
 }
@@ -121,27 +122,15 @@ pub(super) fn restore(
 ) -> RestoreAttempt {
     let (now, lag) = (stopped.now + options.pause, options.pause);
     let new = RunningJob { now, lag, ..RunningJob::new(version) };
-    let mut restore = Restore {
-        old: stopped,
-        new,
-        input,
-        options,
-        has_inexact_rows: false,
-        affected: BTreeSet::new(),
-    };
-    let mut states = restore.refusals();
-    if states.is_empty() {
-        states = restore.assign_states();
+    let UpgradeOptions { ignores_unclaimed, .. } = options;
+    let attempt = RestoreAttempt { ignores_unclaimed, ..RestoreAttempt::default() };
+    let mut restore = Restore { old: stopped, new, input, options, attempt, affected: [].into() };
+    restore.attempt.states = restore.refusals();
+    if restore.attempt.states.is_empty() {
+        restore.attempt.states = restore.assign_states();
+        restore.check_sinks();
     }
-    let mut attempt = RestoreAttempt {
-        ignores_unclaimed: options.ignores_unclaimed,
-        states,
-        has_inexact_rows: restore.has_inexact_rows,
-        ..RestoreAttempt::default()
-    };
-    if attempt.refusal().is_none() {
-        restore.check_sinks(&mut attempt);
-    }
+    let mut attempt = restore.attempt;
     if runs && attempt.refusal().is_none() {
         match restore.new.finish(input) {
             Ok(outputs) => attempt.outputs = Some(outputs),
@@ -152,16 +141,16 @@ pub(super) fn restore(
 }
 
 impl Restore<'_> {
-    fn check_sinks(&self, attempt: &mut RestoreAttempt) {
+    fn check_sinks(&mut self) {
         let (old, new) = (self.old.version, self.new.version);
         for (at, sink) in sinks::sinks(new) {
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
             let effect = sinks::effect([old, new], at, sink, resumes);
             let before = upstream(&new.graph, at);
             if effect.is_some() || before.iter().any(|is| self.affected.contains(&is.id)) {
-                attempt.affected_sinks.insert(sink.name.clone());
+                self.attempt.affected_sinks.insert(sink.name.clone());
             }
-            attempt.sinks.extend(effect.map(|effect| StateFinding {
+            self.attempt.sinks.extend(effect.map(|effect| StateFinding {
                 operator: "Table",
                 states: Vec::new(),
                 is_new: true,
@@ -289,9 +278,7 @@ impl Restore<'_> {
         }
         let (mut findings, mut restored) = (Vec::new(), BTreeSet::new());
         let mut lost_kinds = Vec::new();
-        for (at, was) in
-            old.graph.iter().enumerate().filter(|(_, operator)| !operator.states.is_empty())
-        {
+        for (at, was) in old.graph.iter().enumerate().filter(|(_, was)| !was.states.is_empty()) {
             let heir = new.graph.iter().position(|operator| operator.id == was.id);
             let unread = heir.map_or(UpgradeCause::Unclaimed, |heir| {
                 UpgradeCause::Unread(new.graph[heir].kind.name())
@@ -321,9 +308,7 @@ impl Restore<'_> {
             lost_kinds.extend(effects.iter().any(|effect| effect.0 == Lost).then_some(was.kind));
             findings.push(finding(old, was, effects));
         }
-        for (at, is) in
-            new.graph.iter().enumerate().filter(|(_, operator)| !operator.bolts.is_empty())
-        {
+        for (at, is) in new.graph.iter().enumerate().filter(|(_, is)| !is.bolts.is_empty()) {
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
             let starts_empty = resumes && !restored.contains(&at);
             self.affected.extend(starts_empty.then_some(is.id));
@@ -340,16 +325,13 @@ impl Restore<'_> {
     fn compare(&mut self, at: usize, heir: usize) -> Effects {
         let (old, new) = (self.old.version, self.new.version);
         let (was, is, mut effects) = (&old.graph[at], &new.graph[heir], Vec::new());
-        if let Some(both) =
-            other_meanings([was, is].map(|operator| operator.key.as_deref().unwrap_or_default()))
-        {
-            effects.extend(
-                [Mixed, Lost].map(|effect| (effect, UpgradeCause::KeyMeaning(both.clone()))),
-            );
+        let keys = [was, is].map(|operator| operator.key.as_deref().unwrap_or_default());
+        if let Some(cause) = other_meanings(keys).map(UpgradeCause::KeyMeaning) {
+            effects.extend([(Mixed, cause.clone()), (Lost, cause)]);
         }
         for pair in shared(was, is) {
             let both = other_meanings(pair.map(|state| &state.fields[..]));
-            self.has_inexact_rows |= both.is_some() && is.bolts[0].recomputes;
+            self.attempt.has_inexact_rows |= both.is_some() && is.bolts[0].recomputes;
             effects.extend(both.map(|both| (Mixed, UpgradeCause::Meaning(both))));
         }
         let shapes =
@@ -373,7 +355,7 @@ impl Restore<'_> {
             // A drain leaves no open window.
             (StateShape::Windows(_), ..) if self.options.drains && !was.bolts[0].recomputes => {}
             (.., Some(both)) => {
-                self.has_inexact_rows |= is.bolts[0].slicing.is_none() || !is.is_recorded;
+                self.attempt.has_inexact_rows |= is.bolts[0].slicing.is_none() || !is.is_recorded;
                 effects.push((Mixed, UpgradeCause::Meaning(both.clone())));
                 effects.extend(hop(is).map(|_| (Lost, UpgradeCause::Meaning(both))));
             }
@@ -420,7 +402,7 @@ impl Restore<'_> {
             if !transfer.is_possible()
                 || is_pattern && (was.shape != is.shape || old.rows[0].1 != new.rows[0].1)
             {
-                self.has_inexact_rows = true;
+                self.attempt.has_inexact_rows = true;
                 continue;
             }
             let (watermark, mut keys) = self.old.harness.export_state(from.id);
