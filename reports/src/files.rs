@@ -255,7 +255,6 @@ pub(crate) fn with_source(problem: Diagnostic, source: &str) -> Diagnostic {
     }
 }
 
-/// Builds the error for a file that cannot be written.
 pub(crate) fn unwritable(path: &Path, error: &std::io::Error) -> Diagnostic {
     diagnostic(Unwritable::new(path, error))
 }

@@ -26,7 +26,6 @@ const OPEN_PREFIXES: &str = "\
     presto. python. s3. s3a. security. sql-client. sql-gateway. state.backend.forst.metrics. \
     state.backend.rocksdb.metrics. table.catalog-store. table.exec.emit. traces. yarn.";
 
-/// Keys and values of a configuration.
 #[derive(Clone, Debug)]
 pub struct FlinkConfig {
     source: String,

@@ -35,7 +35,6 @@ const SHRUNK_CASES: usize = 6;
 /// Steps and changes per seed after which a trial ends early. Long sliding windows reach it.
 const WORK_PER_SEED: usize = 400;
 
-/// The result of a check for one sink.
 #[derive(Clone, Debug, Default)]
 pub struct SinkCheck {
     pub sink: String,

@@ -36,7 +36,6 @@ pub struct InputStep {
 /// The changes that become visible in a step, by the name of their sink.
 pub type StepOutputs<'a> = Vec<(&'a str, Vec<Vec<Value>>)>;
 
-/// A running script.
 #[derive(Debug)]
 pub struct StepRun<'a> {
     script: &'a Script,

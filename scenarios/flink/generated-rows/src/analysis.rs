@@ -60,7 +60,6 @@ pub(super) struct Analysis<'a> {
     pub(super) session_gap: i64,
     /// Longest interval of a join, a frame or a pattern.
     pub(super) interval: i64,
-    /// Whether a time is compared with the clock.
     pub(super) compares_with_clock: bool,
     columns: Vec<Vec<Lineage>>,
     /// Per outer look-up join of the current insert: its table, and the slots of its condition.

@@ -55,7 +55,6 @@ pub struct GeneratedRecord {
     pub is_initial: bool,
 }
 
-/// The generated records of a table.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GeneratedTable {
     /// The table's `TableDescription::name`.
@@ -313,7 +312,6 @@ impl TableWriter<'_, '_> {
     }
 }
 
-/// Draws the rows of one table.
 struct RowSource<'a> {
     table: &'a Table,
     usage: &'a TableUse<'a>,

@@ -23,7 +23,6 @@ pub(super) struct RowDraw {
     pub(super) period: u64,
     /// Number of the thing that the row is about, from 0. Rows with one entity meet in joins.
     pub(super) entity: u64,
-    /// Whether the values are to pass the filters.
     pub(super) passes: bool,
     /// Whether the value must not be null.
     pub(super) is_required: bool,

@@ -13,7 +13,6 @@ use stormglass_sql::{FlinkVersion, Script};
 use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_operators::step::Step;
 
-/// A defect of Flink that a job can meet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FlinkDefect {
     pub sink: String,

@@ -11,7 +11,6 @@ use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_operators::sort::Order;
 use stormglass_sql_operators::step::Step;
 
-/// The way in which the state of an operator grows.
 #[derive(Clone, Debug)]
 pub struct StateGrowth {
     /// Name of the bolt.

@@ -18,7 +18,6 @@ pub use scenario_keys::ScenarioKey;
 use table::{Effect, FlinkOption};
 pub use values::{OptionValue, ValueType};
 
-/// The options that a job is given.
 #[derive(Clone, Debug, Default)]
 pub struct FlinkOptions {
     version: FlinkVersion,

@@ -107,7 +107,6 @@ impl Subject<'_> {
         causes
     }
 
-    /// Returns the kind of the most likely cause.
     pub(super) fn kind_of(&self, case: &Case, comparison: &Comparison) -> Option<HazardKind> {
         self.causes(case, comparison).first().map(|cause| cause.kind)
     }

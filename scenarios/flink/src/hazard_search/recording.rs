@@ -9,7 +9,6 @@ use crate::step_run::StepRecord;
 /// Timestamp of records whose job does not read it: 2026-01-01.
 const RECORD_TIME: i64 = 1_767_225_600_000;
 
-/// Returns the key or value of a record as text.
 pub fn text_of(bytes: Option<&[u8]>) -> Option<String> {
     bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned())
 }

@@ -48,7 +48,6 @@ pub(super) struct Subject<'a> {
     pub(super) work: Cell<usize>,
 }
 
-/// A finished run of a case.
 pub(super) struct CaseRun {
     pub(super) steps: Vec<InputStep>,
     tables: Vec<TableContents>,

@@ -41,7 +41,6 @@ pub(super) struct Answers {
     pub(super) rest: BTreeMap<String, Value>,
 }
 
-/// Whether an import reads this option of the cluster.
 pub(super) fn is_imported(option: &FlinkOption) -> bool {
     option.sets_scenario() || matches!(option.effect, Effect::Import)
 }
@@ -84,7 +83,6 @@ impl Answers {
         Some(number(&self.get(job)["timestamps"]["RUNNING"])? + number(&running["value"])?)
     }
 
-    /// Returns the subtasks of a vertex.
     pub(super) fn subtasks(&self, job: &str, vertex: &Value) -> &[Value] {
         items(&self.get(&format!("{job}/vertices/{}", text(&vertex["id"])))["subtasks"])
     }

@@ -11,7 +11,6 @@ use self::StateEffect::*;
 /// Published changes by sink. Each begins with its kind, such as `+I`.
 pub type SinkChanges = BTreeMap<String, Vec<Vec<Value>>>;
 
-/// The phase in which Flink refuses a savepoint.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
 pub enum RefusalPhase {
     Submission,
@@ -162,7 +161,6 @@ impl RestoreAttempt {
     }
 }
 
-/// All findings on an upgrade.
 #[derive(Clone, Debug, Default)]
 pub struct UpgradeFindings {
     /// The start with the given value of `ignore-unclaimed-state`, then that with the other value

@@ -55,7 +55,6 @@ impl OperatorKind {
     }
 }
 
-/// An operator of Flink.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FlinkOperator {
     pub(super) kind: OperatorKind,
@@ -144,7 +143,6 @@ pub(super) struct BoltLayout {
     pub(super) delay: i64,
 }
 
-/// Returns the options that a script sets.
 pub(super) fn options(settings: &ScriptSettings) -> FlinkOptions {
     FlinkOptions::default().after(&settings.sets)
 }

@@ -106,7 +106,6 @@ struct Restore<'a> {
     new: RunningJob<'a>,
     input: &'a UpgradeInput,
     options: UpgradeOptions,
-    /// The findings so far.
     attempt: RestoreAttempt,
     /// Ids of the new operators whose state is not simply kept.
     affected: BTreeSet<u64>,

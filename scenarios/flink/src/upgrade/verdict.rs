@@ -8,7 +8,6 @@ use stormglass_sql::Script;
 
 use super::findings::{RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, UpgradeFindings};
 
-/// Maximum number of rows in a sample.
 const SAMPLE_ROWS: usize = 3;
 
 /// The first of these that applies.
@@ -27,7 +26,6 @@ pub enum StartVerdict {
     Unexplained(String),
     /// State is harmed only in these allowed ways.
     Allowed(Vec<StateEffect>),
-    /// The job is changed, and wrote no rows to compare.
     ChangedWithoutRows,
     /// The change applies only to new records.
     Stale,

@@ -16,7 +16,6 @@ use super::ImportArgs;
 use crate::command::progress::StatusLine;
 use crate::files;
 
-/// Maximum size of a reply.
 const MAX_BYTES: u64 = 100 << 20;
 
 pub(super) struct RestClient<'a> {

@@ -248,7 +248,6 @@ impl FlinkOption {
         matches!(self.effect, Scenario(_) | Barriers(_) | RestartParameter(_))
     }
 
-    /// Whether it acts on the run of a script.
     pub fn acts_on_script(&self) -> bool {
         !matches!(self.effect, Upgrade | Import)
     }
