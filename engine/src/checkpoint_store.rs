@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::Generation;
 use stormglass_api::planted::RareEvent;
 use stormglass_cluster::cluster::Cluster;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::lookup::Lookup;
 use stormglass_cluster::message::store::{CopyRequest, PacketNumber};
 use stormglass_cluster::message::store::{Get, GetDone};

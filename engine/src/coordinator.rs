@@ -19,7 +19,7 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::TaskId;
 use stormglass_api::planted::{BugSwitches, RareEvent};
 use stormglass_cluster::cluster::Cluster;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use stormglass_cluster::model::command::{ClientRequestId, Command, Request, TransactionProgress};

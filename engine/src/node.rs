@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use core::any::Any;
 
 use stormglass_cluster::connector::ServiceProcess;
-use stormglass_cluster::host::{ClusterProtocol, Cx, WorkerImage};
+use stormglass_cluster::context::{ClusterProtocol, Cx, WorkerImage};
 use stormglass_cluster::message::Message;
 use stormglass_cluster::services::directory::InDirectory;
 use stormglass_sim::node::{Event, Lane, Process};

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 
 use stormglass_cluster::cluster::Cluster;
-use stormglass_cluster::host::{Cx, WorkerImage};
+use stormglass_cluster::context::{Cx, WorkerImage};
 use stormglass_cluster::message::Message;
 use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::{Event, Exit, Lane};

@@ -10,12 +10,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Addressee, Attempt, Generation, TaskId};
-use stormglass_api::time::progress::{AlignedPartition, PartitionTime};
+use stormglass_api::time::source_watermarks::{AlignedPartition, PartitionTime};
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::cluster::{Cluster, ReplacementSettings};
 use stormglass_cluster::connector::client::{ClientEvent, ClientLinks};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::service::{ClientId, Envelope};
 use stormglass_cluster::message::{Credit, Deployment, Message, not_to, to};
 use stormglass_cluster::model::assignment::{Assignment, SparedTasks};

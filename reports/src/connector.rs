@@ -23,7 +23,7 @@ pub use stormglass_cluster::connector::source::{
     OffsetCommitter, SourceContext, SourceReader, SourceSetup,
 };
 pub use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
-pub use stormglass_cluster::host::Cx;
+pub use stormglass_cluster::context::Cx;
 pub use stormglass_cluster::message::Message;
 pub use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
 pub use stormglass_cluster::message::fetch::{Fetch, Records};

@@ -61,7 +61,6 @@ pub use stormglass_api::component::{
     Bolt, BoltContext, Collector, ComponentError, LookupRequest, Outcome, Record, Spout,
     SpoutContext,
 };
-pub use stormglass_api::harness::{BoltHarness, TopologyHarness};
 pub use stormglass_api::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
 pub use stormglass_api::operators::changes::RowKind;
 pub use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
@@ -74,6 +73,7 @@ pub use stormglass_api::state::{
     Aggregate, AggregatingState, BroadcastState, ListState, MapState, OperatorListState,
     ReducingState, ValueState,
 };
+pub use stormglass_api::test_driver::{BoltHarness, TopologyHarness};
 pub use stormglass_api::time::{Timer, WatermarkStrategy};
 pub use stormglass_api::topology::builder::TopologyBuilder;
 pub use stormglass_api::topology::stream::{Declarer, TableAccess};

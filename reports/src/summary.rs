@@ -22,7 +22,7 @@ mod recovery;
 pub(crate) mod report;
 mod script;
 pub(crate) mod script_notes;
-pub mod spark;
+pub mod sparklines;
 #[cfg(test)]
 mod tests;
 pub mod timeline;
@@ -61,7 +61,7 @@ impl Report<'_> {
             self.labelled_section("Checks", &self.check_lines()),
             if has_run { rows::preview(self) } else { String::new() },
             if has_run { self.components_section() } else { String::new() },
-            if has_run { spark::page(self) } else { String::new() },
+            if has_run { sparklines::page(self) } else { String::new() },
             if self.show_timeline { timeline::page(self) } else { String::new() },
             if self.outcome.violations().is_empty() { String::new() } else { failure::page(self) },
             self.footer(),
@@ -455,8 +455,7 @@ impl Report<'_> {
 
     fn add_checkpoints(&self, line: &mut impl FnMut(&'static str, String)) {
         let facts = &self.outcome.checkpoints;
-        let reasons =
-            facts.aborted.iter().map(|(why, n)| format!("{} {}", count(*n), why.name()));
+        let reasons = facts.aborted.iter().map(|(why, n)| format!("{} {}", count(*n), why.name()));
         let reasons = words::unless_empty(" (", &Vec::from_iter(reasons).join(", "), ")");
         let aborted = format!("{} aborted{reasons}", count(facts.aborted.values().sum()));
         let completed = format!("{} of {}", count(facts.completed), count(facts.triggered));

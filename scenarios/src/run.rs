@@ -8,7 +8,7 @@
 //! * Before: `prepare` makes the `setup`; `upstream` adds the job that publishes the input, and
 //!   `joined` learns its records; [`boot`] puts the processes of the `cluster` on machines.
 //!   The job before an `upgrade` runs first, and `state_match` decides which state is kept.
-//! * During: a `topology_run` injects `faults`, does `service_restarts`, samples `progress` and
+//! * During: a `topology_run` injects `faults`, does `service_restarts`, samples `termination` and
 //!   `load`, and lets `inspect` and `checkpoint_files` find what no process reports. `submitted`
 //!   has the other jobs of the world, and a `topic_sealer` ends a topic between two of them.
 //!   `limits` ends a run that takes too much.
@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use cluster::{JobRole, ProcessFile, SimulatedCluster};
 use limits::Limits;
-use stormglass_cluster::cluster::joins::PublishedTopic;
+use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_cluster::observation::Observation;
 use stormglass_engine::node::Node;
 use stormglass_format::budget::{Name, service_log};
@@ -57,11 +57,11 @@ mod limits;
 mod other_jobs;
 mod prepare;
 mod programs;
-mod progress;
 pub mod savepoint;
 mod service_restarts;
 mod setup;
 mod sink_rows;
+mod termination;
 mod topology_run;
 mod upgrade;
 mod warnings;

@@ -1,7 +1,7 @@
 //! The API for jobs: spouts, bolts and sinks, their topology, their state and their values.
 //!
 //! The crate knows no cluster. A job that is written against it runs in the runtime
-//! (`stormglass-engine`), or alone in a [`harness`].
+//! (`stormglass-engine`), or alone in a [`test_driver`].
 //!
 //! # Modules
 //!
@@ -9,7 +9,7 @@
 //! * A [`component`] is a spout or a bolt. It has [`state`] and event [`time`] with timers.
 //! * A [`topology`] connects components by streams, and a [`grouping`] routes their tuples.
 //! * [`operators`] are built-in bolts: windows, joins, patterns and others.
-//! * [`harness`] runs components in unit tests.
+//! * [`test_driver`] runs components in unit tests.
 //! * For hosts of components: [`state_table`] holds the state of a task, and a [`storage_engine`]
 //!   keeps it on a disk.
 //! * Shared with the runtime: [`ids`], the [`codec`] for bytes and digests, and [`planted`] bugs.
@@ -23,7 +23,6 @@ extern crate std;
 pub mod codec;
 pub mod component;
 pub mod grouping;
-pub mod harness;
 pub mod ids;
 pub mod log;
 pub mod operators;
@@ -31,6 +30,7 @@ pub mod planted;
 pub mod state;
 pub mod state_table;
 pub mod storage_engine;
+pub mod test_driver;
 pub mod time;
 pub mod topology;
 pub mod tuple;

@@ -49,8 +49,8 @@ use crate::value::Value;
 
 #[doc(hidden)]
 pub mod bugs;
-pub mod clock;
-pub mod progress;
+pub mod source_watermarks;
+pub mod task_watermark;
 
 /// Initial watermark of a task, before any event time.
 pub const BEGINNING: i64 = i64::MIN;

@@ -19,8 +19,8 @@ use crate::cluster::control::Detector;
 use crate::cluster::control::RebalanceSettings;
 use crate::cluster::control::RestartStrategy;
 use crate::cluster::control::Scheduler;
-use crate::cluster::joins::TopicJoins;
 use crate::cluster::regions::FailoverRegions;
+use crate::cluster::topics_between_jobs::TopicJoins;
 use crate::cluster::wire::WireSettings;
 use crate::micro_batches::batch_table::TableKind;
 use crate::micro_batches::spouts::SpoutKind;
@@ -29,8 +29,8 @@ use crate::model::input_files::InputFiles;
 use crate::raft;
 
 pub mod control;
-pub mod joins;
 pub mod regions;
+pub mod topics_between_jobs;
 pub mod wire;
 
 /// A cluster's members and settings. Immutable; shared by all processes.

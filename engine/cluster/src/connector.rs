@@ -27,7 +27,7 @@ use stormglass_sim::settings::{
 use stormglass_sim::time::Instant;
 
 use crate::cluster::Cluster;
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::message::Message;
 use crate::observation::{Observation, Resource};
 

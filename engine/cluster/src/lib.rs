@@ -5,7 +5,7 @@
 //!
 //! * For authors of connectors: the traits of a [`connector`], and the building blocks of
 //!   [`services`].
-//! * A process acts through its [`host`]. It sends a [`message`], reports an [`observation`], and
+//! * A process acts through its [`context`]. It sends a [`message`], reports an [`observation`], and
 //!   counts rare situations with [`probes`]. Messages and files hold the values of [`model`].
 //! * [`cluster`] has the members and settings that every process receives.
 //! * State machines without I/O: [`raft`], Trident's [`micro_batches`], and the [`store_client`].
@@ -18,7 +18,7 @@ extern crate std;
 
 pub mod cluster;
 pub mod connector;
-pub mod host;
+pub mod context;
 pub mod message;
 pub mod micro_batches;
 pub mod model;

@@ -13,7 +13,7 @@
 //!   for the driver; `persistence`: holding messages until writes are durable; [`storage`]: the
 //!   file format.
 //! * `election` (3.4, 3.6, 9.6): leader election and step-down.
-//! * `replication` and `progress` (3.5, 3.6.2, 10.2): log replication and flow control.
+//! * `replication` and `follower_progress` (3.5, 3.6.2, 10.2): log replication and flow control.
 //! * `transfer` (3.10): leadership transfer.
 //! * `membership` and `reconfiguration` (4): members, quorums and membership changes.
 //! * `snapshot` (5): log compaction and snapshot transfer.
@@ -37,12 +37,12 @@ use crate::raft::replica::{AppendRequest, DiskState, SnapshotChunk};
 pub mod bugs;
 mod election;
 mod entry;
+mod follower_progress;
 mod log;
 mod membership;
 mod message;
 mod output;
 mod persistence;
-mod progress;
 mod read;
 mod reconfiguration;
 mod replica;

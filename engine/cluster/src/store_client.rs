@@ -10,7 +10,7 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
 use crate::cluster::{Cluster, StoreSettings};
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::message::Message;
 use crate::message::lookup::Lookup;
 use crate::message::store::Get;

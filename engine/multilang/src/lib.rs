@@ -9,13 +9,13 @@
 //!   process. No other module touches the platform.
 //! * `protocol` turns a request into answers, and `child` keeps both as a dialogue.
 //! * `shell` has the spout and the bolt, with their `handshake`. [`values`] converts their tuples.
-//! * `journal` collects the dialogues of a run, and explains its results.
+//! * `dialogues` collects the dialogues of a run, and explains its results.
 //! * `function` calls functions of a Python file.
 
 mod child;
+mod dialogues;
 mod function;
 mod handshake;
-mod journal;
 mod process;
 mod protocol;
 mod reaper;
@@ -23,8 +23,8 @@ mod shell;
 pub mod values;
 
 pub use child::{ChildProgram, Programs};
+pub use dialogues::{ChildEvent, ChildJournal, SecondRun};
 pub use function::PythonFile;
 pub use handshake::StormJob;
-pub use journal::{ChildEvent, ChildJournal, SecondRun};
 pub use protocol::ChildFailure;
 pub use shell::{ACKED_STREAM, ShellBolt, ShellSpec, ShellSpout};

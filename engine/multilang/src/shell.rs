@@ -15,8 +15,8 @@ use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use crate::child::{Child, ChildProgram};
+use crate::dialogues::{ChildEvent, Fact};
 use crate::handshake::StormJob;
-use crate::journal::{ChildEvent, Fact};
 use crate::protocol::{Answer, Emit, Request, last_lines};
 use crate::values::{from_json, java_class, list_to_json, quoted};
 

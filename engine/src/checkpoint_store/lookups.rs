@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::state_backend::file_rows::FileRows;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::lookup::{Lookup, LookupOutcome, LookupResponse};
 use stormglass_cluster::model::files::{FileId, FileReadError};

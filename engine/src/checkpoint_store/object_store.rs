@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_cluster::cluster::ObjectSettings;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::store::PutPacket;
 use stormglass_cluster::model::file_names::path_of;

@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::store::PutPacket;
 use stormglass_cluster::model::assignment::SparedTasks;

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::services::replies::Replies;
 use stormglass_cluster::store_client::pipeline::{Upload, WriteId};

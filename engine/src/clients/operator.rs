@@ -5,7 +5,7 @@
 use alloc::sync::Arc;
 
 use stormglass_cluster::cluster::Cluster;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
 use stormglass_cluster::observation::{Observation, OperationId, RegisterOp};
 use stormglass_cluster::services::pending_request::{PendingRequest, TimerOutcome};

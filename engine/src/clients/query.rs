@@ -18,7 +18,7 @@ use stormglass_api::topology::Topology;
 use stormglass_api::value;
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::Cluster;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::query::Query;
 use stormglass_cluster::message::{ClientOperation, ClientRequest, Message, not_to};
 use stormglass_cluster::model::assignment::Assignment;

@@ -8,7 +8,7 @@ use stormglass_api::codec::Decode;
 use stormglass_api::ids::{CheckpointId, Generation};
 use stormglass_api::topology::Component;
 use stormglass_cluster::cluster::{CheckpointSettings, Cluster};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::model::command::{ClientRequestId, Command, Request};
 use stormglass_cluster::model::files::{Discard, FileId};

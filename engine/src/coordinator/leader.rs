@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{ControlSender, Generation, TaskId};
 use stormglass_cluster::cluster::control::RestartStrategy;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{Deployment, Message, not_to, to};
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};

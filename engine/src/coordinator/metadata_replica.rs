@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::planted::BugSwitches;
 use stormglass_cluster::cluster::Cluster;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::model::frame::FrameEncoder;
 use stormglass_cluster::observation::Observation;

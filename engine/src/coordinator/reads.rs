@@ -1,6 +1,6 @@
 //! Linearizable reads that wait for Raft's confirmation.
 
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 
 use stormglass_api::ids::TaskId;
 use stormglass_cluster::cluster::Cluster;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::model::assignment::{Assignment, SparedTasks};
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::node::NodeId;

@@ -14,7 +14,7 @@ use stormglass_api::state::ValueState;
 use stormglass_api::state::cell::{Cell, CellKind, Ttl};
 use stormglass_api::state_table::operator::OperatorState;
 use stormglass_api::state_table::{Key, KeyedState};
-use stormglass_api::time::clock::{WatermarkEvent, WatermarkValve};
+use stormglass_api::time::task_watermark::{WatermarkEvent, WatermarkValve};
 use stormglass_api::time::{BEGINNING, LateKind, LateTuple, TimeDomain};
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::topology::{Component, Topology};

@@ -8,7 +8,7 @@ use stormglass_api::ids::{Attempt, CheckpointId, Generation, ServiceId, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::client::{ClientLinks, ServiceClient};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::model::assignment::Assignment;

@@ -2,7 +2,7 @@
 
 use stormglass_api::ids::TaskId;
 use stormglass_api::value::Value;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_sim::node::Work;
 
 /// Real memory per tuple in addition to its values: its head, and the checkers' records.

@@ -1,20 +1,19 @@
-//! The emitting side of a task: routing, batching, credits.
+//! The emitting side of a task: routing and batching.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::grouping::{FULL_LOAD, Locality, Route, Router, RouterContext};
+use stormglass_api::grouping::{Locality, Route, Router, RouterContext};
 use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
 use stormglass_api::planted::RareEvent;
 use stormglass_api::topology::{Component, ComponentKind};
-use stormglass_api::tuple::{Batch, Head, OpenBatch};
+use stormglass_api::tuple::{Head, OpenBatch};
 use stormglass_api::value::Value;
+use stormglass_cluster::message::Data;
 use stormglass_cluster::message::acking::Ack;
-use stormglass_cluster::message::{Data, Message};
 use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
-use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -25,12 +24,12 @@ use crate::acker::edge_id;
 use crate::task::bugs;
 use crate::task::timer_tokens::TaskTimer;
 
+mod anchors;
+mod backpressure;
 mod firing;
-mod joins;
 mod unaligned;
 
-pub(crate) use joins::EmitOptions;
-use unaligned::add_barrier_age;
+pub(crate) use anchors::EmitOptions;
 
 /// Approximate interval at which load-aware routers are updated (Storm's `refreshLoadTimer`).
 const LOAD_REFRESH: Span = Span::secs(1);
@@ -73,7 +72,7 @@ pub(crate) struct Outbox {
     has_timer_results: bool,
     /// Tuples that the bolt acks manually.
     pub(crate) unacked: HeldTuples,
-    joins: joins::JoinedTrees,
+    joins: anchors::JoinedTrees,
     pub(crate) meter: Meter,
 }
 
@@ -156,7 +155,7 @@ impl Outbox {
             firing_timers: 0,
             has_timer_results: false,
             unacked: HeldTuples::default(),
-            joins: joins::JoinedTrees::default(),
+            joins: anchors::JoinedTrees::default(),
             meter: Meter::default(),
             barrier_at: Instant::ZERO,
         }
@@ -217,26 +216,6 @@ impl Outbox {
     /// Takes the queued acks and failures.
     pub(crate) fn take_acks(&mut self) -> impl Iterator<Item = Ack> {
         core::mem::take(&mut self.acks).into_iter()
-    }
-
-    /// Whether back-pressure from a channel or a topic prevents the task from taking input.
-    pub(crate) fn is_stalled(&self) -> bool {
-        self.awaits_credit() || self.is_topic_full || self.is_firing()
-    }
-
-    /// Whether any channel is waiting for credit.
-    pub(crate) fn awaits_credit(&self) -> bool {
-        self.stalled_channels > 0 && !self.is_firing()
-    }
-
-    /// Returns a lower bound on the tuples queued for each target task. Up to half a window of
-    /// executed tuples may not have been credited yet.
-    pub(crate) fn backlogs(&self, window: u32) -> impl Iterator<Item = (TaskId, u64)> {
-        let half = i64::from(window) - i64::from(window / 2);
-        self.channels.iter().map(move |channel| {
-            let queued: usize = channel.queue.iter().map(|data| data.batch.len()).sum();
-            (channel.to, (half - channel.credit).max(0) as u64 + queued as u64)
-        })
     }
 
     /// Updates load-aware routers with their targets' loads, if an update is due. Called before a
@@ -368,11 +347,6 @@ impl Outbox {
         onto.append(self.topic_output.as_mut().unwrap_or(&mut Vec::new()));
     }
 
-    /// Sets whether the output topics exert back-pressure, so that the task takes no input.
-    pub(crate) fn set_topic_full(&mut self, is_full: bool) {
-        self.is_topic_full = is_full;
-    }
-
     /// Sends full batches, and sets the flush timer for the others. Called after a handler that may
     /// have emitted.
     pub(crate) fn after_event(&mut self, env: &mut Env) {
@@ -461,69 +435,6 @@ impl Outbox {
         }
         self.send(at, batch, barrier, env);
     }
-
-    /// Sends a batch to its task or topic, or queues it until there is credit.
-    fn send(&mut self, at: usize, batch: Batch, barrier: Option<Barrier>, env: &mut Env) {
-        let (generation, from) = (self.generation, self.task);
-        let channel = &mut self.channels[at];
-        let (to, lane) = (channel.to, env.data_lane(channel.to));
-        if let Some(sent) = &mut self.topic_output {
-            assert!(barrier.is_none(), "topics carry no barriers");
-            let credits = Vec::new();
-            sent.push(Arc::new(Data { generation, from, to, batch, barrier, credits, lane }));
-            return;
-        }
-        let starved = channel.credit <= 0 && !batch.is_empty();
-        let waits = starved || !channel.queue.is_empty() || self.firing_timers > 0;
-        // Never piggyback credits on a batch that waits for credit: two workers could deadlock.
-        let credits = match env.location(to) {
-            TaskLocation::Peer(peer) if !waits || withholds_credits(peer, env) => {
-                core::mem::take(&mut env.links.peers[usize::from(peer)].pending_credits)
-            }
-            _ => Vec::new(),
-        };
-        let data = Arc::new(Data { generation, from, to, batch, barrier, credits, lane });
-        if waits {
-            env.cx.probe(Probe::CreditExhausted);
-            self.stalled_channels += u16::from(channel.queue.is_empty());
-            channel.has_stalled = true;
-            return channel.queue.push_back(data);
-        }
-        channel.send(data, env);
-    }
-
-    /// Adds credit to a channel. Returns whether queued batches can now be sent.
-    pub(crate) fn add_credit(&mut self, to: TaskId, tuples: u32) -> bool {
-        let at = self.channel_to[to.index()];
-        let channel = &mut self.channels[usize::from(at)];
-        channel.credit += i64::from(tuples);
-        !channel.queue.is_empty() && channel.credit > 0
-    }
-
-    /// Sends the queued batches for which there is credit. Returns whether all queues are empty.
-    pub(crate) fn resume(&mut self, env: &mut Env) -> bool {
-        if self.is_firing() {
-            return false;
-        }
-        for channel in &mut self.channels {
-            while let Some(data) = channel.queue.front() {
-                if channel.credit <= 0 && !data.batch.is_empty() {
-                    break;
-                }
-                let mut data = channel.queue.pop_front().expect("just seen");
-                add_barrier_age(&mut data, env.cx.now().since(self.barrier_at));
-                channel.send(data, env);
-                self.stalled_channels -= u16::from(channel.queue.is_empty());
-            }
-        }
-        self.stalled_channels == 0
-    }
-}
-
-/// Planted bug: credits for a peer are piggybacked on a batch that waits for credit.
-fn withholds_credits(peer: u16, env: &mut Env) -> bool {
-    let has_credits = !env.links.peers[usize::from(peer)].pending_credits.is_empty();
-    has_credits && env.cx.bug(bugs::CREDITS_HELD_BACK)
 }
 
 impl Channel {
@@ -532,26 +443,5 @@ impl Channel {
     fn open_batch(&mut self, arity: usize) {
         let tuples = (self.recent_batch_len + self.recent_batch_len / 4 + 1).next_multiple_of(4);
         self.open = OpenBatch::with_capacity(tuples, arity);
-    }
-
-    /// Returns the target's load, up to [`FULL_LOAD`]: the fraction of the credit window that it
-    /// withholds. The first half does not count, because an idle target returns credit in portions.
-    /// A target that has stalled the sender is fully loaded, even if it has granted credit since.
-    fn load(&self, window: u32) -> u32 {
-        if self.has_stalled {
-            return FULL_LOAD;
-        }
-        let (window, half) = (i64::from(window), i64::from(window / 2));
-        let withheld = (window - self.credit - half).clamp(0, window - half);
-        (withheld * i64::from(FULL_LOAD) / (window - half).max(1)) as u32
-    }
-
-    fn send(&mut self, data: Arc<Data>, env: &mut Env) {
-        assert!(self.credit > 0 || data.batch.is_empty(), "no tuple is sent without credit");
-        self.credit -= data.batch.len() as i64;
-        match env.location(data.to) {
-            TaskLocation::Local => env.cx.post(data.lane, Message::Data(data)),
-            TaskLocation::Peer(peer) => env.send(peer, data.from, Message::Data(data)),
-        }
     }
 }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use stormglass_api::component::{Record, Spout};
 use stormglass_api::ids::{CheckpointId, Child, Partition, Root, Sender, TaskId, Tree};
 use stormglass_api::log::PartitionLog;
-use stormglass_api::time::progress::{AlignedPartition, PartitionTime, SourceProgress};
+use stormglass_api::time::source_watermarks::{AlignedPartition, PartitionTime, SourceProgress};
 use stormglass_api::topology::SourceKind;
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::{Cluster, Recovery};

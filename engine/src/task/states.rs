@@ -9,7 +9,7 @@ use stormglass_api::state_table::operator::OperatorState;
 use stormglass_api::state_table::rows::GroupedKey;
 use stormglass_api::state_table::schema::{Mapping, RestoreError, StateSchema};
 use stormglass_api::time::BEGINNING;
-use stormglass_api::time::clock::WatermarkValve;
+use stormglass_api::time::task_watermark::WatermarkValve;
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::Backend;

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 
 use stormglass_api::planted::RareEvent;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::raft::Term;

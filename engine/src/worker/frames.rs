@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::TaskId;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::cluster::wire::WireFault;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::wire::WireEvent;

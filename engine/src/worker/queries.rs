@@ -10,7 +10,7 @@ use alloc::sync::Arc;
 use stormglass_api::grouping::java;
 use stormglass_api::value;
 use stormglass_api::value::Value;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::query::Query;
 use stormglass_cluster::observation::{Observation, OperationId};

@@ -1,6 +1,6 @@
 //! Handling of the stores' replies in a worker.
 
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::files::Replicas;
 use stormglass_cluster::store_client::UploadStatus;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use stormglass_api::planted::{PlantedBug, RareEvent};
-use stormglass_cluster::host::{ClusterProtocol, WorkerImage};
+use stormglass_cluster::context::{ClusterProtocol, WorkerImage};
 use stormglass_cluster::message::Message;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::probes::{Probe, Site};

@@ -9,7 +9,7 @@ use stormglass_runner::host::UserMessage;
 use stormglass_runner::outcome::ProtocolOutcome;
 use stormglass_runner::parallel::{self, Next};
 use stormglass_runner::run::Runner;
-use stormglass_runner::search::{ShrinkBudget, ShrinkProgress};
+use stormglass_runner::shrink::{ShrinkBudget, ShrinkProgress};
 use stormglass_runner::signature::Signature;
 use stormglass_runner::system::System;
 use stormglass_sim::settings::suggest;

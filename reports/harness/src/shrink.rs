@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::{Map, Value};
 use stormglass_runner::parallel::Next;
-use stormglass_runner::search::{ShrinkBudget, ShrinkProgress};
+use stormglass_runner::shrink::{ShrinkBudget, ShrinkProgress};
 
 use crate::campaign::job_count;
 use crate::exit::{CommandError, CommandResult, ExitStatus};

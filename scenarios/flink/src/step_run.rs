@@ -4,8 +4,8 @@
 //! between steps costs nothing, so a time to live of days can pass.
 
 use stormglass_api::component::{ComponentError, Record};
-use stormglass_api::harness::TopologyHarness;
 use stormglass_api::ids::Root;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::Topology;
 use stormglass_api::value::Value;

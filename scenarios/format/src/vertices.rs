@@ -1,7 +1,7 @@
 //! Builds a job without code from `topology.vertices`, which gives only rates, costs and sizes.
 //!
 //! First the real rate of records into each vertex is computed ([`VertexFlow`]). Then each vertex
-//! becomes a spout or bolt (`stand_in`) that emits far fewer records. Its CPU time per record grows
+//! becomes a spout or bolt (`component`) that emits far fewer records. Its CPU time per record grows
 //! by the ratio of its real to its simulated input, so it is as busy as the real vertex.
 
 use std::collections::BTreeMap;
@@ -13,9 +13,9 @@ use stormglass_sim::time::Span;
 
 use crate::scenario::{Exchange, InputSettings, Scenario, Vertex};
 
-mod stand_in;
+mod component;
 
-use stand_in::{ID_FIELD, KEY_FIELD, Keys, Outlet, StandIn, StateShape};
+use component::{ID_FIELD, KEY_FIELD, Keys, Outlet, StandIn, StateShape};
 
 /// Bytes of state that a record changes, unless the vertex has `changes`.
 pub const CHANGED_BYTES: f64 = 100.0;
@@ -148,7 +148,7 @@ pub(crate) fn topology(scenario: &Scenario) -> TopologyBuilder {
     let groups = KeyGroups { count, plain: false };
     let mut builder = TopologyBuilder::new(&scenario.topology.name);
     builder.max_parallelism(count);
-    let mut sequences = stand_in::sequences();
+    let mut sequences = component::sequences();
     for (name, vertex) in vertices {
         let flow = flows[name.as_str()];
         let output_rate = flow.rate * vertex.selectivity;

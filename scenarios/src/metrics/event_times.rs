@@ -2,7 +2,7 @@
 
 use stormglass_api::ids::{ComponentId, Partition, TaskId};
 use stormglass_api::time::BEGINNING;
-use stormglass_api::time::progress::PartitionTime;
+use stormglass_api::time::source_watermarks::PartitionTime;
 use stormglass_api::topology::Component;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::sorted::SortedMap;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stormglass_api::component::Record;
 use stormglass_api::ids::{Child, Root};
 use stormglass_api::topology::Topology;
-use stormglass_cluster::cluster::joins::PublishedTopic;
+use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_cluster::connector::sink::SinkBatch;
 use stormglass_cluster::message::Message;
 use stormglass_reference::dataflow::queue_broker_of;

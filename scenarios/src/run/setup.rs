@@ -7,7 +7,7 @@ use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
-use stormglass_cluster::cluster::joins::PublishedTopic;
+use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{Guarantee, InputSource, Metric, Scenario};
 use stormglass_inputs::records;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_api::value::Value;
-use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Guarantee;
@@ -15,8 +15,8 @@ use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Subject, Violation};
 
 use super::cluster::SimulatedCluster;
-use super::progress::Progress;
 use super::setup::Setup;
+use super::termination::Progress;
 use crate::checkers::whole_input::RunEnd;
 use crate::outcome::RunOutcome;
 use crate::outcome::rows::SinkRows;

@@ -6,8 +6,8 @@ use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
 use super::inspect::{Inspector, load};
 use super::other_jobs::topic_sealer::TopicSealer;
-use super::progress::Progress;
 use super::service_restarts::ServiceRestarter;
+use super::termination::Progress;
 use crate::metrics::event_times::EventTimes;
 use crate::metrics::{LoadSampler, RecoveryMeasurement};
 

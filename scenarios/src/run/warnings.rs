@@ -23,8 +23,8 @@ use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::UserText;
 
 use super::cluster::SimulatedCluster;
-use super::progress::Progress;
 use super::setup::{Setup, Upstream, table_input};
+use super::termination::Progress;
 use crate::metrics::event_times::{EventTimes, event_time_bolts};
 use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict};
 

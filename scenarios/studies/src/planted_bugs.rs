@@ -1,7 +1,7 @@
 //! Planted bugs, and the invariants that must catch them.
 //!
 //! In reading order: `matrix` says how to catch each planted bug. [`worlds`] draws runs from the
-//! general catalog, [`search`] looks for all bugs in those runs, and [`canaries`] are searches with
+//! general catalog, [`blind_search`] looks for all bugs in those runs, and [`canaries`] are searches with
 //! a known result. [`hunt`] runs the scenario that reaches one bug quickly
 //! ([`catalog::bug_scenarios`](stormglass_scenarios::catalog::bug_scenarios)).
 //! [`fork`] compares a run with its own clone.
@@ -13,11 +13,11 @@ use stormglass_format::scenario::Scenario;
 use stormglass_sim::settings::suggest;
 use stormglass_verdict::finding::{Invariant, Violation};
 
+pub mod blind_search;
 pub mod canaries;
 pub mod fork;
 pub mod hunt;
 mod matrix;
-pub mod search;
 #[cfg(test)]
 mod tests;
 pub mod worlds;

@@ -38,7 +38,7 @@ fn the_shipped_topologies_build() {
 /// `compare` reads the state of `count`, and `initials` sums the values that `compare` writes.
 #[test]
 fn a_bolt_uses_the_state_of_others() {
-    use stormglass_api::harness::TopologyHarness;
+    use stormglass_api::test_driver::TopologyHarness;
 
     let mut harness = TopologyHarness::new(&initials::topology().build().unwrap());
     for word in ["bolt", "batch", "bolt"] {

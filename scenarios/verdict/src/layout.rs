@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_api::topology::{ServiceBinding, Topology};
-use stormglass_cluster::cluster::joins::TopicJoins;
+use stormglass_cluster::cluster::topics_between_jobs::TopicJoins;
 use stormglass_format::scenario::{Medium, Role, Scenario, Target};
 use stormglass_sim::machine::Domain;
 use stormglass_sim::node::{MachineId, NodeId};

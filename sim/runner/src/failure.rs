@@ -10,7 +10,7 @@ use crate::likelihood::{self, ForkResults};
 use crate::outcome::{FailureEvidence, ProtocolOutcome};
 use crate::parallel::Next;
 use crate::run::{RunMode, Runner};
-use crate::search::{Search, ShrinkBudget, ShrinkProgress};
+use crate::shrink::{Search, ShrinkBudget, ShrinkProgress};
 use crate::signature::Signature;
 use crate::trial::{Failure, ForkableRun};
 

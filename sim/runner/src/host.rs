@@ -21,15 +21,15 @@ use crate::disk::DiskHandle;
 use crate::fault::roster::{SEND, SYNC, address};
 pub use crate::host::recorder::Reporter;
 use crate::host::recorder::{Action, Recorder, Shared};
-use crate::journal::EntryKind;
 use crate::outcome::FailureEvidence;
+use crate::trace::EntryKind;
 
+pub(crate) mod messages;
 pub(crate) mod process;
 pub(crate) mod recorder;
-pub(crate) mod wire;
 
-pub use wire::UserMessage;
-use wire::{Wire, Yield};
+pub use messages::UserMessage;
+use messages::{Wire, Yield};
 
 /// The lane of all handlers. The others time delayed reports.
 const MAIN: Lane = Lane(0);

@@ -6,10 +6,10 @@
 //! - A user writes a [`system`] of processes, which act through their [`host`] and its [`disk`].
 //! - Ready parts: clients and a history that are checked for [`linearizability`], and a
 //!   [`record_log`].
-//! - One [`run`] injects each [`fault`] of a [`case`], and gives an [`outcome`] and a [`journal`].
+//! - One [`run`] injects each [`fault`] of a [`case`], and gives an [`outcome`] and a [`trace`].
 //! - After a [`failure`]: shrinking and branching; the story of its causes; a repeat that
 //!   finds hidden randomness.
-//! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the [`search`]
+//! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the [`shrink`]
 //!   for a smaller input, the [`likelihood`] of a failure over time, its
 //!   [`signature`], the [`case_header`] of a saved run, and quiet [`panics`].
 
@@ -22,7 +22,6 @@ pub mod disk;
 pub mod failure;
 pub mod fault;
 pub mod host;
-pub mod journal;
 pub mod likelihood;
 pub mod linearizability;
 pub mod outcome;
@@ -30,7 +29,8 @@ pub mod panics;
 pub mod parallel;
 pub mod record_log;
 pub mod run;
-pub mod search;
+pub mod shrink;
 pub mod signature;
 pub mod system;
+pub mod trace;
 pub mod trial;

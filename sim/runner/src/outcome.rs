@@ -6,8 +6,8 @@ use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::case::ProtocolCase;
-use crate::journal::Journal;
 use crate::signature::Signature;
+use crate::trace::Journal;
 
 #[derive(Clone, Debug)]
 pub struct ProtocolOutcome {

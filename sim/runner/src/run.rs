@@ -18,13 +18,13 @@ use crate::fault::inject;
 use crate::fault::roster::address;
 use crate::fault::{FaultKind, ProtocolFault};
 use crate::host::UserMessage;
+use crate::host::messages::{HostWatcher, Wire};
 use crate::host::process::Hosted;
 use crate::host::recorder::{Action, ArmedFault, Recorder, Reporter, Shared};
-use crate::host::wire::{HostWatcher, Wire};
-use crate::journal::{EntryKind, JOURNAL_EVENTS, Journal};
 use crate::outcome::{CheckFailure, FailureEvidence, FaultEffect, PROGRESS, ProtocolOutcome};
 use crate::panics;
 use crate::system::{LiveProcesses, System};
+use crate::trace::{EntryKind, JOURNAL_EVENTS, Journal};
 
 /// Time from the exit of a process to its restart.
 const RESTART_DELAY: Span = Span::millis(100);

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 use stormglass_api::component::{Bolt, BoltContext, Outcome};
-use stormglass_api::harness::{BoltHarness, Emitted};
 use stormglass_api::operators::join::{Join, JoinInput};
 use stormglass_api::operators::window::{
     COLLECT, Evictor, LATE, SessionGap, Window, WindowTrigger,
 };
 use stormglass_api::state::ValueState;
+use stormglass_api::test_driver::{BoltHarness, Emitted};
 use stormglass_api::time::{END, Timer};
 use stormglass_api::topology::stream::{Declarer, Fields};
 use stormglass_api::tuple::Tuple;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 use stormglass_api::component::csv::RecordLayout;
-use stormglass_api::harness::TopologyHarness;
 use stormglass_api::operators::changes::ToUpsert;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::topology::ComponentKind;
 use stormglass_api::value::Value;
 use stormglass_format::budget::Name;

@@ -3,7 +3,7 @@
 //!
 //! ```
 //! use stormglass_api::operators::basic::{RunningAggregate, Transform};
-//! use stormglass_api::harness::BoltHarness;
+//! use stormglass_api::test_driver::BoltHarness;
 //! use stormglass_api::operators::window::SUM;
 //!
 //! let long = Transform::filter(&["word"], |tuple| tuple.values[1].as_int() > Some(3));

@@ -12,7 +12,7 @@
 //!
 //! ```
 //! use stormglass_api::operators::changes::ToRetract;
-//! use stormglass_api::harness::BoltHarness;
+//! use stormglass_api::test_driver::BoltHarness;
 //! use stormglass_api::value::Value;
 //!
 //! let view = ToRetract::new(&["account"], &["balance"]);

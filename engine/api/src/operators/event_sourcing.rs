@@ -6,7 +6,7 @@
 //!
 //! ```
 //! use stormglass_api::operators::event_sourcing::EventSourced;
-//! use stormglass_api::harness::BoltHarness;
+//! use stormglass_api::test_driver::BoltHarness;
 //! use stormglass_api::value::Value;
 //!
 //! /// Nobody can withdraw more than there is.

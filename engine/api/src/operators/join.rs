@@ -10,7 +10,7 @@
 //! | [`as_of`](Join::as_of) | the row that a table had at the tuple's time |
 //!
 //! ```
-//! use stormglass_api::harness::BoltHarness;
+//! use stormglass_api::test_driver::BoltHarness;
 //! use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
 //!
 //! let ads = JoinInput::new(&["ad"], "time", &["page"]);

@@ -2,7 +2,7 @@
 //! on Flink's CEP library.
 //!
 //! ```
-//! use stormglass_api::harness::BoltHarness;
+//! use stormglass_api::test_driver::BoltHarness;
 //! use stormglass_api::operators::pattern::{Pattern, Skip};
 //! use stormglass_sim::time::Span;
 //!

@@ -10,7 +10,7 @@ use stormglass_sim::node::{Lane, NodeId, TimerId};
 use stormglass_sim::time::Span;
 
 use crate::cluster::Cluster;
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
 use crate::services::link::Link;

@@ -18,7 +18,7 @@ use stormglass_sim::sorted::SortedMap;
 
 use super::output::{self, OutputId, SinkRecord};
 use super::{ServiceProcess, ServiceSetup};
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
 use crate::observation::Observation;

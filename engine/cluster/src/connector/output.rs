@@ -11,7 +11,7 @@ use stormglass_api::ids::{CheckpointId, Child, CommitNumber, Generation, Root, T
 use stormglass_api::topology::Delivery;
 use stormglass_api::value::{Value, fingerprint};
 
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::observation::Observation;
 
 /// Identity of a record that a sink writes.

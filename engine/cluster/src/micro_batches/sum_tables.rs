@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{TaskId, Txid};
 use stormglass_sim::sorted::SortedMap;
 
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::micro_batches::batch_table::{BatchRow, BatchTable};
 use crate::model::sums::{BatchUpdate, Sum};
 use crate::observation::Observation;

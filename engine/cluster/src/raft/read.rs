@@ -124,7 +124,7 @@ impl Raft {
             let ignores_match = bug(switches, bugs::RAFT_COMMIT_UNMATCHED, matched < commit, out);
             if ignores_match { commit } else { commit.min(matched) }
         };
-        let heartbeat = |(id, progress): (&ReplicaId, &super::progress::Progress)| {
+        let heartbeat = |(id, progress): (&ReplicaId, &super::follower_progress::Progress)| {
             (*id, MessageKind::Heartbeat { round, commit: commit_for(progress.matched, out) })
         };
         let heartbeats: Vec<(ReplicaId, MessageKind)> =

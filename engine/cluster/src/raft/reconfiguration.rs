@@ -7,9 +7,9 @@ use stormglass_sim::time::Instant;
 
 use crate::raft::bugs;
 use crate::raft::entry::EntryBody;
+use crate::raft::follower_progress::Progress;
 use crate::raft::membership::{Membership, half, majority};
 use crate::raft::output::{RaftOutput, RaftPoint};
-use crate::raft::progress::Progress;
 use crate::raft::replica::Raft;
 use crate::raft::types::{Index, RaftRefusal, ReplicaId};
 

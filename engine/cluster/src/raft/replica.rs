@@ -9,11 +9,11 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 use crate::raft::entry::Entry;
+use crate::raft::follower_progress::Progress;
 use crate::raft::log::Log;
 use crate::raft::membership::{Membership, MembershipHistory};
 use crate::raft::message::RaftMessage;
 use crate::raft::output::PersistId;
-use crate::raft::progress::Progress;
 use crate::raft::types::{Index, RaftRole, ReplicaId, ReplicaSettings, Term};
 
 /// A Raft replica.

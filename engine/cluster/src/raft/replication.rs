@@ -6,9 +6,9 @@ use stormglass_sim::time::Instant;
 
 use crate::raft::bugs;
 use crate::raft::entry::{Entry, EntryBody, fingerprint};
+use crate::raft::follower_progress::{ProgressState, reset_progress};
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
-use crate::raft::progress::{ProgressState, reset_progress};
 use crate::raft::replica::{AppendRequest, Raft};
 use crate::raft::types::{Index, RaftRole, ReplicaId, Term};
 

@@ -7,11 +7,11 @@ use stormglass_sim::time::Instant;
 
 use crate::raft::bugs;
 use crate::raft::entry::RaftSnapshot;
+use crate::raft::follower_progress::{OutgoingSnapshot, ProgressState, reset_progress};
 use crate::raft::log::Log;
 use crate::raft::membership::{Membership, MembershipHistory};
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
-use crate::raft::progress::{OutgoingSnapshot, ProgressState, reset_progress};
 use crate::raft::replica::{IncomingSnapshot, Raft, SnapshotChunk};
 use crate::raft::types::{Index, RaftRole, ReplicaId};
 

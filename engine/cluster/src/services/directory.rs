@@ -15,7 +15,7 @@ use stormglass_sim::node::{
 use stormglass_sim::time::{Instant, Span};
 
 use crate::connector::ServiceProcess;
-use crate::host::{ClusterProtocol, Cx, WorkerImage};
+use crate::context::{ClusterProtocol, Cx, WorkerImage};
 use crate::message::Message;
 use crate::observation::Observation;
 use crate::probes::{Probe, Site};

@@ -6,7 +6,7 @@ use stormglass_sim::node::{DiskError, DiskOp, DiskReply, DiskTicket, FileName, L
 use stormglass_sim::payload::Payload;
 
 use super::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::model::frame::{FrameEncoder, read_frame};
 
 const MAIN: Lane = Lane(0);

@@ -3,7 +3,7 @@
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::node::ConnId;
 
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::message::Message;
 use crate::model::assignment::SparedTasks;
 use crate::observation::{Observation, Resource};

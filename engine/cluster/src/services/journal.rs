@@ -15,7 +15,7 @@ use stormglass_sim::payload::Payload;
 use super::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
 use super::durable_value::UnknownDiskState;
 use super::read_retry::{RereadResult, SuspectRead};
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::model::frame::{FrameEncoder, read_frame};
 use crate::probes::Probe;
 

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use stormglass_sim::node::{ConnId, NodeId, WriteError};
 
 use super::bugs;
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::message::{Credit, Message};
 
 /// An outgoing connection, with a backlog of messages that did not fit into its buffer.

@@ -9,7 +9,7 @@ use stormglass_sim::node::{Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::Cluster;
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::message::{ClientRequest, Message, not_to};
 
 const MAIN: Lane = Lane(0);

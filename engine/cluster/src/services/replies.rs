@@ -8,7 +8,7 @@ use alloc::collections::VecDeque;
 use stormglass_sim::node::{ConnId, Event, WriteError};
 use stormglass_sim::sorted::SortedMap;
 
-use crate::host::Cx;
+use crate::context::Cx;
 use crate::message::Message;
 use crate::services::bugs;
 

@@ -21,7 +21,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_cluster::connector::{ServiceProcess, ServiceSetup};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::model::files::Replicas;

@@ -21,7 +21,7 @@ use stormglass_api::log::InputLog;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::source::{SourceReader, SourceSetup};
 use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
 use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};
 use stormglass_cluster::message::files::{FileAnswer, FileBlocks, FileRequest};

@@ -18,7 +18,7 @@ use stormglass_api::ids::{Generation, Partition};
 use stormglass_api::log::InputLog;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::ServiceProcess;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::files::{FileAnswer, FileBlock, FileRequest};
 use stormglass_cluster::message::{Message, not_to};
 use stormglass_cluster::model::files::{FileId, FileRef, Replicas};

@@ -14,7 +14,7 @@ use core::ops::Range;
 use stormglass_api::ids::{Generation, Partition};
 use stormglass_api::planted::RareEvent;
 use stormglass_cluster::connector::{ServiceProcess, ServiceSetup};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::console::{ConsoleMessage, ConsoleRequest};
 use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};

@@ -10,7 +10,7 @@ use stormglass_cluster::connector::durable::DurableService;
 use stormglass_cluster::connector::lookup::{AsyncLookup, LookupSetup};
 use stormglass_cluster::connector::sink::{SinkSetup, SinkWriter};
 use stormglass_cluster::connector::{Connector, ServiceProcess, ServiceSetup};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::service::Envelope;
 use stormglass_cluster::observation::Observation;

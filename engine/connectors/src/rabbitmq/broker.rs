@@ -19,7 +19,7 @@ use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::durable::DurableService;
 use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
 use stormglass_cluster::connector::{ServiceProcess, ServiceSetup};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::acking::Offsets;
 use stormglass_cluster::message::fetch::{Fetch, Records};

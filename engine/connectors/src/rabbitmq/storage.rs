@@ -14,7 +14,7 @@ use stormglass_api::topology::Topology;
 use stormglass_cluster::connector::durable::{ExternalSystem, SystemContext};
 use stormglass_cluster::connector::output::OutputId;
 use stormglass_cluster::connector::sink::{SinkBatch, SinkProgress};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::service::MessageBody;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;

@@ -16,7 +16,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::list_mut;
 use stormglass_sql_functions::datetime::MAX_TIME_MS;
 
-use crate::step::chain::Chain;
+use crate::stateless::chain::Chain;
 
 /// Encodes a row kind as the first value of a tuple between operators.
 pub(crate) fn encode_kind(kind: RowKind) -> Value {

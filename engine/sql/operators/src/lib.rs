@@ -3,8 +3,8 @@
 //! Each operator emits the changes that Flink's operator of the same kind emits. The planner only
 //! configures them. No type here is generic, so that all of them are compiled with this crate.
 //!
-//! * A [`table_source`] decodes records, which the [`row_cache`] shares with the reference.
-//! * A [`bolt`] runs one operator, and then a chain of stateless [`step`]s.
+//! * A [`table_source`] decodes records, which the [`segment_cache`] shares with the reference.
+//! * A [`bolt`] runs one operator, and then a chain of stateless [`stateless`]s.
 //! * The operators are [`group`], [`window`], [`join`], [`over`], [`rank`], [`deduplicate`],
 //!   [`sort`], and [`match_recognize`] with its [`pattern`]. [`upserts`] and [`conflicts`] stand in
 //!   front of sinks.
@@ -24,10 +24,10 @@ pub mod mini_batch;
 pub mod over;
 pub mod pattern;
 pub mod rank;
-pub mod row_cache;
+pub mod segment_cache;
 pub mod sort;
 pub mod state;
-pub mod step;
+pub mod stateless;
 pub mod table_source;
 pub mod upserts;
 pub mod window;

@@ -15,8 +15,8 @@ use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_formats::table::{Table, TableCodec};
 use stormglass_sql_functions::environment::{FixedEnvironment, TaskEnvironment};
 
-use crate::row_cache::{ParsedSegment, RowCache};
-use crate::step::chain::Chain;
+use crate::segment_cache::{ParsedSegment, RowCache};
+use crate::stateless::chain::Chain;
 
 /// Spout that parses the records of a table and applies `steps` to each row.
 #[derive(Clone, Debug)]

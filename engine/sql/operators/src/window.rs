@@ -1,11 +1,11 @@
 //! Windows: their assignment to rows, and the operators that aggregate them.
 //!
 //! Windows in event time are aggregated in [`slices`], whose bounds [`slicing`] computes. Those in
-//! processing time follow the [`clock`]. The bounds of [`sessions`] depend on the rows.
+//! processing time follow the [`processing_time`]. The bounds of [`sessions`] depend on the rows.
 
 use stormglass_sql_functions::datetime::zone::Zone;
 
-pub mod clock;
+pub mod processing_time;
 pub mod sessions;
 pub mod slices;
 pub mod slicing;

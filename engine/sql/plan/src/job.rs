@@ -7,7 +7,7 @@ use std::sync::Arc;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
-use stormglass_sql_operators::step::constraints::SinkConstraints;
+use stormglass_sql_operators::stateless::constraints::SinkConstraints;
 use stormglass_sql_syntax::{Ident, OnConflict, Query};
 
 use crate::relation::pruning::prune_columns;

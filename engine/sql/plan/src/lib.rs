@@ -19,7 +19,7 @@
 //! No code of this crate runs per row, and none checks a result. From text to topology:
 //!
 //! * `script` executes parsed statements in a `session` with `settings`.
-//! * [`catalog`] reads the declaration of a table.
+//! * [`create_table`] reads the declaration of a table.
 //! * [`query`] reads queries, and `binder` resolves the names and types in their expressions.
 //! * A [`job`] has one tree of operators ([`relation`]) per insert.
 //! * [`physical`] turns the trees into spouts and bolts.
@@ -31,10 +31,10 @@ pub use stormglass_sql_formats::table::description::{
 };
 pub use stormglass_sql_functions::datetime::{timestamp_millis, timestamp_text};
 pub use stormglass_sql_functions::user_function::UserFunction;
-pub use stormglass_sql_operators::step::constraints::LengthEnforcer;
+pub use stormglass_sql_operators::stateless::constraints::LengthEnforcer;
 pub use stormglass_sql_syntax::{OnConflict, parse_type};
 
-pub use crate::catalog::datagen::generator_rows;
+pub use crate::create_table::datagen::generator_rows;
 pub use crate::physical::facts::PlannedJob;
 pub use crate::scenario_query::SqlPlan;
 pub use crate::script::{
@@ -46,7 +46,7 @@ pub use crate::settings::{
 };
 
 mod binder;
-pub mod catalog;
+pub mod create_table;
 pub mod job;
 pub mod physical;
 pub mod query;

@@ -2,7 +2,7 @@
 //!
 //! The clauses of a `SELECT` are planned in their logical order: `from` (with `using`, `unnest`,
 //! `temporal_joins`, `windows` and `match_recognize`), `WHERE` with its `subqueries`, `aggregation`
-//! (with `grouping` sets and `group_windows`), `over`, and the `selection`. Other queries are
+//! (with `grouping_sets` sets and `group_windows`), `over`, and the `selection`. Other queries are
 //! `values` and `sets`. `hints` and `size` are checked on the way. Finally `resolve` adds what
 //! depends on the session.
 
@@ -25,7 +25,7 @@ mod aggregation;
 mod clauses;
 mod from;
 mod group_windows;
-mod grouping;
+mod grouping_sets;
 mod hints;
 mod match_recognize;
 mod over;

@@ -17,10 +17,10 @@ use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::over::Frame;
 use stormglass_sql_operators::pattern::MatchSpec;
 use stormglass_sql_operators::sort::Order;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::TextRange;
 
-pub mod changelog;
+pub mod changelog_mode;
 pub mod clock_windows;
 pub mod constants;
 pub mod determinism;

@@ -13,8 +13,8 @@ use stormglass_sql_syntax::{OnConflict, SqlResult, fail_at};
 
 use self::reader::{Refusal, ScriptReader};
 pub use self::secrets::redact_secrets;
-use crate::catalog::TopicFormats;
-use crate::catalog::datagen::generator_rows;
+use crate::create_table::TopicFormats;
+use crate::create_table::datagen::generator_rows;
 use crate::job::{Insert, Job};
 use crate::physical;
 use crate::physical::facts::{Caveat, PlannedJob};

@@ -9,7 +9,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::Text as _;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableOption};
-use stormglass_sql_operators::step::constraints::LengthEnforcer;
+use stormglass_sql_operators::stateless::constraints::LengthEnforcer;
 use stormglass_sql_syntax::SqlResult;
 
 /// Time since 1970 at which the clocks of a script's job start: 2026-01-01.

@@ -1,7 +1,7 @@
 //! The SQL syntax tree, and its parser.
 //!
 //! The parser reads `tokens`, and then `statements`: `definitions` with their `data_types`, and
-//! `queries` with their `grouping`, `expressions` and `json_calls`. It resolves no name.
+//! `queries` with their `group_by`, `expressions` and `json_calls`. It resolves no name.
 //!
 //! `sqlparser` 0.64 with a small dialect reads 96 % of real queries, but not `ON CONFLICT DO
 //! DEDUPLICATE` and a quarter of the tables; its errors are texts without a range or a remedy, and
@@ -23,7 +23,7 @@ pub use crate::statements::{
 mod data_types;
 mod definitions;
 mod expressions;
-mod grouping;
+mod group_by;
 mod json_calls;
 mod queries;
 mod statements;

@@ -25,6 +25,8 @@ use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::recovery::barriers::bugs;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
+mod savepoints;
+
 const TRIGGER_TIMER: u64 = TimerKind::CheckpointDue.token();
 const TIMEOUT_TIMER: u64 = TimerKind::CheckpointTimeout.token();
 
@@ -78,13 +80,8 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         }
     }
 
-    /// While the job is stopping, notifies the sinks again until all have committed.
     fn on_monitor_tick(&mut self, env: &mut Env) {
-        let Some(savepoint) = env.metadata().final_savepoint().cloned() else { return };
-        if env.is_running() && !env.job.checkpoints_failed {
-            notify_complete(&savepoint, env);
-            self.stop_if_finished(&savepoint, env);
-        }
+        self.continue_stopping(env);
     }
 
     fn on_message(&mut self, message: Message, env: &mut Env) -> CoordinatorAction {
@@ -146,19 +143,8 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         CoordinatorAction::Nothing
     }
 
-    /// Refuses the request if the job is stopping or the queue is full. Ignores it while the job is
-    /// not running; the operator retries.
-    fn on_savepoint_request(
-        &mut self,
-        kind: CheckpointKind,
-        requester: ClientRequestId,
-        env: &mut Env,
-    ) {
-        let is_stopping = env.metadata().final_savepoint().is_some();
-        if is_stopping || env.is_running() && !self.checkpoints.request_savepoint(kind, requester) {
-            return env.refuse(requester);
-        }
-        self.trigger_if_due(env);
+    fn on_savepoint_request(&mut self, kind: CheckpointKind, by: ClientRequestId, env: &mut Env) {
+        self.request_savepoint(kind, by, env);
     }
 
     fn referenced_files(&self, metadata: &Metadata) -> Vec<FileId> {
@@ -385,29 +371,6 @@ impl CheckpointCoordinator {
             self.schedule(env);
         }
         (true, action)
-    }
-
-    /// Handles a sink task's report that it has nothing left to commit.
-    fn on_sink_finished(
-        &mut self,
-        checkpoint: CheckpointId,
-        generation: Generation,
-        task: TaskId,
-        env: &mut Env,
-    ) {
-        let Some(savepoint) = env.metadata().final_savepoint().cloned() else { return };
-        let expected = (savepoint.checkpoint, env.generation());
-        if (checkpoint, generation) == expected && self.finished_sinks.insert(task) {
-            self.stop_if_finished(&savepoint, env);
-        }
-    }
-
-    fn stop_if_finished(&self, savepoint: &CompletedCheckpoint, env: &mut Env) {
-        let sinks = env.cluster().topology.sinks();
-        if sinks.flat_map(|sink| sink.tasks()).all(|task| self.finished_sinks.contains(&task)) {
-            let (generation, checkpoint) = (env.generation(), savepoint.checkpoint);
-            env.propose(Command::Stop { generation, checkpoint });
-        }
     }
 }
 

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use stormglass_api::codec::{Decode, Encode, Reader};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::state_table::values::{decode_values, encode_values};
-use stormglass_api::time::progress::SourceProgress;
+use stormglass_api::time::source_watermarks::SourceProgress;
 use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::Recovery;

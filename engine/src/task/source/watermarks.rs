@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Child, ControlSender, Partition, Root, Sender, TaskId, Tree};
 use stormglass_api::log::{InputLog, PartitionEnd};
-use stormglass_api::time::progress::{AlignedPartition, SourceProgress};
+use stormglass_api::time::source_watermarks::{AlignedPartition, SourceProgress};
 use stormglass_api::time::{END, WatermarkStrategy};
 use stormglass_api::topology::Component;
 use stormglass_cluster::message::Message;

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use stormglass_runner::search::ShrinkBudget;
+use stormglass_runner::shrink::ShrinkBudget;
 
 use super::subject::{ReportedFailure, Subject, SubjectResults};
 use crate::case_file::{self, RUNS_FOLDER};

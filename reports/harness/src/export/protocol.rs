@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use stormglass_runner::journal::{EntryKind, JournalEntry};
+use stormglass_runner::trace::{EntryKind, JournalEntry};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use minijinja::context;
 use stormglass_runner::failure::story;
-use stormglass_runner::journal::{EntryKind, JournalEntry};
+use stormglass_runner::trace::{EntryKind, JournalEntry};
 use stormglass_sim::time::Instant;
 
 use super::causes::Events;

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use stormglass_runner::failure::repeat::{LikelyCause, RunDifference};
 use stormglass_runner::failure::{self, story};
 use stormglass_runner::fault::FaultKind;
-use stormglass_runner::journal::{EntryKind, JOURNAL_EVENTS, JournalEntry};
 use stormglass_runner::outcome::{
     CheckCounts, CheckFailure, FailureEvidence, PROGRESS, ProtocolOutcome, ShownOperation,
 };
 use stormglass_runner::run::Runner;
+use stormglass_runner::trace::{EntryKind, JOURNAL_EVENTS, JournalEntry};
 use stormglass_sim::time::Span;
 
 use crate::exit::ExitStatus;

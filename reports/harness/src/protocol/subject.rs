@@ -2,7 +2,7 @@
 
 use stormglass_runner::fault::ProtocolFault;
 use stormglass_runner::outcome::ProtocolOutcome;
-use stormglass_runner::search::ShrinkBudget;
+use stormglass_runner::shrink::ShrinkBudget;
 
 use super::coverage::{CheckCoverage, fault_kinds};
 use super::report::facts;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_harness::prelude::*;
 use stormglass_harness::runner::fault::ProtocolFault;
-use stormglass_harness::runner::journal::EntryKind;
+use stormglass_harness::runner::trace::EntryKind;
 
 use crate::nodes;
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::campaign::folder::LineFile;
 use stormglass_harness::output::{self, Unwritable};
-use stormglass_studies::planted_bugs::search::{CpuTimes, SeedRow};
+use stormglass_studies::planted_bugs::blind_search::{CpuTimes, SeedRow};
 
 use crate::command::result::Error;
 use crate::files;

@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use stormglass_studies::campaign::Next;
 use stormglass_studies::failure::shrink::ShrinkBudget;
-use stormglass_studies::planted_bugs::search::{self, BugProgress, CpuTimes, SearchHooks, SeedRow};
+use stormglass_studies::planted_bugs::blind_search::{
+    self, BugProgress, CpuTimes, SearchHooks, SeedRow,
+};
 use stormglass_studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
 use stormglass_studies::planted_bugs::{Bug, canaries};
 
@@ -118,7 +120,7 @@ fn complete_block(
         if write_error.is_some() { Next::Stop } else { Next::Continue }
     };
     let hooks = SearchHooks { stopwatch: &cpu_time, describe: &text::describe_detection };
-    let result = search::search(worlds, number, seeds, jobs, &mut standings, hooks, on_row);
+    let result = blind_search::search(worlds, number, seeds, jobs, &mut standings, hooks, on_row);
     block.standings = standings;
     if !is_quiet() {
         note!("{}", progress_line(block, &block.standings));

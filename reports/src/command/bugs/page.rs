@@ -1,8 +1,8 @@
 //! The results of `bugs` as text and as JSON.
 
 use serde::Serialize;
+use stormglass_studies::planted_bugs::blind_search::{BugCatch, BugProgress};
 use stormglass_studies::planted_bugs::canaries::{self, Canary, SearchVerdict};
-use stormglass_studies::planted_bugs::search::{BugCatch, BugProgress};
 use stormglass_studies::planted_bugs::worlds::CorpusKind;
 use stormglass_studies::planted_bugs::{Bug, BugSite};
 

@@ -10,7 +10,7 @@ use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
 use stormglass_sql_functions::types::{Arithmetic, STRING, SqlType};
 use stormglass_sql_operators::pattern::{MatchExpr, MatchSelector};
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 use crate::patterns;
 use crate::slots::{Access, Slots};

@@ -2,7 +2,7 @@
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::catalog::datagen::FieldOptions;
+use stormglass_sql::create_table::datagen::FieldOptions;
 use stormglass_sql::job::Job;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 

@@ -1,7 +1,7 @@
 //! Texts that match a pattern, or a rule of `datagen` or `faker`.
 
 use regex_syntax::hir::{Class, Hir, HirKind};
-use stormglass_sql::catalog::datagen::{FieldRule, TemplatePart};
+use stormglass_sql::create_table::datagen::{FieldRule, TemplatePart};
 use stormglass_sql_functions::datetime;
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_functions::types::SqlType;

@@ -1,7 +1,7 @@
 //! Draws the values of slots.
 
 use stormglass_api::value::Value;
-use stormglass_sql::catalog::datagen::{FieldOptions, FieldRule, parse_regex};
+use stormglass_sql::create_table::datagen::{FieldOptions, FieldRule, parse_regex};
 use stormglass_sql_functions::cast::{self, list};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::datetime::pattern::{DatePattern, PatternUse};

@@ -1,8 +1,8 @@
 //! Generated rows make queries publish rows.
 
 use stormglass_api::component::Record;
-use stormglass_api::harness::TopologyHarness;
 use stormglass_api::ids::Root;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_generated_rows::GeneratedTable;
 use stormglass_generated_rows::generate;
 use stormglass_sim::time::Instant;

@@ -11,7 +11,7 @@ use stormglass_sql::relation::upsert_keys::{ColumnSet, UpsertKeys, projection};
 use stormglass_sql::relation::{Operator, Relation, as_equi_join};
 use stormglass_sql::{FlinkVersion, Script};
 use stormglass_sql_formats::table::description::ChangelogMode;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FlinkDefect {

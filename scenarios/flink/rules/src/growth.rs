@@ -9,7 +9,7 @@ use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role, has_window};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_operators::sort::Order;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 #[derive(Clone, Debug)]
 pub struct StateGrowth {

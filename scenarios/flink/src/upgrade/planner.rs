@@ -21,7 +21,7 @@ use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::state::SqlCell;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::OnConflict;
 
 use super::graph::OperatorKind::*;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::component::{ComponentError, Outcome};
-use stormglass_api::harness::TopologyHarness;
 use stormglass_api::ids::Root;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::Topology;
 use stormglass_sim::time::{Instant, Span};

@@ -1,7 +1,7 @@
 //! Settings of the input: a log of records that arrive at a rate.
 
 use serde::{Deserialize, Serialize};
-use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_sim::serde_as_tree;
 use stormglass_sim::settings::{
     SettingsError, SettingsValue, TreeEntry, TreeForm, TreeNode, read_beside, settings,

@@ -20,8 +20,8 @@ use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::late::LateRow;
 use stormglass_sql_operators::sort::Order;
-use stormglass_sql_operators::step::Step;
-use stormglass_sql_operators::step::chain::format_row;
+use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_operators::stateless::chain::format_row;
 
 use self::definitions::compare_rows;
 use self::groups::{GroupCalls, Groups, OverlappingWindows};

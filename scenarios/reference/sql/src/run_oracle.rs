@@ -19,8 +19,8 @@ use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin, Ta
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_operators::row_cache::RowCache;
-use stormglass_sql_operators::step::constraints::LengthEnforcer;
+use stormglass_sql_operators::segment_cache::RowCache;
+use stormglass_sql_operators::stateless::constraints::LengthEnforcer;
 
 use crate::batch::result::BatchResult;
 use crate::batch::scan::{Settling, collect_rows, for_each_row};

@@ -7,7 +7,7 @@ use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::types::{STRING, SqlType};
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::error_at;
 
 use crate::batch::{BatchEvalError, BatchEvaluator, Row, TableContents};

@@ -6,7 +6,7 @@ use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::sort::Order;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 /// The effect of the clock and of random numbers on one operator.
 pub struct Instability {

@@ -7,8 +7,8 @@ use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::Node;
 use stormglass_sql_operators::bolt::decode_kind;
-use stormglass_sql_operators::step::Step;
-use stormglass_sql_operators::step::chain::format_value;
+use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_operators::stateless::chain::format_value;
 
 /// The rows that a component emits.
 #[derive(Clone, Debug)]

@@ -15,7 +15,7 @@ use crate::metrics::LoadSampler;
 use crate::outcome::{ResourceFacts, Why};
 use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::FaultInjector;
-use crate::run::progress::Progress;
+use crate::run::termination::Progress;
 
 /// Samples which tasks are under back-pressure, how many tuples wait for each, how much memory
 /// is in use, and which devices are busy.

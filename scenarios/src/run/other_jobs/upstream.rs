@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stormglass_api::component::Spout;
 use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
-use stormglass_cluster::cluster::joins::PublishedTopic;
+use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::model::partitioner::partition_of;

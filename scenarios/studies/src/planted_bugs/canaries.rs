@@ -4,7 +4,7 @@
 use stormglass_connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE;
 use stormglass_verdict::finding::Invariant;
 
-use super::search::BugProgress;
+use super::blind_search::BugProgress;
 use super::{Bug, BugSite, ExpectedCheck};
 
 /// A search with a known result.

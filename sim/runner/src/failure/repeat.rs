@@ -1,9 +1,9 @@
 //! Runs a case twice, to find randomness that does not come from the seed.
 
 use crate::case::ProtocolCase;
-use crate::journal::{EntryKind, JOURNAL_EVENTS, JournalEntry};
 use crate::outcome::ProtocolOutcome;
 use crate::run::{RunMode, Runner};
+use crate::trace::{EntryKind, JOURNAL_EVENTS, JournalEntry};
 
 /// The first difference between two runs of one case.
 #[derive(Clone, Debug)]

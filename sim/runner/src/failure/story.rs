@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_sim::world::causality::CausalKind;
 
 use crate::fault::FaultKind;
-use crate::journal::{EntryKind, JournalEntry};
 use crate::outcome::{FailureEvidence, ProtocolOutcome};
+use crate::trace::{EntryKind, JournalEntry};
 
 /// Maximum number of events in the chain of causes.
 const MAX_CAUSES: usize = 8;

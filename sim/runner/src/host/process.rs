@@ -7,12 +7,12 @@ use std::rc::Rc;
 use stormglass_sim::node::{CloseReason, ConnId, Context, Event, Lane, NodeId, Process};
 use stormglass_sim::time::Span;
 
-use super::wire::{UserMessage, Wire};
+use super::messages::{UserMessage, Wire};
 use super::{Handler, Host, HostState, MAIN, StreamEvent};
 use crate::fault::roster::WRITE;
 use crate::host::recorder::{Reporter, Shared};
-use crate::journal::EntryKind;
 use crate::panics;
+use crate::trace::EntryKind;
 
 /// Maximum time for which bytes wait to be read, so that later ones can join them.
 const MAX_READ_DELAY: Span = Span::micros(200);

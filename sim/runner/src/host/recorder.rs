@@ -11,8 +11,8 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::fault::roster::{Roster, address};
-use crate::journal::{EntryKind, JournalEntry};
 use crate::outcome::{CheckCounts, CheckFailure, FailureEvidence};
+use crate::trace::{EntryKind, JournalEntry};
 
 /// Maximum length of a text in the journal, in bytes.
 const MAX_TEXT: usize = 2_000;

@@ -6,9 +6,9 @@ use std::rc::Rc;
 
 use crate::host::recorder::Recorder;
 use crate::host::{Host, Reporter, UserMessage};
-use crate::journal::EntryKind;
 use crate::linearizability::{self, Invocation, Linearizability, Model};
 use crate::outcome::{FailureEvidence, LINEARIZABLE, ShownOperation};
+use crate::trace::EntryKind;
 
 /// Maximum number of operations that a failure shows from before the wrong one, and from during it.
 const RELATED: usize = 3;

@@ -1,8 +1,8 @@
 //! Parser for the pattern notation of the recorded cases: `a+ greedy followedBy b within 10 s`.
 
 use serde_json::{Map, Value as Json, json};
-use stormglass_api::harness::Emitted;
 use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt, Skip, TIMED_OUT};
+use stormglass_api::test_driver::Emitted;
 use stormglass_api::topology::stream::Fields;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;

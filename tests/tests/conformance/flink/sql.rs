@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 use stormglass_api::component::Record;
-use stormglass_api::harness::TopologyHarness;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::{ReadPartition, WholeRun};
 use stormglass_api::value::Value;

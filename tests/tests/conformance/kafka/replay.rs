@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
-use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_connectors::kafka::model::broker::Topics;
 use stormglass_connectors::kafka::model::consumer::TopicConsumer;
 use stormglass_connectors::kafka::model::error::TopicError;

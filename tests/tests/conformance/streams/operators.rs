@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 use stormglass_api::component::{Bolt, BoltContext, Outcome};
-use stormglass_api::harness::{BoltHarness, Emitted};
 use stormglass_api::operators::window::{COLLECT, LATE, Window, WindowTrigger};
 use stormglass_api::state::ValueState;
+use stormglass_api::test_driver::{BoltHarness, Emitted};
 use stormglass_api::time::Timer;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::harness::BoltHarness;
+use stormglass_api::test_driver::BoltHarness;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, setup};

@@ -109,7 +109,7 @@ fn an_error_in_define_fails_the_job() {
             DEFINE A AS 1 / k = 1)";
     let topology =
         SqlPlan::read(script).unwrap().plan("q").map(with_reference).unwrap().build().unwrap();
-    let mut harness = stormglass_api::harness::TopologyHarness::new(&topology);
+    let mut harness = stormglass_api::test_driver::TopologyHarness::new(&topology);
     let outcome = harness
         .record("t", "0,2026-01-01 00:00:00")
         .and_then(|()| harness.watermark("t", i64::MAX));
@@ -186,7 +186,7 @@ fn a_null_cannot_be_read_where_the_table_forbids_it() {
                   WITH ('changelog-mode' = 'upsert'); SELECT w FROM t";
     let topology =
         SqlPlan::read(script).unwrap().plan("q").map(with_reference).unwrap().build().unwrap();
-    let mut harness = stormglass_api::harness::TopologyHarness::new(&topology);
+    let mut harness = stormglass_api::test_driver::TopologyHarness::new(&topology);
     let mut error = |record| harness.record("t", record).err().map(|error| error.0);
     assert!(error("+I,1,,1").is_some_and(|why| why.contains("`v` is NOT NULL")));
     assert!(error("+I,,1,1").is_some_and(|why| why.contains("`k` is in the PRIMARY KEY")));

@@ -4,8 +4,8 @@ use alloc::format;
 use alloc::string::String;
 
 use super::*;
-use crate::harness::BoltHarness;
 use crate::operators::window::COUNT;
+use crate::test_driver::BoltHarness;
 
 fn rows(task: &mut BoltHarness) -> String {
     let rows = task.take_emitted();

@@ -2,7 +2,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 use super::*;
-use crate::harness::BoltHarness;
+use crate::test_driver::BoltHarness;
 
 fn rows(task: &mut BoltHarness) -> Vec<Vec<Value>> {
     task.take_emitted().into_iter().map(|tuple| tuple.values).collect()

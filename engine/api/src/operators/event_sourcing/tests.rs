@@ -2,7 +2,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec;
 
 use super::*;
-use crate::harness::BoltHarness;
+use crate::test_driver::BoltHarness;
 
 /// Folds an event into the state so that any reordered, lost or repeated event changes the result.
 fn apply(state: &Value, event: &Value) -> Value {

@@ -6,7 +6,7 @@ use stormglass_sim::time::Span;
 
 use super::*;
 use crate::component::Bolt;
-use crate::harness::BoltHarness;
+use crate::test_driver::BoltHarness;
 
 const FIELDS: [&str; 3] = ["key", "time", "value"];
 
@@ -79,7 +79,7 @@ fn an_input_joined_with_itself_finds_each_pair_in_both_orders() {
     let mut task = BoltHarness::new(join, &FIELDS, &["key"]);
     task.execute(0, &["k".into(), 1_000.into(), 1.into()]).unwrap();
     task.execute(0, &["k".into(), 1_100.into(), 2.into()]).unwrap();
-    let values = |row: &crate::harness::Emitted| format!("{:?}", &row.values[2..]);
+    let values = |row: &crate::test_driver::Emitted| format!("{:?}", &row.values[2..]);
     let rows: Vec<String> = task.take_emitted().iter().map(values).collect();
     assert_eq!(rows, ["[1, 1]", "[2, 1]", "[1, 2]", "[2, 2]"]);
 }

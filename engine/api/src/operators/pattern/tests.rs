@@ -5,7 +5,7 @@ use alloc::string::ToString;
 
 use super::*;
 use crate::component::{Outcome, Record, Spout, SpoutContext};
-use crate::harness::BoltHarness;
+use crate::test_driver::BoltHarness;
 use crate::time::WatermarkStrategy;
 use crate::topology::builder::TopologyBuilder;
 use crate::topology::stream::Declarer;

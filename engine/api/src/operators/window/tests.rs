@@ -1,7 +1,7 @@
 //! Window tests for cases that the Flink recordings do not cover.
 
 use super::*;
-use crate::harness::BoltHarness;
+use crate::test_driver::BoltHarness;
 
 fn views(window: Window) -> BoltHarness {
     let bolt = window.aggregate(&["page"], "time", ("views", COUNT));

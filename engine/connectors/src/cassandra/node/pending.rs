@@ -1,6 +1,6 @@
 //! A request that waits for replies from replicas.
 
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::model::files::Replicas;
 use stormglass_sim::time::Instant;
 

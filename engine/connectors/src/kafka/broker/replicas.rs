@@ -21,7 +21,7 @@ use alloc::vec::Vec;
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::Partition;
 use stormglass_cluster::connector::ServiceSetup;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::service::{ClientId, MessageBody};
 use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
 use stormglass_cluster::model::command::{Command, LeaderAndIsr};

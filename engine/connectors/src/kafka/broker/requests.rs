@@ -17,7 +17,7 @@ use stormglass_api::ids::{Generation, Partition};
 use stormglass_api::log::InputLog;
 use stormglass_api::planted::RareEvent;
 use stormglass_cluster::connector::sink::SinkProgress;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::acking::{Offsets, OffsetsRequest};
 use stormglass_cluster::message::service::{ClientId, Envelope};

@@ -13,7 +13,7 @@ use stormglass_api::ids::{ComponentId, Partition, TaskId};
 use stormglass_api::planted::BugSwitches;
 use stormglass_api::topology::Component;
 use stormglass_cluster::cluster::Cluster;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;

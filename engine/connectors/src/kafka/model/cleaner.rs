@@ -8,7 +8,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 
 use crate::kafka::model::log::{LogSegment, TopicLog};

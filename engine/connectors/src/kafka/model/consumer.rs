@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use smol_str::SmolStr;
 use stormglass_api::grouping::java::hash_code;
 use stormglass_api::value::Value;
-use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_sim::sorted::ascending;
 
 use crate::kafka::model::assignors::Assignor;

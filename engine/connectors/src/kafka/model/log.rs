@@ -6,7 +6,7 @@ use core::ops::Range;
 
 use smol_str::SmolStr;
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_sim::sorted::SortedMap;
 
 use crate::kafka::model::error::{TopicError, TopicResult};

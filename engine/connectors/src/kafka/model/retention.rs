@@ -4,7 +4,7 @@
 //! retained. The active segment and the records of open transactions are not exempt. Records above
 //! the high watermark are.
 
-use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 
 use crate::kafka::model::error::{TopicError, TopicResult};
 use crate::kafka::model::log::{LogSegment, TopicLog};

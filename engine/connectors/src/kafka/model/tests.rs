@@ -2,7 +2,7 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
-use stormglass_cluster::cluster::joins::Isolation;
+use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 
 use crate::kafka::model::assignors::Assignor;
 use crate::kafka::model::broker::Topics;

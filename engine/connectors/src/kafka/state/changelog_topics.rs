@@ -15,7 +15,7 @@ use core::ops::Range;
 use smol_str::format_smolstr;
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::message::topics::{
     InboxOffset, RetainedTaskState, STATE_CHUNK_SIZE, TaskIncarnation, TaskTransaction, TopicRead,

@@ -8,7 +8,7 @@ use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, TaskId};
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::connector::sink::SinkBatch;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::topics::TaskTransaction;
 use stormglass_cluster::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
 use stormglass_cluster::model::sums::BatchUpdate;

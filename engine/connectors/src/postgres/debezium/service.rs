@@ -20,7 +20,7 @@ use stormglass_api::log::InputLog;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::connector::source::{SourceContext, SourceReader, SourceSetup};
 use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, ServiceSetup};
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::console::{CaptureFault, ConsoleMessage, ConsoleRequest};
 use stormglass_cluster::message::fetch::{FETCH_WAIT, Fetch, Records};

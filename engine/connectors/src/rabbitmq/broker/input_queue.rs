@@ -7,7 +7,7 @@ use core::ops::Range;
 use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::planted::BugSwitches;
-use stormglass_cluster::host::Cx;
+use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::service::ClientId;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;

@@ -9,11 +9,11 @@ use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::bolt::{PassThrough, SqlBolt, StreamOperator};
-use stormglass_sql_operators::step::Step;
-use stormglass_sql_operators::step::chain::Chain;
+use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_operators::stateless::chain::Chain;
 
 use super::{PhysicalPlanner, Stream};
-use crate::relation::changelog::ChangelogTraits;
+use crate::relation::changelog_mode::ChangelogTraits;
 
 /// Default parallelism of a bolt, unless it needs a single task to preserve order.
 const PARALLELISM: u16 = 2;

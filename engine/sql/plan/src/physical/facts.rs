@@ -6,13 +6,13 @@ use stormglass_api::topology::Topology;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::TableDescription;
-use stormglass_sql_operators::row_cache::RowCache;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::segment_cache::RowCache;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{SqlResult, TextRange, error_at};
 
 use crate::job::{Insert, Job};
 use crate::relation::Relation;
-use crate::relation::changelog::ChangelogTraits;
+use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::determinism::UnstableValue;
 use crate::settings::ScriptNote;
 

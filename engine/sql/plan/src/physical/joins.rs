@@ -13,14 +13,14 @@ use stormglass_sql_operators::join::{
 };
 use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::state::expiry::Renewal;
-use stormglass_sql_operators::step::{Step, drops_update_before};
+use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
 
 use super::facts::StateContent;
 use super::join_conditions::{IntervalBounds, JoinConditions};
 use super::retention::expiring;
 use super::{PhysicalPlanner, PlanResult, Stream};
-use crate::relation::changelog::ChangelogTraits;
+use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::constants::constant_rows;
 use crate::relation::{AsOf, Operator, Relation, as_equi_join};
 

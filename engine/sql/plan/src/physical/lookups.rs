@@ -5,7 +5,7 @@ use std::sync::Arc;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableDescription};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::lookup::{LookupCache, LookupJoin};
-use stormglass_sql_operators::step::{Step, drops_update_before};
+use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_syntax::SqlResult;
 
 use super::bolts::constant_key;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use stormglass_sql_operators::bolt::PassThrough;
 use stormglass_sql_operators::match_recognize::MatchMeasures;
 use stormglass_sql_operators::pattern::MatchSpec;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::fail_at;
 
 use super::{PhysicalPlanner, PlanResult, Stream};
 use crate::relation::Relation;
-use crate::relation::changelog::ChangelogTraits;
+use crate::relation::changelog_mode::ChangelogTraits;
 
 impl PhysicalPlanner<'_> {
     /// Adds the bolt that detects a pattern and the bolt that computes its measures.

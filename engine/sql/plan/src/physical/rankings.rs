@@ -10,7 +10,7 @@ use stormglass_sql_operators::deduplicate::KeepFirstRow;
 use stormglass_sql_operators::rank::{RankStrategy, TopN};
 use stormglass_sql_operators::sort::{EventTimeSort, Order};
 use stormglass_sql_operators::state::expiry::Renewal;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::fail_at;
 
 use super::aggregates::window_end_column;
@@ -18,7 +18,7 @@ use super::bolts::BoltInput;
 use super::facts::StateContent;
 use super::retention::expiring;
 use super::{PhysicalPlanner, PlanResult, Stream, prepend};
-use crate::relation::changelog::{ChangelogTraits, Monotonicity};
+use crate::relation::changelog_mode::{ChangelogTraits, Monotonicity};
 use crate::relation::upsert_keys::is_constant;
 use crate::relation::{Operator, Relation};
 

@@ -8,7 +8,7 @@ use stormglass_sql_operators::bolt::StreamOperator;
 use stormglass_sql_operators::deduplicate::KeepLastRow;
 use stormglass_sql_operators::mini_batch::{KeyResult, MiniBatch};
 use stormglass_sql_operators::state::expiry::{Expiring, Renewal};
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::TextRange;
 
 use super::PhysicalPlanner;

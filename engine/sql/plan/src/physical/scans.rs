@@ -8,13 +8,13 @@ use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_operators::bolt::CurrentWatermark;
 use stormglass_sql_operators::bolt::PassThrough;
-use stormglass_sql_operators::step::chain::Chain;
-use stormglass_sql_operators::step::{Step, drops_update_before};
+use stormglass_sql_operators::stateless::chain::Chain;
+use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_operators::table_source::TableSpout;
 
 use super::bolts::{constant_key, field_names, output_fields_after};
 use super::{PhysicalPlanner, PlanResult, Stream, prepend};
-use crate::relation::changelog::ChangelogTraits;
+use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::determinism::unstable_columns;
 use crate::relation::{Operator, Relation, count_scans};
 use crate::settings::FlinkVersion;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
-use stormglass_sql_operators::step::{SinkEncoder, Step};
+use stormglass_sql_operators::stateless::{SinkEncoder, Step};
 use stormglass_sql_syntax::{SqlResult, fail_at};
 
 use super::bolts::field_names;

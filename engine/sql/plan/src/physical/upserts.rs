@@ -8,7 +8,7 @@ use stormglass_sql_operators::bolt::{PassThrough, StreamOperator};
 use stormglass_sql_operators::conflicts::FirstRowWins;
 use stormglass_sql_operators::mini_batch::{KeyResult, MiniBatch};
 use stormglass_sql_operators::state::expiry::Renewal;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::upserts::Upserts;
 use stormglass_sql_syntax::{OnConflict, SqlResult, fail_at};
 
@@ -17,7 +17,7 @@ use super::facts::{CaveatKind, StateContent, StatefulBolt};
 use super::retention::expiring;
 use super::{PhysicalPlanner, PlanResult, Stream};
 use crate::job::Insert;
-use crate::relation::changelog::ChangelogTraits;
+use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::is_streamed;
 use crate::relation::upsert_keys::{ColumnSet, UpsertKeys};
 use crate::settings::{FlinkVersion, ScriptNoteKind, UpsertMaterialize, parse_duration};

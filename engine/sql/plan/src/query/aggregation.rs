@@ -14,7 +14,7 @@ use stormglass_sql_syntax::{
 use super::group_windows::{
     add_group_window, as_group_window, bind_window_property, window_columns,
 };
-use super::grouping::GroupingSets;
+use super::grouping_sets::GroupingSets;
 use super::over::OverCalls;
 use super::selection::{Selection, bind_selection};
 use super::sets::with_default_rows;

@@ -2,7 +2,7 @@
 
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{Select, SqlResult, TableRef, TableRefKind, fail_at};
 
 use super::Planner;

@@ -15,7 +15,7 @@ use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::pattern::{MatchSelector, MatchSpec};
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{Ident, SqlResult, TextRange, fail_at};
 
 use crate::relation::{Operator, Relation};

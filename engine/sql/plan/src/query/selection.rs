@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{
     Expr, ExprKind, Ident, Select, SelectItem, SortKey, SqlResult, error_at, fail_at,
 };

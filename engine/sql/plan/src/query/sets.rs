@@ -7,7 +7,7 @@ use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::scalar;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{QueryBody, SetOperator, SqlResult, TextRange, error_at, fail_at};
 
 use super::subqueries::join_subquery;

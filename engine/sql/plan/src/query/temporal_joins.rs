@@ -2,7 +2,7 @@
 
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{Expr, JoinClause, SqlResult, TextRange, error_at, fail_at};
 
 use super::{Planner, is_proctime};

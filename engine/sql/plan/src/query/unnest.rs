@@ -3,8 +3,8 @@
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{Expression, Node, Operation, UserCall};
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_operators::step::Step;
-use stormglass_sql_operators::step::unnest::Unnest;
+use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_operators::stateless::unnest::Unnest;
 use stormglass_sql_syntax::{Expr, Ident, JoinClause, SqlResult, TableRef, fail_at};
 
 use crate::binder::{Binder, Scope};

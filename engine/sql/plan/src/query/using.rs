@@ -2,7 +2,7 @@
 
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{Ident, JoinClause, SqlResult, error_at};
 
 use crate::binder::Scope;

@@ -3,7 +3,7 @@
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{Expr, SqlResult, error_at, fail_at};
 
 use crate::binder::Scope;

@@ -4,7 +4,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::window::WindowAssigner;
 use stormglass_sql_syntax::{Expr, SqlResult, WindowCall, fail_at};
 

@@ -5,8 +5,8 @@
 
 use stormglass_sql_functions::column::has_window;
 use stormglass_sql_functions::expression::Expression;
-use stormglass_sql_operators::step::Step;
-use stormglass_sql_operators::window::clock::ClockShape;
+use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_operators::window::processing_time::ClockShape;
 
 use super::{Operator, Relation};
 

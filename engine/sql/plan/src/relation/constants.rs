@@ -9,8 +9,8 @@ use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::over::Frame;
 use stormglass_sql_operators::sort::{Order, compare_rows};
-use stormglass_sql_operators::step::Step;
-use stormglass_sql_operators::step::chain::apply_steps;
+use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_operators::stateless::chain::apply_steps;
 
 use super::{Operator, Relation};
 

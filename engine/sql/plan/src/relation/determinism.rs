@@ -7,7 +7,7 @@ use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
 use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 use super::upsert_keys::{ColumnSet, UpsertKeys, columns_read, projection};
 use super::{Operator, Relation};

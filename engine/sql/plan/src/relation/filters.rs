@@ -4,7 +4,7 @@ use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::expression::{AT_LEAST, Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 use super::upsert_keys::projection;
 use super::{Operator, Relation};

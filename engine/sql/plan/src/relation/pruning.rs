@@ -4,7 +4,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{Expression, Node};
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 use super::upsert_keys::columns_read;
 use super::{Operator, Relation};

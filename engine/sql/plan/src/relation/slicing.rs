@@ -3,7 +3,7 @@
 use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::column::has_window;
 use stormglass_sql_functions::expression::Expression;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::window::WindowAssigner;
 use stormglass_sql_operators::window::slicing::{Bound, Slicing};
 

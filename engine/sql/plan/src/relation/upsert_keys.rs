@@ -11,7 +11,7 @@ use stormglass_sql_functions::column::{Role, has_window};
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::{STRING, SqlType};
 use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 use super::{Operator, Relation, as_equi_join};
 

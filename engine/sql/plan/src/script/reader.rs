@@ -14,7 +14,7 @@ use stormglass_sql_syntax::{
 
 use super::ScriptOptions;
 use super::namespace::{Namespace, ObjectPath, SchemaObject};
-use crate::catalog::{
+use crate::create_table::{
     Declaration, RECORD_KEY, TopicFormats, column_index, connect_table, declare_table,
 };
 use crate::job::{Insert, WrittenQuery, WrittenSource};

@@ -1,6 +1,6 @@
 //! Shapes of queries, each with its input and the changes that it publishes: see `queries.txt`.
 
-use stormglass_api::harness::TopologyHarness;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sql::Script;

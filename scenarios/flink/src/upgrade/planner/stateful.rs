@@ -14,7 +14,7 @@ use stormglass_sql_functions::column::{Role, has_window};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::state::SqlCell;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 use super::{Flow, GraphPlanner, PendingWindow, needed_of, operator, state};
 use crate::upgrade::graph::OperatorKind::*;

@@ -6,7 +6,7 @@ use stormglass_api::ids::Partition;
 use stormglass_api::log::{PartitionLog, RecordRange};
 use stormglass_sim::time::Instant;
 use stormglass_sql_formats::table::Table;
-use stormglass_sql_operators::row_cache::{ParsedSegment, RowCache};
+use stormglass_sql_operators::segment_cache::{ParsedSegment, RowCache};
 
 use super::result::BatchResult;
 use super::scan::{Emit, Scan};

@@ -1,6 +1,6 @@
 //! The planner computes a relation of literal rows as the batch evaluation does, also in its order.
 
-use stormglass_api::harness::TopologyHarness;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_sql::SqlPlan;
 use stormglass_sql_reference::select;
 

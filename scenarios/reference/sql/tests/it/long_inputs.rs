@@ -2,8 +2,8 @@
 //! pages, settle rows, and find that they have settled some too early.
 
 use stormglass_api::component::Record;
-use stormglass_api::harness::TopologyHarness;
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::{ReadPartition, TableChecksum, WholeRun};
 use stormglass_api::value::{Value, fingerprint};

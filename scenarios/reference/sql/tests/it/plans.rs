@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::component::Record;
-use stormglass_api::harness::TopologyHarness;
 use stormglass_api::ids::Root;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::topology::{ReadPartition, WholeRun};
 use stormglass_api::value::Value;
 use stormglass_flink_rules::explanations;

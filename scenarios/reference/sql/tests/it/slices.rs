@@ -1,7 +1,7 @@
 //! Sliced windows give the rows of the general path, and the oracle agrees with both.
 
 use stormglass_api::component::Record;
-use stormglass_api::harness::TopologyHarness;
+use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::{ReadPartition, WholeRun};
 use stormglass_api::value::Value;

@@ -6,14 +6,14 @@ use stormglass_sql_formats::table::description::ChangelogMode;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType::{self, *};
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{
     ColumnDef, CreateTable, Expr, ExprKind, Ident, InsertInto, OnConflict, ParsedStatement,
     SqlResult, TextRange, error_at, fail_at,
 };
 
 use super::{Refusal, ScriptReader};
-use crate::catalog::{bind_over_columns, column_index, is_equivalent};
+use crate::create_table::{bind_over_columns, column_index, is_equivalent};
 use crate::job::{Insert, WrittenQuery};
 use crate::query::resolve::resolve_query;
 use crate::relation::upsert_keys::UpsertKeys;

@@ -5,7 +5,7 @@ use stormglass_sql_formats::table::description::TableOption;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{ColumnDef, CreateTable, Ident, TextRange};
 
 use super::{Refusal, ScriptReader};

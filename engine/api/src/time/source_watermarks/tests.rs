@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use stormglass_sim::time::Span;
 
 use crate::ids::{Partition, Root};
-use crate::time::clock::WatermarkEvent;
-use crate::time::progress::SourceProgress;
+use crate::time::source_watermarks::SourceProgress;
+use crate::time::task_watermark::WatermarkEvent;
 use crate::time::{END, WatermarkStrategy};
 
 const STRATEGY: WatermarkStrategy = WatermarkStrategy {

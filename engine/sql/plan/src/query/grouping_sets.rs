@@ -6,7 +6,7 @@ use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::join::JoinType;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{Expr, ExprKind, SqlResult, error_at};
 
 use crate::binder::Binder;

@@ -1,7 +1,7 @@
 //! One task of a bolt without a cluster, for unit tests (as Flink's operator test harness).
 //!
 //! ```
-//! use stormglass_api::harness::BoltHarness;
+//! use stormglass_api::test_driver::BoltHarness;
 //! use stormglass_api::operators::window::{COUNT, Window};
 //! use stormglass_sim::time::Span;
 //!
@@ -19,7 +19,7 @@
 //!
 //! ```
 //! use stormglass_api::component::{Bolt, BoltContext, Outcome};
-//! use stormglass_api::harness::BoltHarness;
+//! use stormglass_api::test_driver::BoltHarness;
 //! use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 //! use stormglass_api::tuple::{MessageId, Tuple};
 //!
@@ -68,7 +68,7 @@ use crate::state::ValueState;
 use crate::state::cell::{Cell, Ttl};
 use crate::state_table::operator::OperatorState;
 use crate::state_table::{Key, KeyedState};
-use crate::time::clock::{WatermarkEvent, WatermarkValve};
+use crate::time::task_watermark::{WatermarkEvent, WatermarkValve};
 use crate::time::{LateKind, LateTuple, TimeDomain, Timer, WatermarkStrategy};
 use crate::topology::builder::TopologyBuilder;
 use crate::topology::stream::{DEFAULT_STREAM, Declarer, Fields};

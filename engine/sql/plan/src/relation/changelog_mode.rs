@@ -1,7 +1,7 @@
 //! The kinds of changes that a relation has, and the directions in which its values move.
 
 use stormglass_sql_functions::expression::Expression;
-use stormglass_sql_operators::step::Step;
+use stormglass_sql_operators::stateless::Step;
 
 /// Monotonicity of a column across the updates of one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -23,7 +23,7 @@ use crate::value::{Value, fingerprint};
 /// ```
 /// # use stormglass_api::topology::builder::TopologyBuilder;
 /// # use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
-/// # use stormglass_api::harness::TopologyHarness;
+/// # use stormglass_api::test_driver::TopologyHarness;
 /// # use stormglass_api::topology::stream::Declarer;
 /// # use stormglass_api::time::WatermarkStrategy;
 /// # use stormglass_api::operators::window::{COUNT, Window};

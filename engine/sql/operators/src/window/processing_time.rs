@@ -16,8 +16,8 @@ use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::state::SqlCell;
-use crate::step::Step;
-use crate::step::chain::apply_steps;
+use crate::stateless::Step;
+use crate::stateless::chain::apply_steps;
 
 /// The changes of open windows in arrival order, as a flat list of (time, kind, row) triples.
 const ROWS: ValueState = ValueState::new(0, SqlCell::Rows.name());

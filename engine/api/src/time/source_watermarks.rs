@@ -15,7 +15,7 @@ use crate::codec::{Decode, Encode};
 use crate::ids::{Partition, Root};
 use crate::planted::PlantedBug;
 use crate::time::bugs;
-use crate::time::clock::{WatermarkEvent, all_idle, combined_watermark};
+use crate::time::task_watermark::{WatermarkEvent, all_idle, combined_watermark};
 use crate::time::{BEGINNING, END, WatermarkStrategy};
 
 #[cfg(test)]

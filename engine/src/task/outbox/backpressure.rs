@@ -1,0 +1,136 @@
+//! Credit-based flow control, as in Flink. A batch waits until its receiver has granted credit,
+//! and a task with a waiting batch takes no input. The receiver's half is in `task::inputs`.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_api::grouping::FULL_LOAD;
+use stormglass_api::ids::TaskId;
+use stormglass_api::tuple::Batch;
+use stormglass_cluster::message::{Data, Message};
+use stormglass_cluster::model::checkpoint::Barrier;
+use stormglass_cluster::probes::Probe;
+
+use super::unaligned::add_barrier_age;
+use super::{Channel, Outbox};
+use crate::task::bugs;
+use crate::task::links::{Env, TaskLocation};
+
+impl Outbox {
+    /// Sends a batch to its task or topic, or queues it until there is credit.
+    pub(super) fn send(
+        &mut self,
+        at: usize,
+        batch: Batch,
+        barrier: Option<Barrier>,
+        env: &mut Env,
+    ) {
+        let (generation, from) = (self.generation, self.task);
+        let channel = &mut self.channels[at];
+        let (to, lane) = (channel.to, env.data_lane(channel.to));
+        if let Some(sent) = &mut self.topic_output {
+            assert!(barrier.is_none(), "topics carry no barriers");
+            let credits = Vec::new();
+            sent.push(Arc::new(Data { generation, from, to, batch, barrier, credits, lane }));
+            return;
+        }
+        let starved = channel.credit <= 0 && !batch.is_empty();
+        let waits = starved || !channel.queue.is_empty() || self.firing_timers > 0;
+        // Never piggyback credits on a batch that waits for credit: two workers could deadlock.
+        let credits = match env.location(to) {
+            TaskLocation::Peer(peer) if !waits || withholds_credits(peer, env) => {
+                core::mem::take(&mut env.links.peers[usize::from(peer)].pending_credits)
+            }
+            _ => Vec::new(),
+        };
+        let data = Arc::new(Data { generation, from, to, batch, barrier, credits, lane });
+        if waits {
+            env.cx.probe(Probe::CreditExhausted);
+            self.stalled_channels += u16::from(channel.queue.is_empty());
+            channel.has_stalled = true;
+            return channel.queue.push_back(data);
+        }
+        channel.send(data, env);
+    }
+
+    /// Adds credit to a channel. Returns whether queued batches can now be sent.
+    pub(crate) fn add_credit(&mut self, to: TaskId, tuples: u32) -> bool {
+        let at = self.channel_to[to.index()];
+        let channel = &mut self.channels[usize::from(at)];
+        channel.credit += i64::from(tuples);
+        !channel.queue.is_empty() && channel.credit > 0
+    }
+
+    /// Sends the queued batches for which there is credit. Returns whether all queues are empty.
+    pub(crate) fn resume(&mut self, env: &mut Env) -> bool {
+        if self.is_firing() {
+            return false;
+        }
+        for channel in &mut self.channels {
+            while let Some(data) = channel.queue.front() {
+                if channel.credit <= 0 && !data.batch.is_empty() {
+                    break;
+                }
+                let mut data = channel.queue.pop_front().expect("just seen");
+                add_barrier_age(&mut data, env.cx.now().since(self.barrier_at));
+                channel.send(data, env);
+                self.stalled_channels -= u16::from(channel.queue.is_empty());
+            }
+        }
+        self.stalled_channels == 0
+    }
+
+    /// Whether back-pressure from a channel or a topic prevents the task from taking input.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.awaits_credit() || self.is_topic_full || self.is_firing()
+    }
+
+    /// Whether any channel is waiting for credit.
+    pub(crate) fn awaits_credit(&self) -> bool {
+        self.stalled_channels > 0 && !self.is_firing()
+    }
+
+    /// Sets whether the output topics exert back-pressure, so that the task takes no input.
+    pub(crate) fn set_topic_full(&mut self, is_full: bool) {
+        self.is_topic_full = is_full;
+    }
+
+    /// Returns a lower bound on the tuples queued for each target task. Up to half a window of
+    /// executed tuples may not have been credited yet.
+    pub(crate) fn backlogs(&self, window: u32) -> impl Iterator<Item = (TaskId, u64)> {
+        let half = i64::from(window) - i64::from(window / 2);
+        self.channels.iter().map(move |channel| {
+            let queued: usize = channel.queue.iter().map(|data| data.batch.len()).sum();
+            (channel.to, (half - channel.credit).max(0) as u64 + queued as u64)
+        })
+    }
+}
+
+/// Planted bug: credits for a peer are piggybacked on a batch that waits for credit.
+fn withholds_credits(peer: u16, env: &mut Env) -> bool {
+    let has_credits = !env.links.peers[usize::from(peer)].pending_credits.is_empty();
+    has_credits && env.cx.bug(bugs::CREDITS_HELD_BACK)
+}
+
+impl Channel {
+    /// Returns the target's load, up to [`FULL_LOAD`]: the fraction of the credit window that it
+    /// withholds. The first half does not count, because an idle target returns credit in portions.
+    /// A target that has stalled the sender is fully loaded, even if it has granted credit since.
+    pub(super) fn load(&self, window: u32) -> u32 {
+        if self.has_stalled {
+            return FULL_LOAD;
+        }
+        let (window, half) = (i64::from(window), i64::from(window / 2));
+        let withheld = (window - self.credit - half).clamp(0, window - half);
+        (withheld * i64::from(FULL_LOAD) / (window - half).max(1)) as u32
+    }
+
+    pub(super) fn send(&mut self, data: Arc<Data>, env: &mut Env) {
+        assert!(self.credit > 0 || data.batch.is_empty(), "no tuple is sent without credit");
+        self.credit -= data.batch.len() as i64;
+        match env.location(data.to) {
+            TaskLocation::Local => env.cx.post(data.lane, Message::Data(data)),
+            TaskLocation::Peer(peer) => env.send(peer, data.from, Message::Data(data)),
+        }
+    }
+}
