@@ -58,16 +58,20 @@ const TOPOLOGY: Template = Template {
     manifest: r#"[dev-dependencies]
 insta = "1"
 
+[profile.dev]
+lto = "off"
+
 # Only the simulator is optimised: tests are fast, and the first build is short.
 [profile.dev.package]
+"*" = { debug = false, debug-assertions = false, incremental = false, codegen-units = 2 }
+stormglass.debug-assertions = true # By them, these two know the profile for printed commands.
+stormglass-harness.debug-assertions = true
 stormglass-sim.opt-level = 1
-stormglass-api.opt-level = 1
-stormglass-cluster.opt-level = 1
-stormglass-connectors.opt-level = 1
-stormglass-engine.opt-level = 1
-stormglass-reference.opt-level = 1
-stormglass-scenarios.opt-level = 1
-"*".debug = false"#,
+stormglass-api.opt-level = "z"
+stormglass-cluster.opt-level = "z"
+stormglass-engine.opt-level = "z"
+stormglass-reference.opt-level = "z"
+stormglass-scenarios.opt-level = "z""#,
     contents: "a topology, a scenario with faults, and a test",
     next: "cargo test                                         # the first build takes minutes\n  \
            cargo run -- run scenarios/faults.toml --seed 7    # one run, with a report",
