@@ -212,6 +212,7 @@ impl Root {
     ///
     /// # Panics
     /// If the offset needs more than 48 bits.
+    #[inline]
     pub const fn new(partition: Partition, offset: u64) -> Root {
         assert!(offset < 1 << 48, "an offset has 48 bits");
         Root(((partition.0 as u64) << 48) | offset)

@@ -254,6 +254,7 @@ impl PartitionLog {
         until.map_or(0, |until| self.end_at(Instant(until)).min(next))
     }
     /// Like [`PartitionLog::end_at`], given that at least `known` records have arrived.
+    #[inline]
     pub fn end_after(&self, mut known: u64, at: Instant) -> u64 {
         while let Some((segment, next)) = self.locate(known)
             && segment.arrivals[next] <= at

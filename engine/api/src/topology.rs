@@ -306,6 +306,7 @@ impl Component {
         is_read.then(|| (partition.0 - self.partitions.start) % self.parallelism)
     }
     /// Returns the position of a record in this spout's topic, whose first partition is 0.
+    #[inline]
     pub fn position_of(&self, record: Root) -> Root {
         let partition = record.partition().0.saturating_sub(self.partitions.start);
         Root::new(Partition(partition), record.offset())

@@ -80,6 +80,7 @@ impl RowKind {
     }
     /// Splits a tuple of a retract stream into the change of the row's count (+1 or -1) and the
     /// row.
+    #[inline]
     pub fn count(tuple: &[Value]) -> (i64, &[Value]) {
         let Some((kind, row)) = tuple.split_first() else { return (0, tuple) };
         let kind = kind.as_str().and_then(RowKind::named);

@@ -90,6 +90,7 @@ impl SourceProgress {
         into.ticks = into.ticks.max(self.ticks);
     }
 
+    #[inline]
     fn partition_mut(&mut self, partition: Partition) -> Option<&mut PartitionTime> {
         self.partitions.iter_mut().find(|progress| progress.partition == partition)
     }

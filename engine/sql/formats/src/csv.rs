@@ -197,12 +197,15 @@ fn plain_length(text: &[u8], delimiter: u8) -> usize {
     8 * words.len() + rest.iter().take_while(is_plain).count()
 }
 
-/// Reads 1 to 18 digits from the start of a text. Returns their value and their number.
+/// Reads the digits at the start of a text, if there are 1 to 18. Returns their value and number.
 #[inline(always)]
 fn scan_digits(text: &[u8]) -> Option<(i64, usize)> {
-    let digits = text.iter().take(18).take_while(|byte| byte.is_ascii_digit());
-    let add = |(number, length), byte: &u8| (number * 10 + i64::from(byte - b'0'), length + 1);
-    Some(digits.fold((0, 0), add)).filter(|(_, length)| *length > 0)
+    let (mut number, mut length) = (0i64, 0);
+    while let Some(byte @ b'0'..=b'9') = text.get(length) {
+        number = number.wrapping_mul(10).wrapping_add(i64::from(byte - b'0'));
+        length += 1;
+    }
+    (1..=18).contains(&length).then_some((number, length))
 }
 
 fn parse_exported(text: &str, ty: SqlType) -> Option<Value> {

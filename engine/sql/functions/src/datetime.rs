@@ -212,11 +212,12 @@ pub fn scan_timestamp(text: &[u8]) -> Option<(i64, usize)> {
         Some([b'.', digits @ ..]) => (number(digits)?, 23),
         _ => (0, 19),
     };
-    let days = days_from_civil(
-        number(&head[..4])?,
+    let date = Date::new(
+        number(&head[..4])? as i16,
         number(&head[5..7])? as i8,
         number(&head[8..10])? as i8,
-    )?;
+    );
+    let days = date.ok()?.duration_since(EPOCH).as_secs() / 86_400;
     Some((days * DAY + ((hour * 60 + minute) * 60 + second) * 1_000 + millis, length))
 }
 

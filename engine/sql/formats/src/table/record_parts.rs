@@ -136,6 +136,7 @@ impl Table {
     }
 
     /// Returns the column that must have an event time even if the query needs no watermark.
+    #[inline]
     pub(super) fn required_time(&self) -> Option<usize> {
         let table = &self.description;
         table.watermark.filter(|_| table.connector != TableConnector::Scenario).map(|(at, _)| at)
