@@ -4,6 +4,7 @@
 //! the links in use and not with the square of the machines. Datagrams and connections both travel
 //! over links; `conn` holds the state of connections.
 
+use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -155,7 +156,7 @@ pub(crate) struct Net {
     pub(crate) links: Vec<Link>,
     /// By link: the faults that have cut it since it last worked. Each blocked packet is a hit for
     /// all of them.
-    cut_by: SortedMap<u32, Vec<ArmedId>>,
+    cut_by: BTreeMap<u32, Vec<ArmedId>>,
     /// Open-addressing hash table of (machine pair, index into `links`). Never iterated.
     index: Vec<(u32, u32)>,
     /// Number of active cuts over all links. With `healed_at`, lets most packets skip the check of
@@ -193,7 +194,7 @@ impl Net {
             spec,
             zones: Vec::new(),
             links: Vec::new(),
-            cut_by: SortedMap::new(),
+            cut_by: BTreeMap::new(),
             index: vec![EMPTY; 16],
             cuts: 0,
             healed_at: Instant::ZERO,

@@ -11,6 +11,7 @@
 //!
 //! [`Bolt::request`]: stormglass_api::component::Bolt::request
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -83,7 +84,7 @@ pub struct SentLookups {
     /// Unanswered ones, each with the time of its next attempt.
     pub pending: SortedMap<u32, (PendingLookup, Instant)>,
     /// Answers whose tuples are not executed yet.
-    pub answers: SortedMap<u32, Option<Arc<[Value]>>>,
+    pub answers: BTreeMap<u32, Option<Arc<[Value]>>>,
 }
 
 /// Access of a look-up client to its service and its task. Timers belong to the task.

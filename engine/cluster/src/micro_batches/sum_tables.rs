@@ -3,7 +3,7 @@
 //! Each task has its own rows. [`BatchTable`] decides the effect of a replayed batch. A write
 //! becomes visible as soon as it is durable.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{TaskId, Txid};
@@ -62,7 +62,7 @@ impl SumTables {
     pub fn updates(&self) -> Vec<BatchUpdate> {
         let mut updates = Vec::new();
         for (task, table) in self.0.iter() {
-            let mut batches: SortedMap<Txid, Vec<(u64, Sum)>> = SortedMap::new();
+            let mut batches: BTreeMap<Txid, Vec<(u64, Sum)>> = BTreeMap::new();
             for (key, row) in table.rows() {
                 if let Some(previous) = row.previous {
                     batches.entry(Txid(0)).or_default().push((*key, previous));

@@ -4,6 +4,7 @@
 //! fingerprints. After each entry, a consumer of the model fetches what has become readable, and
 //! the spouts of the other job get these records.
 
+use alloc::collections::BTreeMap;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec;
@@ -17,7 +18,6 @@ use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_cluster::message::fetch::{Fetch, Records};
 use stormglass_cluster::model::sink_output::TextRecord;
-use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::kafka::joined::{TopicContents, TopicCounts};
@@ -46,9 +46,9 @@ pub(crate) struct ReadTopic {
     /// By partition: the offsets and transactions of the records from the last stable offset on.
     unstable: Vec<VecDeque<(u64, TransactionalId)>>,
     /// Time of each commit in milliseconds.
-    commits: SortedMap<TransactionalId, i64>,
+    commits: BTreeMap<TransactionalId, i64>,
     /// Number of records of each transaction that timed out before its commit.
-    lost: SortedMap<TransactionalId, u32>,
+    lost: BTreeMap<TransactionalId, u32>,
     counts: TopicCounts,
 }
 
@@ -115,8 +115,8 @@ impl ReadTopic {
             late_consumer: None,
             is_sealed: false,
             unstable: vec![VecDeque::new(); settings.partitions.into()],
-            commits: SortedMap::new(),
-            lost: SortedMap::new(),
+            commits: BTreeMap::new(),
+            lost: BTreeMap::new(),
             counts: TopicCounts::default(),
         }
     }

@@ -1,7 +1,6 @@
 //! Functions of arrays, maps and rows.
 
 use stormglass_api::value::Value;
-use stormglass_sim::sorted::ColdSort;
 
 use super::{
     Argument, FIRST_ARG_TYPE, ScalarFunction, TypeRule, int_arg, lenient, strict, string_arg,
@@ -46,7 +45,7 @@ fn distinct(values: impl Iterator<Item = Value>) -> Value {
 /// Returns the elements that are not null, in ascending order.
 fn sorted(args: &[Argument]) -> Vec<Value> {
     let mut values: Vec<Value> = elements(args).filter(|value| *value != Value::Null).collect();
-    values.cold_sort_by(|a, b| compare(a, b, args[0].1.item_type(0)));
+    values.sort_by(|a, b| compare(a, b, args[0].1.item_type(0)));
     values
 }
 

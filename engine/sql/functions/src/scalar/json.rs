@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 use stormglass_api::value::Value;
-use stormglass_sim::sorted::{ColdSort, SortedMap};
 
 use super::collections::MANY;
 use super::{
@@ -121,7 +120,7 @@ impl PathStep {
                     None => elements(json),
                 };
                 // All are slices of `json`, so this is the order of the document.
-                all.cold_sort_by_key(|part| part.as_ptr());
+                all.sort_by_key(|part| part.as_ptr());
                 all
             }
         }
@@ -179,7 +178,7 @@ fn at_path(
 
 /// Builds an object from keys and the JSON texts of their values. Keys are sorted, as in Flink.
 pub fn object<'a>(members: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let sorted: SortedMap<&str, &str> = members.collect();
+    let sorted: BTreeMap<&str, &str> = members.collect();
     let members = sorted.into_iter().map(|(key, json)| format!("{}:{json}", quote(key)));
     format!("{{{}}}", members.collect::<Vec<_>>().join(","))
 }
