@@ -4,7 +4,7 @@
 //! them. Each checker is a file that states what it
 //! verifies and what it does not. They are grouped by what they check:
 //!
-//! * [`recovery`]: no record is lost or counted twice, under each recovery mechanism.
+//! * [`delivery_guarantee`]: no record is lost or counted twice, under each recovery mechanism.
 //! * `control_plane`: Raft, the failure detector, restarts and fencing.
 //! * `checkpoints`: the files of checkpoints, and the stores.
 //! * `data_plane`: tasks, queries and messages between workers.
@@ -44,7 +44,7 @@ pub(crate) mod checkpoints;
 pub(crate) mod connectors;
 pub(crate) mod control_plane;
 pub(crate) mod data_plane;
-pub mod recovery;
+pub mod delivery_guarantee;
 #[cfg(test)]
 mod tests;
 pub(crate) mod whole_input;
@@ -52,8 +52,8 @@ pub(crate) mod whole_input;
 use checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription};
 use checkpoints::files::{DurableFilesChecker, FileDefect};
 use data_plane::late_tuples::LateReports;
-use recovery::Recovery;
-use recovery::barriers::snapshot::CheckerSnapshot;
+use delivery_guarantee::Recovery;
+use delivery_guarantee::barriers::snapshot::CheckerSnapshot;
 use stormglass_reference::event_time::LateEntry;
 use stormglass_verdict::finding::{Finding, Subject, Violation, Witness};
 use stormglass_verdict::pending::{Pending, UnfinishedRun};

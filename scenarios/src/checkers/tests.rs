@@ -48,7 +48,7 @@ use super::checker::RunDescription;
 use super::{Checkers, Common, Recovery};
 
 impl Checkers {
-    fn barriers(&self) -> &super::recovery::barriers::BarrierChecker {
+    fn barriers(&self) -> &super::delivery_guarantee::barriers::BarrierChecker {
         match &self.recovery {
             Recovery::Checkpoints(barriers) | Recovery::MicroBatches(barriers) => barriers,
             _ => panic!("the run recovers without checkpoints"),

@@ -31,7 +31,7 @@ use stormglass_verdict::finding::{Finding, OutputRow, UserText};
 use stormglass_verdict::report::Findings;
 
 use crate::checkers::checker::RunDescription;
-use crate::checkers::recovery::mechanism::RecoveryChecker;
+use crate::checkers::delivery_guarantee::mechanism::RecoveryChecker;
 use crate::outcome::DuplicateFacts;
 
 pub(super) mod hazards;

@@ -26,7 +26,7 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::units::{Between, Share};
 
 use super::savepoint::state_match::counterpart;
-use crate::checkers::recovery::barriers::snapshot::CheckerSnapshot;
+use crate::checkers::delivery_guarantee::barriers::snapshot::CheckerSnapshot;
 use crate::outcome::rows::SinkRows;
 
 pub(super) mod state_match;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use crate::checkers::recovery::record_sets::OffsetSet;
+use crate::checkers::delivery_guarantee::record_sets::OffsetSet;
 
 proptest! {
     #[test]

@@ -3,7 +3,7 @@
 use stormglass_api::topology::{Component, Grouping, Topology};
 use stormglass_api::value::Value;
 
-use crate::checkers::recovery::Recovery;
+use crate::checkers::delivery_guarantee::Recovery;
 use crate::outcome::rows::SinkRows;
 use crate::run::cluster::SimulatedCluster;
 

@@ -7,7 +7,9 @@ use stormglass_cluster::model::files::FileRef;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_format::problem::Diagnostic;
 
-use crate::checkers::recovery::barriers::snapshot::{CheckerSnapshot, SnapshotUnavailable};
+use crate::checkers::delivery_guarantee::barriers::snapshot::{
+    CheckerSnapshot, SnapshotUnavailable,
+};
 use crate::run::cluster::SimulatedCluster;
 use crate::run::savepoint::{Savepoint, not_restorable};
 use crate::run::setup::Setup;

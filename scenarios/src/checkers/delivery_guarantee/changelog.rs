@@ -33,7 +33,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::RecoveryChecker;
 use crate::checkers::checker::RunDescription;
-use crate::checkers::recovery::record_sets::{RecordSet, TupleSet, count_duplicates};
+use crate::checkers::delivery_guarantee::record_sets::{RecordSet, TupleSet, count_duplicates};
 use crate::outcome::DuplicateFacts;
 
 #[cfg(test)]

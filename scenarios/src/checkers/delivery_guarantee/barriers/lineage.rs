@@ -20,7 +20,7 @@ use stormglass_reference::history::{ExecutionEntry, History};
 use stormglass_verdict::finding::{Finding, TupleId};
 use stormglass_verdict::report::Findings;
 
-use crate::checkers::recovery::record_sets::{RecordSet, TupleSet, count_duplicates};
+use crate::checkers::delivery_guarantee::record_sets::{RecordSet, TupleSet, count_duplicates};
 use crate::outcome::DuplicateFacts;
 
 /// Maximum depth below the root at which child numbers are tracked.
