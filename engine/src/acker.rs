@@ -96,6 +96,7 @@ pub enum TreeVerdict {
 /// Tracks the tuple trees of one source task's records.
 #[derive(Clone, Debug)]
 pub struct Acker {
+    /// Trees by record and attempt number.
     entries: RotatingMap<(Root, u16), AckerEntry>,
 }
 

@@ -86,11 +86,12 @@ enum ReadPurpose {
 }
 
 impl ReadPurpose {
+    /// Returns the id and the expected checksum of the file.
     fn file(&self) -> (FileId, u64) {
         match self {
             ReadPurpose::Get(_, get) => (get.id, get.checksum),
             ReadPurpose::Copy(_, copy) => (copy.file.id, copy.file.checksum),
-            ReadPurpose::Rows(id, print) => (*id, *print),
+            ReadPurpose::Rows(id, checksum) => (*id, *checksum),
         }
     }
 }
@@ -260,7 +261,7 @@ impl Store {
 
     fn on_disk(&mut self, ticket: DiskTicket, result: Result<DiskReply, DiskError>, cx: &mut Cx) {
         if let Some((purpose, before)) = self.reading.remove(&ticket) {
-            let expected = purpose.file().1;
+            let (_, expected) = purpose.file();
             let suspect = match &result {
                 Ok(DiskReply::Data(data)) if checksum(data) != expected => Some(data.clone()),
                 _ => None,
@@ -322,6 +323,7 @@ impl Store {
     ) {
         let CopyRequest { file, to, generation, pipeline } = *copy;
         let is_corrupt = matches!(data, Err(FileReadError::Rotten));
+        // A copy to this store itself is an order to verify the file.
         if to == self.own_index(cx) && (data.is_ok() || is_corrupt && cx.bug(bugs::ROT_OVERLOOKED))
         {
             let done = Message::Copied { id: file.id, to, durable: true };

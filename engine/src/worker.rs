@@ -2,9 +2,9 @@
 //!
 //! Lane 0 is the worker's main thread; each task runs on the lane with its own number. A worker
 //! holds the tasks of one generation at a time, and the
-//! [regions](stormglass_cluster::cluster::regions) that this has spared. When a service rejects it
-//! as stale, it asks the coordinator. If it has no tasks in the current generation it exits, and
-//! the supervisor restarts it.
+//! [regions](stormglass_cluster::cluster::regions) that a restart has spared. When a service
+//! rejects it as stale, it asks the coordinator. If it has no tasks in the current generation it
+//! exits, and the supervisor restarts it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -612,11 +612,11 @@ impl Worker {
         if new.is_empty() {
             return;
         }
-        let ReplacementSettings { deploy_cpu: deploy, first_deploy_cpu: load, .. } =
+        let ReplacementSettings { deploy_cpu, first_deploy_cpu, .. } =
             self.cluster.control.replacement;
-        let load =
-            if core::mem::replace(&mut self.is_code_loaded, true) { Span::ZERO } else { load };
-        cx.spend(MAIN, deploy + load);
+        let was_loaded = core::mem::replace(&mut self.is_code_loaded, true);
+        let load_cpu = if was_loaded { Span::ZERO } else { first_deploy_cpu };
+        cx.spend(MAIN, deploy_cpu + load_cpu);
         let mut previous_tasks =
             if self.cluster.recovery.keeps_tasks() { tasks } else { Vec::new() };
         let cluster = self.cluster.clone();
@@ -817,9 +817,10 @@ fn on_timeout_tick(executor: TaskId, tasks: &mut [Task], env: &mut Env) -> TaskR
     let lane = env.lane(executor);
     let is_on_lane = |task: &Task, env: &Env| env.lane(task.runtime.id) == lane;
     let sources = tasks.iter().filter(|task| is_on_lane(task, env)).count();
-    let turns = acking::rotations_per_tick(sources, env);
+    let rotations = acking::rotations_per_tick(sources, env);
     for task in tasks.iter_mut() {
-        for _ in 0..if is_on_lane(task, env) { turns } else { 0 } {
+        let ticks = if is_on_lane(task, env) { rotations } else { 0 };
+        for _ in 0..ticks {
             task.on_timer(TaskTimer::Tick, env)?;
         }
     }

@@ -69,7 +69,7 @@ impl OutputArgs {
         self.check()?;
         setup.record.recovery_time = true;
         let exports_any =
-            |formats: &[Format]| self.exports.iter().any(|e| formats.contains(&e.format));
+            |formats: &[Format]| self.exports.iter().any(|export| formats.contains(&export.format));
         let needs_buffer = exports_any(&[Format::Perfetto, Format::Shiviz]);
         setup.record.causes |= needs_buffer;
         setup.record.rows = setup.record.rows.max(self.row_recording());
@@ -82,7 +82,8 @@ impl OutputArgs {
         let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
         let names = Names::new(&scenario, &topology);
         let exports = self.exports.iter();
-        let mut outputs: Vec<_> = exports.map(|e| (e.format, Output::new(&e.path))).collect();
+        let mut outputs: Vec<_> =
+            exports.map(|export| (export.format, Output::new(&export.path))).collect();
         let window = self.window();
         let clock = VirtualTimeDisplay::start();
         let mut buffered = Vec::new();
@@ -90,13 +91,13 @@ impl OutputArgs {
         let mut outcome =
             Run::new(setup).finish_with_listener(needs_observations, |now, observations| {
                 clock.set(now);
-                for (at, observation) in
-                    observations.iter().filter(|(at, _)| window.contains(&at.time))
+                for (stamp, observation) in
+                    observations.iter().filter(|(stamp, _)| window.contains(&stamp.time))
                 {
-                    buffered.extend(needs_buffer.then_some((*at, *observation)));
+                    buffered.extend(needs_buffer.then_some((*stamp, *observation)));
                     for (format, output) in &mut outputs {
                         if *format == Format::Jsonl {
-                            output.write(jsonl::line(at, observation, &names).as_bytes());
+                            output.write(jsonl::line(stamp, observation, &names).as_bytes());
                         }
                     }
                 }
@@ -114,7 +115,8 @@ impl OutputArgs {
                     output.write(&perfetto::trace(&input));
                 }
                 (Format::Shiviz, Some(past)) => {
-                    let events = buffered.iter().map(|(at, event)| (*at, names.observation(event)));
+                    let events =
+                        buffered.iter().map(|(stamp, event)| (*stamp, names.observation(event)));
                     let log = shiviz::log(past, &Vec::from_iter(events), |node| names.node(node));
                     output.write(log.as_bytes());
                 }

@@ -121,9 +121,9 @@ pub fn presets() -> Vec<Preset> {
 /// # Errors
 /// If no figure has this name.
 pub fn find(name: &str) -> Result<Preset, Diagnostic> {
-    let all = presets();
-    all.iter().find(|preset| preset.name == name).cloned().ok_or_else(|| {
-        let names = all.iter().map(|preset| preset.name.as_str());
+    let shipped = presets();
+    shipped.iter().find(|preset| preset.name == name).cloned().ok_or_else(|| {
+        let names = shipped.iter().map(|preset| preset.name.as_str());
         Diagnostic::new("", format!("unknown figure `{name}`"))
             .help(suggest(name, names, "figures"))
     })

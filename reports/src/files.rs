@@ -105,9 +105,8 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     let is_scenario = |entry: std::fs::DirEntry| {
         entry.path().extension().is_some_and(|e| e == "toml" || e == "yaml")
     };
-    let is_untrusted =
-        is_external && !root.read_dir().is_ok_and(|mut all| all.any(|e| e.is_ok_and(is_scenario)));
-    if escapes || is_untrusted {
+    let has_scenario = || root.read_dir().is_ok_and(|entries| entries.flatten().any(is_scenario));
+    if escapes || (is_external && !has_scenario()) {
         let path = path.display();
         return Err(format!(
             "`{path}` is not below the folder of the case's scenario: a case reads nothing else; \

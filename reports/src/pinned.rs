@@ -33,7 +33,7 @@ pub fn check(
     registry: &Registry,
 ) -> Result<Vec<(PathBuf, RegressionResult)>, Diagnostic> {
     let results = run_all(folder, registry)?.into_iter();
-    Ok(results.map(|(path, _, kept)| (path, kept)).collect())
+    Ok(results.map(|(path, _, result)| (path, result)).collect())
 }
 
 fn run_all(
@@ -45,8 +45,8 @@ fn run_all(
         let source = path.display().to_string();
         let case = Case::from_json(&files::read(&path)?, &source)?;
         let result = run_case(&case, registry);
-        let kept = result.map_err(|problem| files::with_source(problem, &source))?;
-        results.push((path, case, kept));
+        let result = result.map_err(|problem| files::with_source(problem, &source))?;
+        results.push((path, case, result));
     }
     Ok(results)
 }
@@ -58,13 +58,13 @@ fn run_all(
 #[track_caller]
 pub fn assert_kept(folder: impl AsRef<Path>, registry: &Registry) {
     let results = match run_all(folder.as_ref(), registry) {
-        Ok(all) => all,
+        Ok(results) => results,
         Err(problem) => panic!("{problem}"),
     };
     let failures: Vec<String> = (results.iter())
-        .filter(|(.., kept)| *kept != RegressionResult::Passed)
-        .map(|(path, case, kept)| {
-            format!("{}: {}", path.display(), describe_result(case, kept, registry))
+        .filter(|(.., result)| *result != RegressionResult::Passed)
+        .map(|(path, case, result)| {
+            format!("{}: {}", path.display(), describe_result(case, result, registry))
         })
         .collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));

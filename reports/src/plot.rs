@@ -180,12 +180,12 @@ impl Panel {
 impl Layer {
     pub fn y_values(&self) -> Vec<f64> {
         match self {
-            Layer::Line { points, .. } => points.iter().map(|point| point.1).collect(),
+            Layer::Line { points, .. } => points.iter().map(|&(_, y)| y).collect(),
             Layer::Band { points, .. } | Layer::Bars { points, .. } => {
-                points.iter().flat_map(|point| [point.1, point.2]).collect()
+                points.iter().flat_map(|&(_, low, high)| [low, high]).collect()
             }
             Layer::Marks { points, .. } => {
-                points.iter().flat_map(|point| [point.1, point.2, point.3]).collect()
+                points.iter().flat_map(|&(_, y, low, high)| [y, low, high]).collect()
             }
             Layer::Horizontal { y, .. } => vec![*y],
             Layer::Vertical { .. } | Layer::NamedBar { .. } => Vec::new(),

@@ -177,11 +177,10 @@ impl Report<'_> {
             }
             _ if skips_expected => {}
             (true, true) => caveats.push("a comparison of the result was left out".to_string()),
-            (true, false) => caveats.push("the result was not compared".to_string()),
-            (false, false) if expects_comparison => {
+            (is_uncompared, false) if is_uncompared || expects_comparison => {
                 caveats.push("the result was not compared".to_string())
             }
-            (false, _) => {}
+            _ => {}
         }
         caveats.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
         caveats.extend((!warnings.is_empty()).then(|| plural(warnings.len() as u64, "warning")));
@@ -378,8 +377,8 @@ impl Report<'_> {
         let partitions = plural(input.partitions.into(), "partition");
         line("input", format!("{records} in {}, {partitions}", words::span(input.duration)));
         if let Some(scale) = input.scale {
-            let (real, scale) =
-                (words::thousandths(flow.records_per_second_milli * scale), count(scale));
+            let real = words::thousandths(flow.records_per_second_milli * scale);
+            let scale = count(scale);
             line(
                 "scale",
                 format!(

@@ -29,17 +29,17 @@ pub fn describe_detection(detection: BugEvidence<'_>) -> String {
         BugEvidence::Broken(violation, scenario, topology) => {
             Names::new(scenario, topology).finding(&violation.finding)
         }
-        BugEvidence::Fork(ForkDivergence { at, baseline: alone, clone, original }) => format!(
+        BugEvidence::Fork(ForkDivergence { at, baseline, clone, original }) => format!(
             "a run that was cloned at {} ends with digest {original}, its clone with {clone}, and \
-             the same run without a clone with {alone}: a spout or bolt shares something between \
-             clones, such as an `Arc` with a cell, a static or a lock",
+             the same run without a clone with {baseline}: a spout or bolt shares something \
+             between clones, such as an `Arc` with a cell, a static or a lock",
             crate::text::words::instant(*at)
         ),
     }
 }
 
-pub fn describe_pinned(kept: &RegressionResult, names: &Names<'_>) -> String {
-    match kept {
+pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {
+    match result {
         RegressionResult::Passed => "passes".to_string(),
         RegressionResult::Regressed { violation } => format!(
             "breaks `{}` without any planted bug: {}",

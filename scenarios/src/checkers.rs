@@ -1,8 +1,8 @@
 //! Checkers: each reads observations and reports broken invariants.
 //!
 //! [`checker`] has the interface, and [`stormglass_verdict`] the invariants and the ways to break
-//! them. Each checker is a file that states what it
-//! verifies and what it does not. They are grouped by what they check:
+//! them. Each checker is a file that states what it verifies and what it does not. They are grouped
+//! by what they check:
 //!
 //! * [`delivery_guarantee`]: no record is lost or counted twice, under each recovery mechanism.
 //! * `control_plane`: Raft, the failure detector, restarts and fencing.
@@ -396,17 +396,16 @@ impl Checkers {
         if !self.findings.checks.is_empty() {
             return self.findings.checks.clone();
         }
-        let always =
-            [CheckKind::NoLoss, CheckKind::NoDuplicate, CheckKind::State, CheckKind::Outputs];
-        let all = always.into_iter().chain([CheckKind::WholeInput, CheckKind::Cluster]);
-        all.map(|check| CheckFacts::new(check, Err(Skipped::CutShort))).collect()
+        use CheckKind::{Cluster, NoDuplicate, NoLoss, Outputs, State, WholeInput};
+        let checks = [NoLoss, NoDuplicate, State, Outputs, WholeInput, Cluster].into_iter();
+        checks.map(|check| CheckFacts::new(check, Err(Skipped::CutShort))).collect()
     }
 
     /// Returns the records that arrived too late for a bolt, and the number of distinct ones.
     pub(crate) fn late_records(&self) -> (Vec<LateRecord>, u64) {
-        let all: &[LateEntry] =
+        let late: &[LateEntry] =
             self.recovery.oracle_results().map_or(&self.late.entries, |results| results.late);
-        late_tuples::late_records(all, |root| self.dataflow.topology.record_name(root))
+        late_tuples::late_records(late, |root| self.dataflow.topology.record_name(root))
     }
 
     /// Whether the job has an error that ends the run at once.
@@ -515,12 +514,12 @@ impl Checkers {
         if self.standstill.is_some() && self.common.activity.is_inactive() {
             return Some(Unjudged::undecided(Why::LeftInactive));
         }
-        let excuses = &self.common.data_loss;
+        let proofs = &self.common.data_loss;
         if let Some(why) = self.recovery.lost_checkpoints() {
-            return Some(Unjudged::out_of_budget(why.clone(), excuses.for_checkpoints()));
+            return Some(Unjudged::out_of_budget(why.clone(), proofs.for_checkpoints()));
         }
         let loss = self.standstill.and_then(|what| {
-            Some((Why::Unfinished { what }, excuses.for_unfinished_run(&what)?.clone()))
+            Some((Why::Unfinished { what }, proofs.for_unfinished_run(&what)?.clone()))
         });
         let first = loss.or_else(|| self.recovery.lost_outputs());
         let loss = first.map(|(why, proof)| Unjudged::out_of_budget(why, vec![proof]));

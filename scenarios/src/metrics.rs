@@ -137,14 +137,14 @@ impl Metrics {
                 }));
             }
         }
-        let to_read = start_offsets.len() as u64 / log.partitions.len().max(1) as u64 * log.len();
+        let spouts = start_offsets.len() as u64 / log.partitions.len().max(1) as u64;
         Metrics {
             first_index,
             restarts: RestartTracker::new(run),
             timeliness: None,
             leaders: LeaderMetrics::default(),
             detection: DetectionMetrics::default(),
-            to_read: to_read - start_offsets.iter().sum::<u64>(),
+            to_read: spouts * log.len() - start_offsets.iter().sum::<u64>(),
             max_offsets: start_offsets.clone(),
             initial_offset_sum: start_offsets.iter().sum(),
             started_at: Instant::ZERO,
@@ -268,19 +268,19 @@ impl Metrics {
         is_current: bool,
     ) {
         self.records_read += records;
-        let partition = self.offset_index(task, first);
+        let index = self.offset_index(task, first);
         let next = first.offset() + records;
         if let Some(recorder) = &mut self.recorder {
-            let furthest = self.max_offsets[partition];
+            let furthest = self.max_offsets[index];
             (first.offset()..next).for_each(|offset| recorder.on_read(now, offset >= furthest));
         }
         if is_current {
             // A failed record may be read again after later ones.
-            self.positions[partition] = self.positions[partition].max(next);
+            self.positions[index] = self.positions[index].max(next);
             self.lag = None;
         }
-        if next > self.max_offsets[partition] {
-            self.max_offsets[partition] = next;
+        if next > self.max_offsets[index] {
+            self.max_offsets[index] = next;
             self.last_new_read = now;
         }
     }
@@ -495,12 +495,12 @@ impl Metrics {
             *self.lag_samples.entry(lag).or_default() += 1;
         } else if self.normal_lag.is_none() {
             let mut remaining = (self.lag_samples.values().sum::<u64>() * 99).div_ceil(100).max(1);
-            let reaches = |(_, times): &(&u64, &u64)| {
+            let reaches_p99 = |(_, times): &(&u64, &u64)| {
                 remaining = remaining.saturating_sub(**times);
                 remaining == 0
             };
             self.normal_lag =
-                Some(self.lag_samples.iter().find(reaches).map_or(0, |(lag, _)| *lag));
+                Some(self.lag_samples.iter().find(reaches_p99).map_or(0, |(lag, _)| *lag));
         }
         let normal_lag = self.normal_lag.unwrap_or(u64::MAX);
         self.restarts.on_sample(now, &self.positions, lag <= normal_lag);
@@ -576,7 +576,8 @@ impl Metrics {
             return Some(decision);
         }
         let by_count = |(reason, times): (&Suspicion, &u64)| (*times, *reason);
-        if let Some((times, reason)) = self.suspected.iter().map(by_count).max().filter(|m| m.0 > 2)
+        if let Some((times, reason)) = self.suspected.iter().map(by_count).max()
+            && times > 2
         {
             let timeout = scenario.cluster.deploy_timeout;
             return Some(Obstacle::Restarted { times, reason, timeout });

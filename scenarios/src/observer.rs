@@ -346,11 +346,10 @@ impl RunObserver {
         }
     }
 
-    /// Fires the triggers whose count this observation reaches. A repeated decision counts only
-    /// toward the total number of observations.
+    /// Fires the triggers whose count this observation reaches.
     #[cold]
-    fn fire_triggers(&mut self, at: Stamp, observation: &Observation, is_repeat: bool) -> Watch {
-        let kind = EventKind::of(observation).filter(|_| !is_repeat);
+    fn fire_triggers(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        let (kind, is_repeat) = (EventKind::of(observation), false);
         self.fire_on_event(at, kind, EventSubject::of(observation), is_repeat)
     }
 
@@ -365,17 +364,17 @@ impl RunObserver {
         let backlog = self.metrics.restarts.backlog();
         let RunObserver { layout, topology, protocols, triggers, count, counts, .. } = self;
         let targets = TargetResolver { layout, topology, protocols };
-        let seen = TriggerInput { at, subject, kind, targets, backlog };
+        let input = TriggerInput { at, subject, kind, targets, backlog };
         let mut due = Vec::new();
         triggers.retain_mut(|waiting| {
             let context = match &mut waiting.trigger {
-                TriggerCondition::OfAll(nth) => (nth == count).then(|| seen.context()),
+                TriggerCondition::OfAll(nth) => (nth == count).then(|| input.context()),
                 TriggerCondition::OfKind(wanted, nth) => {
                     let is_reached = Some(*wanted) == kind && *nth == counts[*wanted as usize];
-                    is_reached.then(|| seen.context())
+                    is_reached.then(|| input.context())
                 }
                 TriggerCondition::Conditional(_) if is_repeat => None,
-                TriggerCondition::Conditional(trigger) => trigger.on_observation(&seen),
+                TriggerCondition::Conditional(trigger) => trigger.on_observation(&input),
             };
             due.extend(context.map(|context| (waiting.clone(), context)));
             context.is_none()
@@ -418,8 +417,8 @@ impl Watcher<Node> for RunObserver {
             return other.on_observation(at, observation);
         }
         self.count += 1;
-        if let Some(told) = &mut self.buffered {
-            told.push((at, *observation));
+        if let Some(buffered) = &mut self.buffered {
+            buffered.push((at, *observation));
         }
         let batch = std::slice::from_ref(observation);
         // Dispatch the frequent observations here once, instead of in each consumer.
@@ -462,7 +461,7 @@ impl Watcher<Node> for RunObserver {
             _ => return self.on_infrequent(at, observation),
         };
         match due || self.count == self.next_total {
-            true => self.fire_triggers(at, observation, false),
+            true => self.fire_triggers(at, observation),
             false => Watch::Continue,
         }
     }
@@ -472,9 +471,9 @@ impl Watcher<Node> for RunObserver {
         if let Some(other) = self.submitted_observer(at.node) {
             return other.on_observations(at, observations);
         }
-        let (all, executed) = (observations.len() as u64, EventKind::Executed as usize);
-        let may_fire = self.count + all >= self.next_total
-            || self.counts[executed] + all >= self.next_by_kind[executed]
+        let (len, executed) = (observations.len() as u64, EventKind::Executed as usize);
+        let may_fire = self.count + len >= self.next_total
+            || self.counts[executed] + len >= self.next_by_kind[executed]
             || self.awaits_phase;
         let is_end = |observation: &Observation| matches!(observation, Observation::Ended { .. });
         let can_batch = !may_fire && self.buffered.is_none();
@@ -495,7 +494,7 @@ impl Watcher<Node> for RunObserver {
                 });
             }
         }
-        self.count += all;
+        self.count += len;
         Watch::Continue
     }
 
@@ -504,9 +503,9 @@ impl Watcher<Node> for RunObserver {
         if let Some(other) = self.submitted_observer(at.node) {
             return other.on_io(at, step);
         }
-        let kind = EventKind::from(step);
+        let (kind, subject, is_repeat) = (EventKind::from(step), EventSubject::default(), false);
         self.next_by_kind[kind as usize] != NEVER
-            && self.fire_on_event(at, Some(kind), EventSubject::default(), false) != Watch::Continue
+            && self.fire_on_event(at, Some(kind), subject, is_repeat) != Watch::Continue
     }
 
     fn is_tracing(&self) -> bool {
@@ -625,8 +624,12 @@ impl RunObserver {
     #[inline(never)]
     fn on_infrequent(&mut self, at: Stamp, observation: &Observation) -> Watch {
         if self.decisions.is_repeat(at.node, observation) {
-            let due = self.count == self.next_total;
-            return if due { self.fire_triggers(at, observation, true) } else { Watch::Continue };
+            // A repeated decision counts only toward the total number of observations.
+            if self.count != self.next_total {
+                return Watch::Continue;
+            }
+            let (subject, is_repeat) = (EventSubject::of(observation), true);
+            return self.fire_on_event(at, None, subject, is_repeat);
         }
         self.add_to_trace(at, std::slice::from_ref(observation));
         if let Some(rows) = &mut self.rows {
@@ -670,11 +673,12 @@ impl RunObserver {
             let count = &mut self.counts[kind as usize];
             *count += 1;
             if *count == self.next_by_kind[kind as usize] {
-                return self.fire_triggers(at, observation, false);
+                return self.fire_triggers(at, observation);
             }
         }
         let may_fire = self.count == self.next_total || may_enter_phase;
-        match if may_fire { self.fire_triggers(at, observation, false) } else { Watch::Continue } {
+        let answer = if may_fire { self.fire_triggers(at, observation) } else { Watch::Continue };
+        match answer {
             Watch::Continue
                 if !self.storage_events.is_empty() || self.checkers.has_fatal_error() =>
             {

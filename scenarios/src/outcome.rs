@@ -807,8 +807,8 @@ impl RunOutcome {
     /// mechanism has an oracle.
     pub fn uncompared(&self) -> Option<&Skipped> {
         let table_checks = [CheckKind::WholeInput, CheckKind::ExpectedRows];
-        let all = self.checks.iter().filter(|result| table_checks.contains(&result.check));
-        let mut skipped = all.filter_map(|result| result.skipped.as_ref());
+        let results = self.checks.iter().filter(|result| table_checks.contains(&result.check));
+        let mut skipped = results.filter_map(|result| result.skipped.as_ref());
         skipped.find(|why| **why != Skipped::NoReference).or_else(|| {
             let is_compared = table_checks.iter().any(|check| self.checked(*check));
             let is_due =
@@ -818,9 +818,7 @@ impl RunOutcome {
     }
     /// Returns why a check was skipped, for the first subject that skipped it.
     pub fn skipped(&self, check: CheckKind) -> Option<&Skipped> {
-        self.checks
-            .iter()
-            .filter(|result| result.check == check)
-            .find_map(|result| result.skipped.as_ref())
+        let mut results = self.checks.iter().filter(|result| result.check == check);
+        results.find_map(|result| result.skipped.as_ref())
     }
 }

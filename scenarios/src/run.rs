@@ -126,19 +126,19 @@ impl Run {
         let submissions = std::mem::take(&mut chain[0].submitted);
         let rare_events: Vec<_> =
             chain.iter().flat_map(|setup| setup.plan.rare_events.clone()).collect();
-        let (joined, rows) = (chain.len(), chain[0].record.rows);
-        let mut times = vec![Instant::ZERO; joined];
+        let (chain_len, rows) = (chain.len(), chain[0].record.rows);
+        let mut start_times = vec![Instant::ZERO; chain_len];
         let mut jobs = chain;
         for Submission { at, mut setup } in submissions {
             setup.record.rows = rows;
-            times.push(at);
+            start_times.push(at);
             jobs.push(setup);
         }
         let placed: Vec<_> = jobs.iter().map(|job| (&*job.scenario, &*job.topology)).collect();
         let mut layouts = ClusterLayout::of_jobs(&placed);
         let mut sealers = vec![TopicSealer::default(); jobs.len()];
         let mut topic_logs: Vec<Vec<ProcessFile>> = vec![Vec::new(); jobs.len()];
-        for writer in 0..joined {
+        for writer in 0..chain_len {
             let reader = writer.checked_sub(1).and_then(|reader| jobs[reader].upstream.clone());
             let Some(topic) = reader.as_ref().map(|reader| reader.topic).or(published) else {
                 continue;
@@ -173,7 +173,7 @@ impl Run {
             }
             let role = match index {
                 0 => JobRole::First,
-                _ if index < joined => JobRole::Upstream,
+                _ if index < chain_len => JobRole::Upstream,
                 _ => JobRole::Submitted,
             };
             let mut cluster = SimulatedCluster::new(setup, layout, role, owners);
@@ -189,11 +189,11 @@ impl Run {
         world.watcher_mut().queue =
             published.and_then(|published| QueueReader::new(&setup.topology, published));
         let mut submitted = SubmittedRuns::default();
-        for (run, at) in runs.zip(&times[1..]) {
+        for (run, at) in runs.zip(&start_times[1..]) {
             submitted.add(&mut first.cluster, *at, run);
         }
         let next_sample = Instant::ZERO + SAMPLE_INTERVAL;
-        let has_ended = joined == 1 && first.cluster.setup.cannot_start();
+        let has_ended = chain_len == 1 && first.cluster.setup.cannot_start();
         Run {
             first,
             submitted,
@@ -315,9 +315,10 @@ impl Run {
 
     fn is_over(&self) -> bool {
         let observer = self.observer();
-        let mut all = observer.submitted.iter().map(|other| &other.observer).chain([observer]);
+        let mut observers =
+            observer.submitted.iter().map(|other| &other.observer).chain([observer]);
         let fail_fast = self.first.cluster.setup.fail_fast;
-        fail_fast && all.any(|observer| !observer.checkers.violations().is_empty())
+        fail_fast && observers.any(|observer| !observer.checkers.violations().is_empty())
             || self.is_input_broken()
             || self.submitted.are_over() && self.first.is_over()
     }
@@ -422,12 +423,12 @@ impl Run {
             let setup =
                 Setup { fail_fast: self.first.cluster.setup.fail_fast, ..Setup::clone(origin) };
             let finding = Finding::RehearsalDiffers { seed: setup.plan.seed };
-            let again =
+            let (again, savepoint) =
                 Run::new(setup.recording(|record| record.tables = true)).finish_with_savepoint();
-            if !again.0.violations().is_empty()
-                || judged.is_ok_and(|outcome| outcome.digest == again.0.digest)
+            if !again.violations().is_empty()
+                || judged.is_ok_and(|outcome| outcome.digest == again.digest)
             {
-                return again;
+                return (again, savepoint);
             }
             let (at, events) = (self.now(), Vec::new());
             judged = Err(Box::new(Violation { subject: Subject::Cluster, finding, at, events }));

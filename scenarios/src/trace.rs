@@ -108,12 +108,13 @@ impl Trace {
 pub fn shown_key(topology: &Topology, step: &TaskStep, key: &[Value]) -> Vec<Value> {
     let input =
         topology.component_of(step.task).inputs.iter().find(|input| input.key.len() == key.len());
-    let shown = |(at, value): (usize, &Value)| {
+    let shown = |index: usize, value: &Value| {
         let input = input?;
         let from = &topology.component(input.from).name;
-        Some(topology.whole_input()?.label(from, input.key[at].into(), value)?.1)
+        topology.whole_input()?.label(from, input.key[index].into(), value).map(|(_, shown)| shown)
     };
-    key.iter().enumerate().map(|field| shown(field).unwrap_or_else(|| field.1.clone())).collect()
+    let fields = key.iter().enumerate();
+    fields.map(|(index, value)| shown(index, value).unwrap_or_else(|| value.clone())).collect()
 }
 
 /// Writes the key of a step as people type it: `berlin,7`.

@@ -154,16 +154,16 @@ impl Disk {
     /// active slowdowns and throttles. Counts the bytes as transferred.
     fn service_time(&mut self, from: Instant, base: Span, bytes: u64) -> Span {
         self.bytes_transferred += bytes;
-        let throttles = self.throttles.iter().filter(|t| t.0 > from).map(|t| t.1);
-        let speed = throttles.fold(self.spec.bytes_per_second, u64::min);
+        let throttles = self.throttles.iter().filter(|(until, _)| *until > from);
+        let speed = throttles.map(|(_, limit)| *limit).fold(self.spec.bytes_per_second, u64::min);
         let transfer = Span::secs(1).scale(bytes, speed);
         let percent = slowest(&self.slowdowns, from);
-        let total = base + transfer;
-        let whole = if percent == 100 { total } else { total.scale(percent, 100) };
+        let normal = base + transfer;
+        let slowed = if percent == 100 { normal } else { normal.scale(percent, 100) };
         if percent > 100 || speed < self.spec.bytes_per_second {
-            self.slowed_until = from + whole;
+            self.slowed_until = from + slowed;
         }
-        whole
+        slowed
     }
 
     /// Bytes read and written so far.
@@ -445,14 +445,15 @@ impl Disk {
     #[inline]
     fn complete(&mut self, entry: &PendingOp, outcome: DiskResult, took_effect: bool) {
         self.record_injection(&entry.injection, took_effect);
-        self.finished.extend(entry.ticket.map(|t| (t, outcome)));
+        self.finished.extend(entry.ticket.map(|ticket| (ticket, outcome)));
     }
 
     /// Returns the state of an asynchronous operation at `now`. A result is returned only once.
     pub(crate) fn poll(&mut self, now: Instant, ticket: u64) -> OpStatus {
         self.advance_to(now);
-        if let Some(at) = self.finished.iter().position(|f| f.0 == ticket) {
-            return OpStatus::Done(self.finished.swap_remove(at).1);
+        if let Some(at) = self.finished.iter().position(|(other, _)| *other == ticket) {
+            let (_, result) = self.finished.swap_remove(at);
+            return OpStatus::Done(result);
         }
         match self.log.iter().find(|e| e.ticket == Some(ticket)) {
             Some(entry) => OpStatus::Pending(entry.completes),
@@ -505,7 +506,7 @@ impl Disk {
     /// below the disk's own speed.
     pub(crate) fn throttle(&mut self, now: Instant, until: Instant, bytes_per_second: u64) -> bool {
         assert!(bytes_per_second > 0, "a disk has some speed");
-        self.throttles.retain(|t| t.0 > now);
+        self.throttles.retain(|(end, _)| *end > now);
         self.throttles.push((until, bytes_per_second));
         until > now && bytes_per_second < self.spec.bytes_per_second
     }

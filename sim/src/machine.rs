@@ -95,8 +95,9 @@ impl Machine {
         {
             return Some(slot);
         }
-        let at = self.ports.binary_search_by_key(&port, |p| p.0).ok()?;
-        Some(self.ports[at].1)
+        let at = self.ports.binary_search_by_key(&port, |&(port, _)| port).ok()?;
+        let (_, slot) = self.ports[at];
+        Some(slot)
     }
 
     /// Schedules work on the core that is free first, no earlier than `from`, and returns its end

@@ -178,18 +178,18 @@ impl<'a> Reader<'a> {
 
 /// Implements the codec for types that are a single number.
 macro_rules! numbers {
-    ($($of:ty, $bytes:literal: $to:expr, $from:expr;)*) => {$(
-        impl Encode for $of {
+    ($($ty:ty, $bytes:literal: $encode:expr, $decode:expr;)*) => {$(
+        impl Encode for $ty {
             const WIDTH: usize = $bytes;
             #[inline(always)]
             fn put(&self, to: &mut impl Sink) {
-                let number: fn(&$of) -> u64 = $to;
+                let number: fn(&$ty) -> u64 = $encode;
                 to.number(number(self), $bytes);
             }
         }
-        impl Decode for $of {
+        impl Decode for $ty {
             fn take(reader: &mut Reader<'_>) -> Option<Self> {
-                let value: fn(u64) -> Option<$of> = $from;
+                let value: fn(u64) -> Option<$ty> = $decode;
                 value(reader.number($bytes)?)
             }
         }
@@ -304,15 +304,15 @@ impl Encode for [u8] {
 }
 /// Implements the codec for types that are a byte string.
 macro_rules! byte_strings {
-    ($($of:ty: $from:expr;)*) => {$(
-        impl Encode for $of {
+    ($($ty:ty: $decode:expr;)*) => {$(
+        impl Encode for $ty {
             fn put(&self, to: &mut impl Sink) {
                 to.bytes(self.as_ref());
             }
         }
-        impl Decode for $of {
+        impl Decode for $ty {
             fn take(reader: &mut Reader<'_>) -> Option<Self> {
-                let value: fn(&[u8]) -> Option<$of> = $from;
+                let value: fn(&[u8]) -> Option<$ty> = $decode;
                 value(reader.bytes()?)
             }
         }

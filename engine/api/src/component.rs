@@ -389,8 +389,8 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     /// [`Declarer::table`](crate::topology::stream::Declarer::table), and have a service.
     ///
     /// Called when the tuple arrives, ahead of its execution, which waits for the answer: see
-    /// [`BoltContext::looked_up`] and `lookup`. The tuple's id has only
-    /// its generation yet. Fields that this method changes must not influence outputs or state.
+    /// [`BoltContext::looked_up`]. Of the tuple's id, only the generation is set at this point.
+    /// Fields that this method changes must not influence outputs or state.
     fn request(&mut self, _tuple: &Tuple<'_>) -> Option<LookupRequest> {
         None
     }

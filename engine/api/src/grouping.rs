@@ -112,7 +112,7 @@ impl Router {
         context: &mut RouterContext<'_>,
     ) -> Self {
         let (tasks, from, generation) = (to.parallelism, context.task, context.generation);
-        let all: Vec<u16> = (0..tasks).collect();
+        let all_targets: Vec<u16> = (0..tasks).collect();
         let shuffled = |targets: &[u16]| {
             let order = shuffle_order(targets.len() as u16, generation, from, input.stream);
             let choices = order.iter().map(|at| targets[usize::from(*at)]).collect();
@@ -121,12 +121,12 @@ impl Router {
         let localities = || to.tasks().map(|task| (context.locality)(task));
         let rule = match &input.grouping {
             Grouping::Fields(fields) => Rule::Fields(fields.clone()),
-            Grouping::Shuffle => shuffled(&all),
+            Grouping::Shuffle => shuffled(&all_targets),
             Grouping::LocalOrShuffle => {
                 let local =
                     (0..tasks).zip(localities()).filter(|(_, near)| *near == Locality::Worker);
                 let local: Vec<u16> = local.map(|(index, _)| index).collect();
-                shuffled(if local.is_empty() { &all } else { &local })
+                shuffled(if local.is_empty() { &all_targets } else { &local })
             }
             Grouping::LoadAwareShuffle => {
                 let near = localities().collect();
@@ -141,8 +141,7 @@ impl Router {
             Grouping::Direct => Rule::Direct,
             Grouping::None | Grouping::Random => Rule::Random(new_rng(context)),
             Grouping::Custom(grouping) => {
-                let of_user = grouping.clone();
-                Rule::Custom(Box::new(Custom::new(of_user, topology, to, input, context)))
+                Rule::Custom(Box::new(Custom::new(grouping.clone(), topology, to, input, context)))
             }
             Grouping::Range { field, boundaries } => {
                 Rule::Ranges(Box::new(Ranges::new(*field, boundaries)))
@@ -213,7 +212,7 @@ impl Router {
                 (owner(self.groups.group_of(hash), self.tasks, self.groups.count), hash)
             }
             Rule::Shuffle { choices, current } => {
-                // Storm: c = ++cur; c < n -> choices[c]; c == n -> cur = 0, choices[0].
+                // As in Storm, the position advances before it is used.
                 *current = if *current + 1 < choices.len() { *current + 1 } else { 0 };
                 (choices[*current], 0)
             }

@@ -114,8 +114,9 @@ impl InputLog {
             }
             records
         };
-        let all = InputLog::new(self.partitions.iter().enumerate().map(with_repeats).collect());
-        InputLog { is_unbounded: self.is_unbounded, ..all }
+        let duplicated =
+            InputLog::new(self.partitions.iter().enumerate().map(with_repeats).collect());
+        InputLog { is_unbounded: self.is_unbounded, ..duplicated }
     }
     /// Number of records of all partitions.
     #[inline]
@@ -193,11 +194,9 @@ impl PartitionLog {
     /// Returns the segment of the record with this number, and its index there.
     #[inline]
     fn locate(&self, number: u64) -> Option<(&Segment, usize)> {
-        let (segment, at) = (number as usize / SEGMENT_RECORDS, number as usize % SEGMENT_RECORDS);
-        self.segments
-            .get(segment)
-            .filter(|segment| at < segment.arrivals.len())
-            .map(|segment| (segment, at))
+        let segment = self.segments.get(number as usize / SEGMENT_RECORDS)?;
+        let index = number as usize % SEGMENT_RECORDS;
+        (index < segment.arrivals.len()).then_some((segment, index))
     }
     pub const fn end(&self) -> PartitionEnd {
         self.end
@@ -266,7 +265,9 @@ impl PartitionLog {
     }
     /// Size on the wire of the records `from..to` in bytes.
     pub fn size(&self, from: u64, to: u64) -> u64 {
-        self.bytes_before(to - self.first) - self.bytes_before(from - self.first) + 16 * (to - from)
+        const OVERHEAD_PER_RECORD: u64 = 16;
+        self.bytes_before(to - self.first) - self.bytes_before(from - self.first)
+            + OVERHEAD_PER_RECORD * (to - from)
     }
     /// Sum of the [`Record::size`] of all records.
     pub fn bytes(&self) -> u64 {

@@ -99,25 +99,21 @@ pub fn insert_group(groups: &mut Vec<GroupSnapshot>, new: GroupSnapshot) {
 
 impl KeyedState {
     pub fn new(range: Range<u16>, key_groups: KeyGroups, cells: u16) -> Self {
-        let (first_group, rows) = (range.start, Table::new(range.len(), cells));
-        let groups = range.map(|_| GroupCache::default()).collect();
-        let (key, hash, current_group, position) = (Key::new(), 0, 0, None);
-        let (sizes, changes, is_change_noted, timers) = (RowSizes::Encoded, None, false, None);
         KeyedState {
-            first_group,
-            groups,
+            first_group: range.start,
+            rows: Table::new(range.len(), cells),
+            groups: range.map(|_| GroupCache::default()).collect(),
             last_snapshot: None,
-            rows,
             key_groups,
             cells,
-            key,
-            hash,
-            current_group,
-            position,
-            sizes,
-            changes,
-            is_change_noted,
-            timers,
+            key: Key::new(),
+            hash: 0,
+            current_group: 0,
+            position: None,
+            sizes: RowSizes::Encoded,
+            changes: None,
+            is_change_noted: false,
+            timers: None,
         }
     }
 
@@ -316,12 +312,12 @@ impl KeyedState {
         }
         let mut snapshots = Vec::with_capacity(self.groups.len().min(self.rows.len()));
         let mut scratch = Vec::new();
-        for at in 0..self.groups.len() as u16 {
-            match self.rows.key_count(at) {
-                0 => self.groups[usize::from(at)] = GroupCache::default(),
+        for local_group in 0..self.groups.len() as u16 {
+            match self.rows.key_count(local_group) {
+                0 => self.groups[usize::from(local_group)] = GroupCache::default(),
                 keys => {
-                    let group = KeyGroup(self.first_group + at);
-                    let data = self.encode(at, &mut scratch);
+                    let group = KeyGroup(self.first_group + local_group);
+                    let data = self.encode(local_group, &mut scratch);
                     snapshots.push(GroupSnapshot { group, keys, data });
                 }
             }
@@ -329,27 +325,27 @@ impl KeyedState {
         Arc::clone(self.last_snapshot.insert(snapshots.into()))
     }
 
-    fn encode(&mut self, at: u16, scratch: &mut Vec<u8>) -> Payload {
-        let group = &self.groups[usize::from(at)];
+    fn encode(&mut self, local_group: u16, scratch: &mut Vec<u8>) -> Payload {
+        let group = &self.groups[usize::from(local_group)];
         let last = match &group.encoded {
             Some(encoded) if !group.changed => return encoded.clone(),
             last => last.as_ref().map_or(&[][..], Payload::bytes),
         };
         scratch.clear();
         scratch.reserve(2 * last.len());
-        self.rows.encode(at, last, scratch);
-        let encoded = self.apply_size(at, Payload::new(&scratch[..]));
-        self.groups[usize::from(at)] =
+        self.rows.encode(local_group, last, scratch);
+        let encoded = self.apply_size(local_group, Payload::new(&scratch[..]));
+        self.groups[usize::from(local_group)] =
             GroupCache { encoded: Some(encoded.clone()), changed: false };
         encoded
     }
 
     /// Gives a group's encoding the simulated size of its rows.
-    fn apply_size(&mut self, at: u16, encoding: Payload) -> Payload {
+    fn apply_size(&mut self, local_group: u16, encoding: Payload) -> Payload {
         match &self.sizes {
             RowSizes::Encoded => encoding,
             sizes => encoding.with_logical_size(
-                self.rows.rows_of(at).filter_map(|row| sizes.row_size(row)).sum(),
+                self.rows.rows_of(local_group).filter_map(|row| sizes.row_size(row)).sum(),
             ),
         }
     }
@@ -405,6 +401,7 @@ enum RowSizes {
 }
 
 impl RowSizes {
+    /// Returns the simulated size of a row; `None` means the size of its encoding.
     fn row_size(&self, row: &[Value]) -> Option<u64> {
         match self {
             RowSizes::Encoded => None,

@@ -23,7 +23,7 @@
 //! use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 //! use stormglass_api::tuple::{MessageId, Tuple};
 //!
-//! /// Passes numbers on in pairs, and refuses what is none.
+//! /// Passes numbers on in pairs, and fails other values.
 //! #[derive(Clone, Debug, Default)]
 //! struct Pairs(Vec<(MessageId, i64)>);
 //!
@@ -206,8 +206,6 @@ impl BoltHarness {
             .timing
             .watermark_slot
             .map(|_| WatermarkValve::new(&topology, component, u16::MAX));
-        let (output, executed, wall_clock, foreign_rows) =
-            (BoltOutput::default(), 0, 0, Vec::new());
         BoltHarness {
             topology,
             component_id: id,
@@ -215,10 +213,10 @@ impl BoltHarness {
             keyed,
             operator,
             clock,
-            output,
-            executed,
-            wall_clock,
-            foreign_rows,
+            output: BoltOutput::default(),
+            executed: 0,
+            wall_clock: 0,
+            foreign_rows: Vec::new(),
             answer: None,
         }
     }
@@ -265,11 +263,8 @@ impl BoltHarness {
     /// If the bolt has not declared it.
     pub fn fields(&self, stream: &str) -> &Fields {
         let streams = &self.topology.component(self.component_id).streams;
-        &streams
-            .iter()
-            .find(|other| other.name == stream)
-            .expect("the bolt declares the stream")
-            .fields
+        let declared = streams.iter().find(|other| other.name == stream);
+        &declared.expect("the bolt declares the stream").fields
     }
 
     /// Number of keys with state.
@@ -346,11 +341,8 @@ impl BoltHarness {
     /// # Errors
     /// As [`BoltHarness::watermark`].
     pub fn idle(&mut self, (input, channel): (usize, u16), idle: bool) -> Outcome {
-        self.on_mark(
-            input,
-            channel,
-            if idle { WatermarkEvent::Idle } else { WatermarkEvent::Active },
-        )
+        let status = if idle { WatermarkEvent::Idle } else { WatermarkEvent::Active };
+        self.on_mark(input, channel, status)
     }
 
     fn on_mark(&mut self, input: usize, channel: u16, mark: WatermarkEvent) -> Outcome {

@@ -237,8 +237,7 @@ pub struct Component {
     pub planted_bugs: Vec<PlantedBug>,
 }
 
-/// The `SourceReader` of a spout. By default, it reads a
-/// topic of the broker.
+/// The `SourceReader` of a spout. By default, it reads a topic of the broker.
 #[derive(Clone, Debug, Default)]
 pub struct SourceBinding {
     pub kind: SourceKind,
@@ -522,14 +521,13 @@ impl Topology {
         }
         let is_default =
             |input: &Input| self.component(input.from).default_stream == Some(input.stream);
-        let sinks = self
-            .components
-            .iter()
-            .filter(|component| matches!(component.kind, ComponentKind::Sink(_)));
-        let first =
-            sinks.min_by_key(|sink| (sink.name != "publish", !sink.inputs.iter().any(is_default)));
+        // Prefer `publish`, then a sink that reads a default stream: `false` sorts first.
+        let first = self
+            .sinks()
+            .min_by_key(|sink| (sink.name != "publish", !sink.inputs.iter().any(is_default)));
         first.is_some_and(|first| first.id == sink.id)
     }
+    /// Returns the key groups that task `index` of `parallelism` tasks owns.
     pub fn key_groups(&self, index: u16, parallelism: u16) -> Range<u16> {
         let bound = |task: u32| {
             (task * u32::from(self.groups.count)).div_ceil(u32::from(parallelism)) as u16

@@ -269,18 +269,17 @@ impl Batch {
         let mut remaining = self.tuples.values.as_slice();
         let mut heads = self.tuples.heads.as_slice();
         core::iter::from_fn(move || {
-            let (stream, mut rest, run) = (heads.first()?.0.stream, remaining, heads);
+            let (first, _) = heads.first()?;
+            let (stream, mut rest) = (first.stream, remaining);
             let run_len = heads.iter().take_while(|(head, _)| head.stream == stream).count();
+            let run = &heads[..run_len];
             heads = &heads[run_len..];
             // Usually there is only one run.
             if !heads.is_empty() {
-                remaining = &remaining
-                    [run[..run_len].iter().map(|entry| usize::from(entry.0.arity)).sum()..];
+                let value_count: usize = run.iter().map(|(head, _)| usize::from(head.arity)).sum();
+                remaining = &remaining[value_count..];
             }
-            Some((
-                stream,
-                run[..run_len].iter().map(move |(head, _)| (head, take_values(&mut rest, head))),
-            ))
+            Some((stream, run.iter().map(move |(head, _)| (head, take_values(&mut rest, head)))))
         })
     }
 }

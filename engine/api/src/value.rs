@@ -11,6 +11,15 @@ use stormglass_sim::hash::QuickMixer;
 
 use crate::codec::{Decode, Encode, Reader, Sink};
 
+// Tags of the encoding. Values of different kinds are ordered by them.
+const NULL_TAG: u8 = 0;
+const BOOL_TAG: u8 = 1;
+const INT_TAG: u8 = 2;
+const FLOAT_TAG: u8 = 3;
+const STR_TAG: u8 = 4;
+const BYTES_TAG: u8 = 5;
+const LIST_TAG: u8 = 6;
+
 /// One field of a tuple, or one cell of state.
 ///
 /// Equality, order and encoding are total and by contents; floats compare by `total_cmp`.
@@ -121,7 +130,7 @@ impl Value {
             _ => None,
         }
     }
-    /// The size of the canonical encoding in bytes.
+    /// The size of the canonical encoding in bytes: 1 for the tag, 4 for any length, the contents.
     #[inline]
     pub fn size(&self) -> u64 {
         match self {
@@ -171,13 +180,13 @@ impl Value {
 
     const fn tag(&self) -> u8 {
         match self {
-            Value::Null => 0,
-            Value::Bool(_) => 1,
-            Value::Int(_) => 2,
-            Value::Float(_) => 3,
-            Value::Str(_) => 4,
-            Value::Bytes(_) => 5,
-            Value::List(_) => 6,
+            Value::Null => NULL_TAG,
+            Value::Bool(_) => BOOL_TAG,
+            Value::Int(_) => INT_TAG,
+            Value::Float(_) => FLOAT_TAG,
+            Value::Str(_) => STR_TAG,
+            Value::Bytes(_) => BYTES_TAG,
+            Value::List(_) => LIST_TAG,
         }
     }
 
@@ -185,9 +194,9 @@ impl Value {
     #[inline(always)]
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Value::Int(n) => encode_word(2, *n as u64, out),
-            Value::Str(s) => encode_bytes(4, s.as_bytes(), out),
-            Value::Null => out.push(0),
+            Value::Int(n) => encode_word(INT_TAG, *n as u64, out),
+            Value::Str(s) => encode_bytes(STR_TAG, s.as_bytes(), out),
+            Value::Null => out.push(NULL_TAG),
             other => other.encode_slow(out),
         }
     }
@@ -222,8 +231,8 @@ impl Value {
         let (&tag, rest) = bytes.split_first()?;
         *bytes = rest;
         match tag {
-            2 => Some(consume(Value::Int(i64::from_le_bytes(take_array(bytes)?)))),
-            4 => Some(consume(Value::Str(SmolStr::new(
+            INT_TAG => Some(consume(Value::Int(i64::from_le_bytes(take_array(bytes)?)))),
+            STR_TAG => Some(consume(Value::Str(SmolStr::new(
                 core::str::from_utf8(take_bytes(bytes)?).ok()?,
             )))),
             _ => Value::decode_slow(tag, bytes).map(consume),
@@ -232,11 +241,11 @@ impl Value {
 
     fn decode_slow(tag: u8, bytes: &mut &[u8]) -> Option<Value> {
         Some(match tag {
-            0 => Value::Null,
-            1 => Value::Bool(take_array::<1>(bytes)?[0] != 0),
-            3 => Value::Float(f64::from_bits(u64::from_le_bytes(take_array(bytes)?))),
-            5 => Value::Bytes(Arc::from(take_bytes(bytes)?)),
-            6 => {
+            NULL_TAG => Value::Null,
+            BOOL_TAG => Value::Bool(take_array::<1>(bytes)?[0] != 0),
+            FLOAT_TAG => Value::Float(f64::from_bits(u64::from_le_bytes(take_array(bytes)?))),
+            BYTES_TAG => Value::Bytes(Arc::from(take_bytes(bytes)?)),
+            LIST_TAG => {
                 let len = u32::from_le_bytes(take_array(bytes)?);
                 let items: Option<Vec<Value>> = (0..len).map(|_| Value::decode(bytes)).collect();
                 Value::List(Arc::new(items?))
@@ -249,8 +258,8 @@ impl Value {
     #[inline(always)]
     fn hash_into(&self, hasher: &mut QuickMixer) {
         match self {
-            Value::Str(s) => hasher.text(4, s.as_bytes()),
-            Value::Int(n) => hasher.add(2, *n as u64),
+            Value::Str(s) => hasher.text(u64::from(STR_TAG), s.as_bytes()),
+            Value::Int(n) => hasher.add(u64::from(INT_TAG), *n as u64),
             // Passed by value, so that the caller's hasher can stay in a register.
             other => *hasher = other.hash_slow(*hasher),
         }
@@ -304,6 +313,7 @@ pub fn prefetch<'a>(rows: impl Iterator<Item = &'a [Value]>) {
         }
         level.extend(lists.drain(..).map(Vec::as_slice));
     }
+    // The result is meaningless, but keeps the compiler from removing the reads.
     core::hint::black_box(nulls);
 }
 

@@ -501,8 +501,8 @@ impl Cluster {
     }
 
     pub fn fenced_services(&self) -> impl Iterator<Item = &[NodeId]> {
-        let all = self.topology.services().iter().zip(&self.services);
-        all.filter(|(service, _)| service.is_fenced).map(|(_, nodes)| &nodes[..])
+        let bindings = self.topology.services().iter().zip(&self.services);
+        bindings.filter(|(service, _)| service.is_fenced).map(|(_, nodes)| &nodes[..])
     }
 
     /// Returns the zone of a process; 0 if there is only one.

@@ -5,8 +5,8 @@
 //!
 //! * For authors of connectors: the traits of a [`connector`], and the building blocks of
 //!   [`services`].
-//! * A process acts through its [`context`]. It sends a [`message`], reports an [`observation`], and
-//!   counts rare situations with [`probes`]. Messages and files hold the values of [`model`].
+//! * A process acts through its [`context`]. It sends a [`message`], reports an [`observation`],
+//!   and counts rare situations with [`probes`]. Messages and files hold the values of [`model`].
 //! * [`cluster`] has the members and settings that every process receives.
 //! * State machines without I/O: [`raft`], Trident's [`micro_batches`], and the [`store_client`].
 #![no_std]

@@ -1,10 +1,10 @@
 //! Values that several processes share.
 //!
-//! A [`checkpoint`] holds a [`snapshot`] of each task in [`files`] with their [`file_names`], and
-//! grants a [`permit`] to commit. Other recovery mechanisms have a [`state_transaction`] or a
-//! [`changelog`] instead. A [`command`] changes the metadata, for example the [`assignment`] of
-//! tasks. Sources read [`input_files`], sinks write [`sink_output`], and micro-batches add to
-//! [`sums`]. A [`frame`] is an entry of an append-only file.
+//! * Checkpoints: [`checkpoint`], [`snapshot`], and the [`permit`] to commit.
+//! * Other recovery mechanisms: [`state_transaction`], [`changelog`], [`sums`] (micro-batches).
+//! * Metadata of the coordinators: [`command`], [`assignment`].
+//! * Storage: [`files`], [`file_names`], [`frame`].
+//! * Input and output: [`input_files`], [`sink_output`].
 
 pub mod assignment;
 pub mod changelog;

@@ -250,8 +250,8 @@ impl Raft {
                 let chunk = SnapshotChunk { index, term, membership, offset, total, data };
                 self.on_chunk(from, chunk, now, out);
             }
-            MessageKind::ChunkReply { index, received: arrived } => {
-                self.on_chunk_reply(from, index, arrived, out)
+            MessageKind::ChunkReply { index, received } => {
+                self.on_chunk_reply(from, index, received, out)
             }
             MessageKind::TimeoutNow => self.on_timeout_now(now, out),
             MessageKind::VoteReply { .. }

@@ -85,13 +85,13 @@ impl Stores {
 
     /// Chooses a pipeline among the reachable stores that have not failed this file. With too few
     /// such stores the upload waits: fewer replicas would not fence writers of older generations
-    /// (see [`Cluster::fenced_stores`]).
+    /// (see [`Cluster::fence_quorum`]).
     fn start(&mut self, upload: &mut Upload, cx: &mut Cx) {
         assert!(upload.head().is_none(), "an upload has one pipeline at a time");
         let usable =
             |at: &u16| self.links[usize::from(*at)].is_open && !upload.failed().contains(*at);
-        let all = 0..self.links.len() as u16;
-        let mut route = preferred_stores(upload.file().id, all.filter(usable));
+        let stores = 0..self.links.len() as u16;
+        let mut route = preferred_stores(upload.file().id, stores.filter(usable));
         let replication = usize::from(self.settings.replication);
         if route.len() >= replication {
             route.truncate(replication);
@@ -227,10 +227,10 @@ impl Stores {
 
     /// Returns the stores to read a file from, best first: its replicas, then all others.
     pub fn read_order(&self, file: &FileRef) -> Vec<u16> {
-        let all = 0..self.links.len() as u16;
+        let stores = 0..self.links.len() as u16;
         let mut order = preferred_stores(file.id, file.replicas.iter());
-        order.retain(|store| all.contains(store));
-        order.extend(all.filter(|store| !file.replicas.contains(*store)));
+        order.retain(|store| stores.contains(store));
+        order.extend(stores.filter(|store| !file.replicas.contains(*store)));
         order
     }
 

@@ -1,6 +1,5 @@
 //! HDFS: input files that grow. [`name_node`] has the namespace and the leases, a [`writer`]
-//! appends records, and `source` reads them. Blocks are kept by the
-//! checkpoint store.
+//! appends records, and `source` reads them. Blocks are kept by the checkpoint store.
 
 #[doc(hidden)]
 pub mod bugs;

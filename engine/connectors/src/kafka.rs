@@ -1,9 +1,8 @@
 //! Kafka: the [`model`] of topics, the [`broker`] processes that host it, and its clients.
 //!
-//! The default services `broker` and `receiver` are of this kind. Sources read the input from it
-//! (`source`, or as a consumer [`group`]), [`sink`]s publish to it, and jobs that recover as Kafka
-//! Streams does keep their changelogs in it. A topic of a sink can have readers in a [`joined`]
-//! job.
+//! The default services `broker` and `receiver` are of this kind. A `source` reads the input, alone
+//! or in a consumer [`group`]. A [`sink`] publishes to a topic, which another job can read (see
+//! [`joined`]). Jobs with `recovery = "changelog"` also keep their changelogs here.
 
 use alloc::boxed::Box;
 use alloc::format;

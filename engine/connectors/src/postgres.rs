@@ -1,5 +1,5 @@
 //! PostgreSQL: the [`model`] of the database, [`debezium`] for sources that read its log, and a
-//! [`server`] with `sink_tables`, to which the `sink` writes and in which a `lookup` reads.
+//! [`server`] with a table for each sink, in which bolts can look up rows.
 
 #[doc(hidden)]
 pub mod bugs;

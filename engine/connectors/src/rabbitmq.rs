@@ -1,5 +1,5 @@
-//! RabbitMQ: the [`model`] of a queue, the `broker` process that hosts it with its `storage`, the
-//! readers of `source`, and the `sink`.
+//! RabbitMQ: the [`model`] of a queue, the broker process that hosts it with its durable storage,
+//! and the clients for sources and sinks.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -55,7 +55,8 @@ impl Connector for RabbitMqSettings {
 
     fn source(&self, setup: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
         let is_auto_ack = setup.recovery.is_at_most_once();
-        Ok(match setup.recovery.acking().is_some() && setup.component.timing.source.is_none() {
+        let has_event_time = setup.component.timing.source.is_some();
+        Ok(match setup.recovery.acking().is_some() && !has_event_time {
             true => Box::new(source::SharedQueueReader { is_auto_ack }),
             false => Box::new(source::OrderedQueueReader::new(is_auto_ack)),
         })

@@ -1,5 +1,5 @@
 //! A table sink in the manner of Apache Iceberg and Paimon: the `writer` in each task, the
-//! `catalog` with its tables, and their `checker`.
+//! `snapshot_catalog` with its tables, and their `checker`.
 //!
 //! A task writes the rows of each checkpoint to a data file. When the checkpoint completes, it
 //! commits a snapshot of the table with these files, if no other commit came first. A commit is not

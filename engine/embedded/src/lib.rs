@@ -2,8 +2,8 @@
 //!
 //! [`Redb`](store::Redb) implements
 //! [`StorageEngine`](stormglass_api::storage_engine::StorageEngine): a real storage engine whose
-//! every write and sync meets the simulated disk, so that torn, lost and lying writes hit it as
-//! they would in life. It promises what the trait asks for, and:
+//! writes and syncs all go to the simulated disk, so that torn writes, lost writes and false syncs
+//! affect it. In addition to the trait's guarantees:
 //!
 //! * **It is open only within one call.** Nothing of it is left between two events but the bytes of
 //!   its file, so a clone of a run shares nothing with it.
@@ -16,6 +16,6 @@
 //! # The modules, in reading order
 //!
 //! * [`store`]: the engine's calls as transactions of redb.
-//! * `image`: a file in memory that records what is done to it, and does it again on a disk.
+//! * `image`: a file in memory that records its operations, for a replay on a disk.
 mod image;
 pub mod store;

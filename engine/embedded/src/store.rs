@@ -34,17 +34,16 @@ impl StorageEngine for Redb {
         file: &str,
         entries: &[StoredEntry],
     ) -> Result<(), StorageError> {
-        let unknown = StorageError::Disk;
         let image = Image::default();
         let puts = entries.iter().map(|(key, value)| (&key[..], Some(&value[..])));
         let ops = create_image(&image, puts).expect("an image has no faults");
         let temp = temp_name(file);
         // Truncate any file left by a crash, so that none of its bytes remain.
-        disk.set_len(&temp, 0).map_err(unknown)?;
-        replay(ops, disk, &temp).map_err(unknown)?;
-        disk.sync(&temp).map_err(unknown)?;
-        disk.rename(&temp, file).map_err(unknown)?;
-        disk.sync_dir().map_err(unknown)
+        disk.set_len(&temp, 0).map_err(StorageError::Disk)?;
+        replay(ops, disk, &temp).map_err(StorageError::Disk)?;
+        disk.sync(&temp).map_err(StorageError::Disk)?;
+        disk.rename(&temp, file).map_err(StorageError::Disk)?;
+        disk.sync_dir().map_err(StorageError::Disk)
     }
 
     fn commit(
@@ -57,7 +56,7 @@ impl StorageEngine for Redb {
     ) -> Result<Vec<StoredEntry>, StorageError> {
         let image = load(disk, file)?;
         let puts = changes.iter().map(|change| (&change.key[..], change.value.as_deref()));
-        let done = commit_image(&image, expected, puts, read).map_err(refused)?;
+        let done = commit_image(&image, expected, puts, read).map_err(corrupt)?;
         let (ops, entries) = done.ok_or(StorageError::Corrupt)?;
         replay(ops, disk, file).map_err(StorageError::Disk)?;
         Ok(entries)
@@ -70,7 +69,7 @@ impl StorageEngine for Redb {
         read: &KeyRange,
     ) -> Result<Vec<StoredEntry>, StorageError> {
         let image = load(disk, file)?;
-        read_checked_copy(&image, std::slice::from_ref(read)).map_err(refused)
+        read_checked_copy(&image, std::slice::from_ref(read)).map_err(corrupt)
     }
 }
 
@@ -83,8 +82,8 @@ fn load(disk: &mut dyn BlockingDisk, file: &str) -> Result<Image, StorageError> 
     if image.is_empty() { Err(StorageError::Corrupt) } else { Ok(image) }
 }
 
-/// Maps any redb error to `Refused`: an image never fails, so the file's contents must be invalid.
-fn refused(_: redb::Error) -> StorageError {
+/// Maps any redb error to `Corrupt`: an image never fails, so the file's contents must be invalid.
+fn corrupt(_: redb::Error) -> StorageError {
     StorageError::Corrupt
 }
 

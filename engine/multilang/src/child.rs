@@ -51,11 +51,8 @@ impl fmt::Display for ChildProgram {
         let shown = |word: String| {
             if word.contains(|c: char| !c.is_ascii_graphic()) { format!("{word:?}") } else { word }
         };
-        write!(
-            f,
-            "`{}`",
-            env.chain(self.command.clone()).map(shown).collect::<Vec<_>>().join(" ")
-        )?;
+        let words: Vec<String> = env.chain(self.command.clone()).map(shown).collect();
+        write!(f, "`{}`", words.join(" "))?;
         match self.folder.components().as_path() {
             folder if folder.as_os_str().is_empty() => Ok(()),
             folder => write!(f, " in {}", folder.display()),
@@ -70,11 +67,8 @@ impl ChildProgram {
             return Err(format!("`{name}` may not be started: add --allow-programs"));
         }
         let seeds = [("PYTHONHASHSEED", self.seed % (1 << 32)), ("STORMGLASS_SEED", self.seed)];
-        let env = seeds
-            .map(|(name, seed)| (name.into(), seed.to_string()))
-            .into_iter()
-            .chain(self.env.clone())
-            .collect();
+        let seeds = seeds.map(|(name, seed)| (name.to_string(), seed.to_string()));
+        let env = seeds.into_iter().chain(self.env.clone()).collect();
         match ChildProcess::start(&self.command, &env, &self.folder) {
             Ok(process) => Ok(Connection::new(process, self.timeout)),
             Err(error) => Err(format!(
@@ -134,7 +128,8 @@ impl Dialogue {
             *at < turns || matches!(turn.request, Request::Tasks(_))
         };
         for (_, turn) in self.turns.iter().enumerate().take_while(is_wanted) {
-            let (first, (second, _)) = (&turn.answers, connection.exchange(&turn.request));
+            let first = &turn.answers;
+            let (second, _logs) = connection.exchange(&turn.request);
             let differs = |at: &usize| match (first.get(*at), second.get(*at)) {
                 // The last output may hold the time.
                 (Some(Answer::Broken(_)), Some(Answer::Broken(_))) => false,
@@ -211,9 +206,9 @@ impl Child {
         if let Some(why) = self.dialogue.turns.last().and_then(|turn| turn.failure()) {
             return Err(why.clone());
         }
-        if let Programs::Recorded(all) = &self.dialogue.program.programs {
+        if let Programs::Recorded(recorded) = &self.dialogue.program.programs {
             self.key = next_key(&self.key, request);
-            let answers = all.get(&self.key).and_then(|json| serde_json::from_str(json).ok());
+            let answers = recorded.get(&self.key).and_then(|json| serde_json::from_str(json).ok());
             let why = "the run has left the answers that the case records: add --allow-programs";
             return Ok((answers.ok_or_else(|| why.to_string())?, Vec::new()));
         }

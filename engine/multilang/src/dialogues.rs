@@ -14,6 +14,7 @@ use crate::function::PythonFile;
 use crate::protocol::{Answer, ERROR_PREFIX, Emit, Request, last_lines};
 use crate::values::list_to_json;
 
+/// Number of turns that a second child repeats, unless it repeats all.
 const BRIEF_TURNS: usize = 2_000;
 /// Number of turns up to the first tuple.
 const FIRST_TURNS: usize = 3;
@@ -148,7 +149,8 @@ impl ChildJournal {
             (Fact::Defect(text), Some(life)) => drop(life.defects.insert(text.clone())),
             (Fact::Unanchored, Some(life)) => life.has_unanchored = true,
             (Fact::Read { is_new, unreplayed }, Some(life)) => {
-                life.taken = if *is_new { (life.taken.0 + 1, at) } else { life.taken };
+                let (taken, _) = life.taken;
+                life.taken = if *is_new { (taken + 1, at) } else { life.taken };
                 life.unreplayed.clone_from(unreplayed);
             }
             (_, None) => unreachable!("a child reports its start first"),
@@ -171,22 +173,22 @@ impl ChildJournal {
 
     /// Returns one line for each distinct turn, for [`Programs::recorded`].
     pub fn answers(&self) -> Vec<String> {
-        let (mut seen, all) = (BTreeSet::new(), self.dialogues().flat_map(Dialogue::recording));
-        all.filter(|(key, _)| seen.insert(key.clone()))
-            .map(|(key, json)| format!("{key} {json}"))
-            .collect()
+        let mut seen = BTreeSet::new();
+        let turns = self.dialogues().flat_map(Dialogue::recording);
+        let distinct = turns.filter(|(key, _)| seen.insert(key.clone()));
+        distinct.map(|(key, json)| format!("{key} {json}")).collect()
     }
 
     /// Returns the logs and the standard error of all spouts and bolts, by virtual time.
     pub fn logs(&self) -> Vec<(Instant, TaskId, &str)> {
-        let mut all = Vec::new();
+        let mut logs = Vec::new();
         for life in &self.lives {
             for (turn, at) in life.turns().zip(&life.times) {
-                all.extend(turn.logs.iter().map(|text| (*at, life.task, text.as_str())));
+                logs.extend(turn.logs.iter().map(|text| (*at, life.task, text.as_str())));
             }
         }
-        all.sort_by_key(|(at, ..)| *at);
-        all
+        logs.sort_by_key(|(at, ..)| *at);
+        logs
     }
 
     fn lives_of(&self, component: &Component) -> impl Iterator<Item = &Life> + Clone {
@@ -202,15 +204,14 @@ impl ChildJournal {
     /// # Errors
     /// If that child answers differently, or outside of its turn.
     pub fn verify(&self, component: &Component, extent: SecondRun) -> Result<(), String> {
-        let all = self.lives_of(component).map(|life| &life.dialogue);
-        let longest = all.max_by_key(|life| {
-            (life.turns.last().is_some_and(|turn| turn.failure().is_some()), life.turns.len())
+        let dialogues = self.lives_of(component).map(|life| &life.dialogue);
+        let chosen = dialogues.max_by_key(|dialogue| {
+            let has_failed = dialogue.turns.last().is_some_and(|turn| turn.failure().is_some());
+            (has_failed, dialogue.turns.len())
         });
-        let Some(dialogue) =
-            longest.filter(|life| matches!(life.program.programs, Programs::Allowed))
-        else {
-            return Ok(());
-        };
+        let can_start =
+            |dialogue: &&Dialogue| matches!(dialogue.program.programs, Programs::Allowed);
+        let Some(dialogue) = chosen.filter(can_start) else { return Ok(()) };
         let is_mute = dialogue.turns.iter().all(|turn| turn.answers.is_empty());
         let result = match extent {
             _ if is_mute && self.unacked(component).is_some() => {
@@ -221,22 +222,20 @@ impl ChildJournal {
             SecondRun::Patient => dialogue.verify(BRIEF_TURNS, PATIENCE),
         };
         // Late answers also look like different ones.
-        let is_hesitant =
+        let may_answer_late =
             dialogue.turns.get(FIRST_TURNS - 1).is_some_and(|turn| turn.answers.is_empty());
-        result.map_err(|why| {
-            is_hesitant
-                .then(|| dialogue.verify(FIRST_TURNS, PATIENCE).err())
-                .flatten()
-                .unwrap_or(why)
-        })
+        if result.is_err() && may_answer_late {
+            dialogue.verify(FIRST_TURNS, PATIENCE)?;
+        }
+        result
     }
 
     /// Describes the tuples that the last children of a bolt have not acked.
     pub fn unacked(&self, component: &Component) -> Option<String> {
-        let [open, failed] = self
-            .last_lives(component)
-            .map(|life| life.open_and_failed())
-            .fold([0, 0], |a, b| [a[0] + b[0], a[1] + b[1]]);
+        let (mut open, mut failed) = (0, 0);
+        for [more_open, more_failed] in self.last_lives(component).map(Life::open_and_failed) {
+            (open, failed) = (open + more_open, failed + more_failed);
+        }
         let mut logs =
             self.last_lives(component).flat_map(|life| life.turns()).flat_map(|turn| &turn.logs);
         let error = logs.find_map(|text| text.strip_prefix(ERROR_PREFIX)).map(last_lines);
@@ -256,22 +255,22 @@ impl ChildJournal {
 
     /// Returns the number of new tuples of a spout's last children, and the time of the last one.
     pub fn taken(&self, spout: &Component) -> (u64, Instant) {
-        self.last_lives(spout).fold((0, Instant::ZERO), |(sum, last), life| {
-            (sum + life.taken.0, last.max(life.taken.1))
-        })
+        let taken = self.last_lives(spout).map(|life| life.taken);
+        taken.fold((0, Instant::ZERO), |(sum, last), (count, at)| (sum + count, last.max(at)))
     }
 
     /// Returns the number of new tuples of all spouts so far.
     pub fn progress(&self) -> u64 {
-        self.lives.iter().map(|life| life.taken.0).sum()
+        self.lives.iter().map(|life| life.taken).map(|(count, _)| count).sum()
     }
 
     /// Whether a bolt has emitted different tuples for the same input, in this run or the other.
     fn has_memory(&self, other: &ChildJournal, component: &Component) -> bool {
         let mut seen = BTreeMap::new();
-        let mut all =
-            self.lives_of(component).chain(other.lives_of(component)).flat_map(Life::executions);
-        all.any(|(input, output)| *seen.entry(input).or_insert_with(|| output.clone()) != output)
+        let lives = self.lives_of(component).chain(other.lives_of(component));
+        lives
+            .flat_map(Life::executions)
+            .any(|(input, output)| *seen.entry(input).or_insert_with(|| output.clone()) != output)
     }
 
     /// Returns the likely reason why a component has changed the results, compared with the run

@@ -32,13 +32,8 @@ impl PythonFile {
     pub fn new(mut program: ChildProgram) -> PythonFile {
         let name = program.command.pop().unwrap_or_default();
         program.command.extend(["-c", include_str!("functions.py"), &name].map(String::from));
-        PythonFile {
-            name,
-            calls: Mutex::new(Calls {
-                child: Child::new(Arc::new(program)),
-                known: BTreeMap::new(),
-            }),
-        }
+        let calls = Calls { child: Child::new(Arc::new(program)), known: BTreeMap::new() };
+        PythonFile { name, calls: Mutex::new(calls) }
     }
 
     fn calls(&self) -> MutexGuard<'_, Calls> {
@@ -55,6 +50,7 @@ impl PythonFile {
     /// # Errors
     /// If the file cannot be loaded.
     pub fn result_types(&self) -> Result<BTreeMap<String, String>, String> {
+        // A call without a name asks for the types.
         serde_json::from_str(&self.call("", "[]")?).map_err(|error| error.to_string())
     }
 
@@ -74,6 +70,7 @@ impl PythonFile {
             format!("{{\"file\":{file},\"name\":{},\"arguments\":{arguments}}}", quoted(name));
         let turn =
             known.entry(call).or_insert_with_key(|call| child.ask(Request::Call(call.clone())));
+        // A result comes on the default stream, and an error on a named one.
         match &turn.answers[..] {
             [Answer::Emit(result)] if result.stream.is_none() => {
                 serde_json::from_str::<[&RawValue; 1]>(&result.tuple)

@@ -84,10 +84,9 @@ fn grouping(topology: &Topology, input: &Input) -> Value {
         Grouping::Custom(custom) if let Some(names) = custom.grouped_fields() => {
             return by_fields(names.to_vec());
         }
-        Grouping::Fields(all) => {
-            return by_fields(
-                all.iter().map(|at| stream.fields.0[usize::from(*at)].to_string()).collect(),
-            );
+        Grouping::Fields(positions) => {
+            let name = |at: &u16| stream.fields.0[usize::from(*at)].to_string();
+            return by_fields(positions.iter().map(name).collect());
         }
         Grouping::Global => return by_fields(Vec::new()),
         Grouping::Shuffle | Grouping::LoadAwareShuffle => "SHUFFLE",

@@ -134,6 +134,7 @@ impl ChildProcess {
         let mut pipes: Vec<PollFd<'_>> = pipes.into_iter().flatten().collect();
         // After a signal no pipe is ready, and the caller comes again.
         _ = poll(&mut pipes, Timespec::try_from(left).ok().as_ref());
+        // Only the open pipes have an entry in `pipes`.
         let mut ready = pipes.iter().map(|pipe| !pipe.revents().is_empty());
         let [has_output, has_errors] = [self.stdout.is_some(), self.stderr.is_some()]
             .map(|is_open| is_open && ready.next() == Some(true));

@@ -15,7 +15,8 @@ use crate::values::{quoted, without_constants};
 
 const HEARTBEAT: &str = r#"{"comp":null,"tuple":[],"task":-1,"stream":"__heartbeat","id":"0"}"#;
 /// Number of lines, and of characters in a line, that an error quotes.
-const QUOTED: (usize, usize) = (8, 200);
+const QUOTED_LINES: usize = 8;
+const QUOTED_CHARS: usize = 200;
 /// Prefix of the log lines that a child has sent as `error`.
 pub(crate) const ERROR_PREFIX: &str = "error: ";
 
@@ -121,7 +122,7 @@ pub(crate) fn last_lines(text: &str) -> String {
         !(line.starts_with("    at ") && line.contains("node:") || line.starts_with("Node.js v"))
     });
     let mut lines: Vec<String> =
-        lines.take(QUOTED.0).map(|line| line.chars().take(QUOTED.1).collect()).collect();
+        lines.take(QUOTED_LINES).map(|line| line.chars().take(QUOTED_CHARS).collect()).collect();
     lines.reverse();
     lines.join("\n")
 }
@@ -310,14 +311,14 @@ impl Connection {
                 self.process.send(HEARTBEAT);
             }
             "emit" => {
-                let list = |json: &RawValue| {
+                let one_or_many = |json: &RawValue| {
                     serde_json::from_str::<Vec<String>>(json.get())
                         .ok()
                         .or_else(|| Some(vec![string(Some(json))?]))
                 };
                 let anchors = message
                     .anchors
-                    .map_or(Some(Vec::new()), list)
+                    .map_or(Some(Vec::new()), one_or_many)
                     .ok_or_else(|| wrong("the id of a tuple is a string"))?;
                 let tuple = message.tuple.ok_or_else(|| wrong("`tuple` is needed"))?.get().into();
                 let id = message.id.filter(|_| !self.is_bolt).map(|id| {

@@ -180,7 +180,7 @@ impl Shell {
         let remote = values.iter().zip(fields).filter(|_| !is_result && job.workers() > 1);
         for (class, field) in remote.map(|(value, field)| (java_class(value), field)) {
             if ["BigDecimal", "JSONArray", "JSONObject"].contains(&class)
-                && registered.is_none_or(|all| !all.to_string().contains(class))
+                && registered.is_none_or(|classes| !classes.to_string().contains(class))
                 && job.conf.get("topology.fall.back.on.java.serialization") != Some(&true.into())
             {
                 self.defect(
@@ -241,7 +241,7 @@ impl ShellBolt {
 
     fn converse(&mut self, request: Request, host: &mut dyn TaskHost) -> Outcome {
         let open = &mut self.open;
-        let closed = |deed: &str, id: &str| {
+        let not_open = |deed: &str, id: &str| {
             format!(
                 "the child has {deed} tuple {id}, which is unknown, acked or failed; ack each \
                  tuple once, after its emissions, and not by hand if the library acks"
@@ -251,7 +251,8 @@ impl ShellBolt {
             match (answer, routed) {
                 (Answer::Emit(emit), Some(Routed { stream, values, tasks, is_result })) => {
                     let anchors = emit.anchors.iter().map(|id| {
-                        open.get(id).map(|entry| entry.0).ok_or_else(|| closed("anchored to", id))
+                        let (tuple, _) = open.get(id).ok_or_else(|| not_open("anchored to", id))?;
+                        Ok::<MessageId, String>(*tuple)
                     });
                     let mut anchors = anchors.collect::<Result<Vec<_>, _>>()?;
                     match anchors.iter().all(|id| *id == MessageId::default()) {
@@ -263,14 +264,15 @@ impl ShellBolt {
                     host.emit_to_tasks(tasks, &anchors, &stream, &values);
                 }
                 (Answer::Ack(id), _) => {
-                    let (tuple, result) = open.remove(id).ok_or_else(|| closed("acked", id))?;
-                    result
-                        .into_iter()
-                        .for_each(|row| host.emit_anchored(Some(tuple), ACKED_STREAM, &[row]));
+                    let (tuple, result) = open.remove(id).ok_or_else(|| not_open("acked", id))?;
+                    if let Some(row) = result {
+                        host.emit_anchored(Some(tuple), ACKED_STREAM, &[row]);
+                    }
                     host.ack(tuple);
                 }
                 (Answer::Fail(id), _) => {
-                    host.fail(open.remove(id).ok_or_else(|| closed("failed", id))?.0)
+                    let (tuple, _) = open.remove(id).ok_or_else(|| not_open("failed", id))?;
+                    host.fail(tuple);
                 }
                 _ => {}
             }
@@ -352,13 +354,14 @@ impl ShellSpout {
                 known.map_or(*values == routed.values, |known| known == *number)
             });
             let is_replay = at.map(|at| self.failed.remove(at)).is_some() || failure.is_some();
-            if is_replay { &mut self.replays } else { &mut self.fresh }
-                .push_back((routed, emit.id));
+            let queue = if is_replay { &mut self.replays } else { &mut self.fresh };
+            queue.push_back((routed, emit.id));
             self.idle_calls = 0;
             Ok(())
         })
     }
 
+    /// Whether fewer new tuples were taken than there are records.
     fn has_room(&self) -> bool {
         self.taken < self.records.values().sum()
     }
@@ -399,15 +402,10 @@ impl Spout for ShellSpout {
             self.command(Request::Command("next", None), host)?;
         }
         let is_new = self.replays.is_empty() && self.has_room() && !self.fresh.is_empty();
-        let next = if is_new { &mut self.fresh } else { &mut self.replays }.pop_front();
+        let next = if is_new { self.fresh.pop_front() } else { self.replays.pop_front() };
         self.taken += u64::from(is_new);
-        report(
-            host,
-            Fact::Read {
-                is_new,
-                unreplayed: self.failed.first().map(|(_, values)| Arc::clone(values)),
-            },
-        );
+        let unreplayed = self.failed.first().map(|(_, values)| Arc::clone(values));
+        report(host, Fact::Read { is_new, unreplayed });
         let Some((Routed { stream, values, tasks, .. }, id)) = next else { return Ok(()) };
         self.pending.extend(id.map(|id| (root, (id, Arc::clone(&values)))));
         host.emit_to_tasks(tasks, id.map(|_| host.current()).as_slice(), &stream, &values);

@@ -74,8 +74,8 @@ fn parse(json: &str, depth: usize) -> Option<Value> {
 }
 
 fn entries(json: &str, depth: usize) -> Option<Vec<(String, Value)>> {
-    let all = serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok()?.into_iter();
-    all.map(|(key, value)| Some((key, parse(value.get(), depth + 1)?))).collect()
+    let members = serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok()?.into_iter();
+    members.map(|(key, value)| Some((key, parse(value.get(), depth + 1)?))).collect()
 }
 
 /// Writes a value as Storm does: `NaN` bare, and infinity as null. Bytes, which Storm refuses, are
@@ -119,6 +119,7 @@ fn combine(hash: i32, next: i32) -> i32 {
 
 /// `BigInteger.hashCode` of the digits in a text.
 fn digits_hash(text: &str) -> i32 {
+    // The magnitude in base 2^32, lowest word first.
     let mut words: Vec<u32> = Vec::new();
     for mut carry in text.chars().filter_map(|digit| digit.to_digit(10)) {
         for word in &mut words {
@@ -136,7 +137,7 @@ fn hash_code(value: &Value) -> i32 {
     let json = value.as_json().unwrap_or_default();
     match (java_class(value), value) {
         ("Integer", Value::Int(number)) => *number as i32,
-        ("Float", _) => 0x7fc0_0000,
+        ("Float", _) => 0x7fc0_0000, // The bits of NaN, the only value of this class.
         ("BigInteger", _) => digits_hash(json),
         ("BigDecimal", _) => {
             let text = value.to_string();

@@ -40,6 +40,7 @@ impl PendingRecords {
 
     /// Records that a record was emitted or replayed. Returns its attempt number.
     pub fn on_emitted(&mut self, root: Root) -> u16 {
+        // Attempt numbers wrap around to 1.
         let attempt = self.attempts.get(&root).map_or(1, |last| last % u16::MAX + 1);
         self.failed.remove(&root);
         self.in_flight.put(root, attempt);

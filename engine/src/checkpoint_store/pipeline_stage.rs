@@ -267,15 +267,15 @@ impl Store {
     }
 
     fn matching_writes(&self, predicate: impl Fn(&PipelineWrite) -> bool) -> Vec<WriteId> {
-        let flows = self.writes.active.iter();
-        flows.filter(|(_, flow)| predicate(flow)).map(|(name, _)| *name).collect()
+        let writes = self.writes.active.iter();
+        writes.filter(|(_, write)| predicate(write)).map(|(name, _)| *name).collect()
     }
 
     /// Fails the writes and copies that used a lost connection to another store.
     pub(crate) fn on_peer_lost(&mut self, index: u16, conn: ConnId, cx: &mut Cx) {
         // A write that is durable downstream no longer needs the connection.
-        for name in self.matching_writes(|f| {
-            f.downstream == Some((index, conn)) && f.downstream_replicas.is_none()
+        for name in self.matching_writes(|write| {
+            write.downstream == Some((index, conn)) && write.downstream_replicas.is_none()
         }) {
             match cx.bug(bugs::PIPELINE_FAILURE_HIDDEN) {
                 true => self.on_downstream_done(name, true, Replicas::one(index), cx),
@@ -287,7 +287,7 @@ impl Store {
 
     /// Aborts the writes that arrived through a closed connection.
     pub(crate) fn on_writer_lost(&mut self, conn: ConnId, cx: &mut Cx) {
-        for name in self.matching_writes(|flow| flow.upstream == conn) {
+        for name in self.matching_writes(|write| write.upstream == conn) {
             self.abort_write(name, cx);
         }
     }
@@ -299,7 +299,7 @@ impl Store {
         spared: &SparedTasks,
         cx: &mut Cx,
     ) {
-        for name in self.matching_writes(|flow| flow.generation < generation) {
+        for name in self.matching_writes(|write| write.generation < generation) {
             let is_spared =
                 name.0.writer().is_some_and(|(task, since)| spared.get(task) == Some(since));
             if !is_spared && let Some(write) = self.abort_write(name, cx) {

@@ -107,10 +107,10 @@ impl Client {
                 ClientOperation::Call(key, if *writes { call } else { RegisterOp::Read })
             }
             Workload::Script(steps) => {
-                let ClientStep { request: asked, timeout, .. } =
+                let ClientStep { request, timeout, .. } =
                     &steps[self.pending.request_count as usize];
                 deadline = timeout.map_or(Instant::FAR, |timeout| cx.now() + timeout);
-                asked.clone()
+                request.clone()
             }
         };
         let number = self.pending.next_number(cx);

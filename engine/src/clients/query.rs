@@ -250,7 +250,7 @@ impl QueryClient {
                 }
             }
             QueryPhase::Confirmation(expected, answer) if expected == number => {
-                let same_generation = |now: &Arc<Assignment>| now.generation == answer.generation;
+                let same_generation = |new: &Arc<Assignment>| new.generation == answer.generation;
                 let is_current = placed.as_ref().is_some_and(same_generation);
                 self.assignment = placed;
                 if is_current || cx.bug(bugs::QUERY_UNCONFIRMED) {

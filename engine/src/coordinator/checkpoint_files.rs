@@ -110,6 +110,7 @@ impl Files {
                 RepairAction::Verify(at) => (at, at),
             };
             let generation = env.generation();
+            // The term keeps the pipeline numbers of different leaders apart.
             let term = env.log.replica.term().0 & 0x7fff;
             let pipeline =
                 COPY_PIPELINE_BIT | term << 16 | self.replication.next_copy_number() & 0xffff;
@@ -140,7 +141,7 @@ impl Files {
 
 fn store_conn(store: u16, env: &Env) -> Option<ConnId> {
     let node = env.cluster().stores[usize::from(store)];
-    env.job.resources.iter().find(|r| r.node == node && r.open)?.conn
+    env.job.resources.iter().find(|link| link.node == node && link.open)?.conn
 }
 
 fn retained_files(metadata: &Metadata) -> impl Iterator<Item = &FileRef> {

@@ -82,10 +82,10 @@ impl MetadataLog {
     /// transfer fails, the leader continues and must not wait for a command that was never
     /// proposed.
     pub(super) fn propose_queued(&mut self, cx: &mut Cx) {
-        while let Some((command, asker)) = self.queued.front() {
+        while let Some((command, requester)) = self.queued.front() {
             let sequence = u64::from(cx.incarnation()) << 32 | u64::from(self.sequence + 1);
             let own = ClientRequestId { client: cx.me(), sequence };
-            let ClientRequestId { client, sequence } = asker.unwrap_or(own);
+            let ClientRequestId { client, sequence } = requester.unwrap_or(own);
             let request = Request { client, sequence, command: command.clone() };
             if !self.replica.propose(request.encode().into(), cx) {
                 return;
@@ -184,8 +184,8 @@ impl Env<'_, '_> {
         }
     }
 
-    /// Sends a message to every connected worker that runs a task of a component for which `kind`
-    /// holds.
+    /// Sends a message to every connected worker that runs a task of a component for which
+    /// `is_target` holds.
     pub(crate) fn send_to_tasks(&mut self, is_target: fn(&Component) -> bool, message: &Message) {
         let Some(assignment) = self.metadata().assignment().cloned() else { return };
         let cluster = self.log.cluster.clone();

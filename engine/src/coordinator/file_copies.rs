@@ -115,7 +115,7 @@ pub fn plan_repair(
         let files = facts(**at).files.as_ref();
         !bad_replicas.contains(**at) && files.is_some_and(|(_, files)| files.contains(&file.id))
     };
-    let replicas = live.iter().fold(Replicas::default(), |all, at| all.with(*at));
+    let replicas = live.iter().copied().fold(Replicas::default(), Replicas::with);
     if let Some(at) = others.iter().find(has_old_copy) {
         return Some(RepairAction::Record(replicas.with(*at)));
     }
@@ -209,18 +209,18 @@ impl ReplicationMonitor {
         }
         self.verified_at.retain(|(id, _), _| known.contains(id));
         let mut due: Vec<_> = due.into_values().collect();
-        for at in 0..self.stores.len() as u16 {
-            if let Some(file) = self.next_to_verify(at, files, lost_after, now) {
-                assert!(file.replicas.contains(at), "a store verifies only its own replicas");
+        for store in 0..self.stores.len() as u16 {
+            if let Some(file) = self.next_to_verify(store, files, lost_after, now) {
+                assert!(file.replicas.contains(store), "a store verifies only its own replicas");
                 assert!(
                     !self.pending_copies.contains_key(&file.id),
                     "a file has one copy or verification at a time"
                 );
-                self.verified_at.insert((file.id, at), now);
-                self.pending_copies.insert(file.id, PendingCopy::new(&file, at, at, now));
+                self.verified_at.insert((file.id, store), now);
+                self.pending_copies.insert(file.id, PendingCopy::new(&file, store, store, now));
                 let pause = Span::secs(1).scale(file.bytes, VERIFIED_PER_SECOND);
-                self.next_verify_at.insert(at, now + pause);
-                due.push((file, RepairAction::Verify(at)));
+                self.next_verify_at.insert(store, now + pause);
+                due.push((file, RepairAction::Verify(store)));
             }
         }
         due
@@ -235,7 +235,7 @@ impl ReplicationMonitor {
         interval: Span,
         now: Instant,
     ) -> Option<FileRef> {
-        if self.next_verify_at.get(&index).is_some_and(|rested| now < *rested) {
+        if self.next_verify_at.get(&index).is_some_and(|due| now < *due) {
             return None;
         }
         let ReplicationMonitor { stores, bad_replicas, pending_copies, verified_at, .. } = self;
@@ -243,17 +243,17 @@ impl ReplicationMonitor {
         let is_flawed = |id: FileId| bad_replicas.get(&id).is_some_and(|bad| bad.contains(index));
         let held =
             files.iter().filter(|file| file.replicas.contains(index) && store.may_have(file.id));
-        let mut oldest = (now, None);
+        let (mut oldest, mut oldest_since) = (None, now);
         for file in
             held.filter(|file| !is_flawed(file.id) && !pending_copies.contains_key(&file.id))
         {
             let since = *verified_at.entry((file.id, index)).or_insert(now);
-            if since < oldest.0 {
-                oldest = (since, Some(*file));
+            if since < oldest_since {
+                (oldest, oldest_since) = (Some(*file), since);
             }
         }
-        let is_due = store.down_since.is_none() && now.since(oldest.0) >= interval;
-        oldest.1.filter(|_| is_due)
+        let is_due = store.down_since.is_none() && now.since(oldest_since) >= interval;
+        oldest.filter(|_| is_due)
     }
 
     pub fn next_copy_number(&mut self) -> u32 {

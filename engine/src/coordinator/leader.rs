@@ -89,7 +89,7 @@ impl Leader {
         let env = &mut Env { cx, log, job: &mut job };
         let mut staffing = WorkerPool::new(cluster.control.load.window);
         staffing.discover_slots(env);
-        let monitor = env.set_timer(cluster.control.monitor_interval, MONITOR);
+        let monitor_timer = env.set_timer(cluster.control.monitor_interval, MONITOR);
         staffing.slots.keys().for_each(|node| env.cx.send(*node, Message::Leader { term }));
         let files = Files::new(cluster.stores.len(), now);
         let recovery = recovery::coordinator_recovery(&cluster, now);
@@ -102,17 +102,7 @@ impl Leader {
         }
         let forgets_failures = failures.count > 0 && env.cx.bug(bugs::FAILURES_FORGOTTEN);
         let alignment = WatermarkAlignment::default();
-        (
-            job,
-            Leader {
-                staffing,
-                files,
-                recovery,
-                alignment,
-                monitor_timer: monitor,
-                forgets_failures,
-            },
-        )
+        (job, Leader { staffing, files, recovery, alignment, monitor_timer, forgets_failures })
     }
 
     /// Steps down and closes all connections, so that peers look for the next leader.
@@ -182,7 +172,7 @@ impl Leader {
             }
             Message::Restoring { .. } => {}
             Message::FailureReport { generation, peer: concerned, task } => {
-                self.on_broken(peer, generation, concerned, task, env);
+                self.on_failure_report(peer, generation, concerned, task, env);
             }
             Message::SourceTime { generation, from: ControlSender::Task(task), time }
                 if generation == env.generation() =>
@@ -227,7 +217,7 @@ impl Leader {
     }
 
     fn on_closed(&mut self, conn: ConnId, peer: NodeId, env: &mut Env) {
-        if let Some(at) = env.job.resources.iter().position(|r| r.conn == Some(conn)) {
+        if let Some(at) = env.job.resources.iter().position(|link| link.conn == Some(conn)) {
             let resource = &mut env.job.resources[at];
             (resource.conn, resource.open) = (None, false);
             if let Some(store) = env.cluster().store_index(peer) {
@@ -290,7 +280,7 @@ impl Leader {
             (ApplyResult::Refused, Command::MarkUnreadable { .. }) => {
                 self.files.unreadable_reporter = None
             }
-            (ApplyResult::MarkedUnreadable(_), _) => self.on_checkpoint_condemned(env),
+            (ApplyResult::MarkedUnreadable(_), _) => self.on_checkpoint_unreadable(env),
             _ => {
                 let action = self.recovery.on_applied(request, applied, env);
                 self.perform_action(action, env);
@@ -360,7 +350,7 @@ impl Leader {
     }
 
     /// Handles a worker's report of a failed task or of a lost connection to `peer`.
-    fn on_broken(
+    fn on_failure_report(
         &mut self,
         reporter: NodeId,
         generation: Generation,
@@ -453,8 +443,9 @@ impl Leader {
         {
             return;
         }
-        let basis = env.metadata().assignment().map(|assignment| assignment.goal_version);
-        let outdated = basis.is_some_and(|basis| basis != env.metadata().goal().version);
+        let goal_version = env.metadata().assignment().map(|assignment| assignment.goal_version);
+        let outdated =
+            goal_version.is_some_and(|goal_version| goal_version != env.metadata().goal().version);
         if outdated && env.is_running() {
             let now = env.cx.now();
             self.staffing.rebalancing.get_or_insert(Rebalance::AwaitingWorkers { since: now });
@@ -587,7 +578,8 @@ impl Leader {
     /// Sends the current fence to a newly connected resource.
     fn on_resource_opened(&mut self, conn: ConnId, env: &mut Env) {
         let generation = env.generation();
-        let Some(resource) = env.job.resources.iter_mut().find(|r| r.conn == Some(conn)) else {
+        let Some(resource) = env.job.resources.iter_mut().find(|link| link.conn == Some(conn))
+        else {
             return;
         };
         assert!(!resource.open, "a connection opens once");
@@ -606,7 +598,7 @@ impl Leader {
 
     /// Records that a resource rejects older generations, and deploys once enough resources do.
     fn on_fence_raised(&mut self, peer: NodeId, generation: Generation, env: &mut Env) {
-        if let Some(resource) = env.job.resources.iter_mut().find(|r| r.node == peer) {
+        if let Some(resource) = env.job.resources.iter_mut().find(|link| link.node == peer) {
             resource.fenced_generation = resource.fenced_generation.max(generation);
         }
         if env.job.stage == Stage::Fencing
@@ -724,7 +716,7 @@ impl Leader {
 
     /// Fails over after a checkpoint was discarded as unreadable, so that the next generation
     /// restores the previous one.
-    fn on_checkpoint_condemned(&mut self, env: &mut Env) {
+    fn on_checkpoint_unreadable(&mut self, env: &mut Env) {
         env.job.survivors.fail_all();
         let reporter = self.files.unreadable_reporter.take();
         if env.metadata().is_state_lost() {
@@ -770,8 +762,7 @@ fn checkpoint_to_restore(env: &mut Env) -> Option<Arc<CompletedCheckpoint>> {
 fn is_fencing_complete(env: &Env) -> bool {
     let (cluster, current) = (env.cluster(), env.generation());
     let count_fenced = |nodes: &[NodeId]| {
-        let resources =
-            env.job.resources.iter().filter(|resources| resources.fenced_generation == current);
+        let resources = env.job.resources.iter().filter(|link| link.fenced_generation == current);
         resources.filter(|resource| nodes.contains(&resource.node)).count()
     };
     count_fenced(&cluster.stores) >= cluster.fence_quorum()

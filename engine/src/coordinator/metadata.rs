@@ -265,9 +265,9 @@ impl Metadata {
         switches: &BugSwitches,
     ) -> ApplyResult {
         let Request { client, sequence, command } = request;
-        if let Some((newest, answer)) = self.sessions.get(&client).filter(|(n, _)| sequence <= *n) {
+        if let Some(answer) = self.cached_answer(client, sequence) {
             // An older request's answer is not cached: its client no longer waits for it.
-            return ApplyResult::Duplicate(answer.filter(|_| sequence == *newest));
+            return ApplyResult::Duplicate(answer);
         }
         let (generation, last_reserved, was_stopped) =
             (self.generation(), self.last_reserved, self.is_stopped);
@@ -528,12 +528,16 @@ impl Metadata {
 
     fn record_replicas(&mut self, id: FileId, stores: Replicas) -> ApplyResult {
         let mut is_referenced = false;
-        let all = self.completed.iter_mut().chain(&mut self.savepoints);
-        for completed in all.filter(|c| c.files().any(|file| file == id)) {
+        let checkpoints = self.completed.iter_mut().chain(&mut self.savepoints);
+        for completed in checkpoints.filter(|completed| completed.files().any(|file| file == id)) {
             let parts = &mut Arc::make_mut(completed).parts;
-            for part in parts.iter_mut().filter(|part| part.files.iter().any(|f| f.id == id)) {
+            for part in parts.iter_mut().filter(|part| part.files.iter().any(|file| file.id == id))
+            {
                 let files = &mut Arc::make_mut(part).files;
-                files.iter_mut().filter(|f| f.id == id).for_each(|file| file.replicas = stores);
+                files
+                    .iter_mut()
+                    .filter(|file| file.id == id)
+                    .for_each(|file| file.replicas = stores);
                 is_referenced = true;
             }
         }

@@ -343,9 +343,9 @@ impl Replica {
         self.frames = FrameEncoder::after(bytes.len());
         let (new, data) = (FileName::from("coordinator/raft.new"), Payload::new(bytes));
         let disk = |op| cx.disk(MAIN, op);
-        let new =
+        let rewrite =
             FileReplacement::begin(new, self.file.clone(), data, ReplacementCheck::Synced, disk);
-        self.pending_rewrite = Some((new, through));
+        self.pending_rewrite = Some((rewrite, through));
     }
 
     /// Performs Raft's pending disk and network outputs, up to the next output for the coordinator,

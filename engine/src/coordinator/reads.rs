@@ -27,28 +27,28 @@ impl PendingReads {
         client: NodeId,
         number: u32,
         target: ReadTarget,
-        ledger: &mut MetadataLog,
+        log: &mut MetadataLog,
         cx: &mut Cx,
     ) {
         let request = client.word() << 32 | u64::from(number);
         self.waiting.insert(request, (client, number, target));
-        if !ledger.replica.read(request, cx) {
-            self.on_read_lost(request, ledger, cx);
+        if !log.replica.read(request, cx) {
+            self.on_read_lost(request, log, cx);
         }
     }
 
     /// Answers a confirmed read from the applied metadata.
-    pub(super) fn on_read_ready(&mut self, request: u64, ledger: &MetadataLog, cx: &mut Cx) {
+    pub(super) fn on_read_ready(&mut self, request: u64, log: &MetadataLog, cx: &mut Cx) {
         let Some((client, number, target)) = self.waiting.remove(&request) else { return };
         cx.send(
             client,
             match target {
                 ReadTarget::Register(key) => {
-                    let answer = Some(ledger.metadata.register(key));
+                    let answer = Some(log.metadata.register(key));
                     Message::Answer { number, answer }
                 }
                 ReadTarget::Placement => {
-                    let assignment = ledger.metadata.assignment().cloned();
+                    let assignment = log.metadata.assignment().cloned();
                     Message::Placement { number, assignment }
                 }
             },
@@ -56,9 +56,9 @@ impl PendingReads {
     }
 
     /// Redirects the client of a read that this replica cannot confirm.
-    pub(super) fn on_read_lost(&mut self, request: u64, ledger: &MetadataLog, cx: &mut Cx) {
+    pub(super) fn on_read_lost(&mut self, request: u64, log: &MetadataLog, cx: &mut Cx) {
         if let Some((client, number, _)) = self.waiting.remove(&request) {
-            let leader = ledger.replica.leader().filter(|leader| *leader != cx.me());
+            let leader = log.replica.leader().filter(|leader| *leader != cx.me());
             cx.send(client, Message::NotLeader { number, leader });
         }
     }

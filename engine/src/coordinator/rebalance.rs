@@ -45,25 +45,21 @@ impl LoadCounter {
     /// # Panics
     /// If the task does not run on this worker.
     pub fn add(&mut self, task: TaskId, executed: u64, cpu: Span) {
-        let sum = self.tasks.get_mut(&task).expect("a task of this worker");
-        *sum = (sum.0 + executed, sum.1 + cpu);
+        let (total_executed, total_cpu) = self.tasks.get_mut(&task).expect("a task of this worker");
+        *total_executed += executed;
+        *total_cpu += cpu;
     }
 
     /// Returns the load since the previous report and resets the counts.
     pub fn report(&mut self, now: Instant) -> LoadReport {
         self.report_count += 1;
-        let elapsed = now.since(core::mem::replace(&mut self.last_report_at, now));
+        let duration = now.since(core::mem::replace(&mut self.last_report_at, now));
         let take = |(task, sum): (&TaskId, &mut (u64, Span))| {
             let (executed, cpu) = core::mem::take(sum);
             TaskLoad { task: *task, executed, cpu }
         };
         let tasks = self.tasks.iter_mut().map(take).collect();
-        LoadReport {
-            generation: self.generation,
-            number: self.report_count,
-            duration: elapsed,
-            tasks,
-        }
+        LoadReport { generation: self.generation, number: self.report_count, duration, tasks }
     }
 }
 
@@ -142,9 +138,9 @@ impl LoadMeter {
         let reports = self.workers.get(&worker).filter(|_| self.has_full_window(worker))?;
         let mut sums: SortedMap<TaskId, (u64, u64)> = SortedMap::new();
         for load in reports.loads.iter().flat_map(|report| &report.tasks) {
-            let sum = sums.entry(load.task).or_default();
-            sum.0 = sum.0.saturating_add(load.executed);
-            sum.1 = sum.1.saturating_add(load.cpu.as_nanos());
+            let (executed, cpu) = sums.entry(load.task).or_default();
+            *executed = executed.saturating_add(load.executed);
+            *cpu = cpu.saturating_add(load.cpu.as_nanos());
         }
         let rate = |(executed, cpu): (u64, u64)| TaskRate {
             executed: scaled_rate(executed, 1_000_000_000, reports.covered),
@@ -217,6 +213,7 @@ pub fn decide(facts: &RebalanceFacts<'_>) -> RebalanceDecision {
     let (Some(since), Some(loads)) = (facts.running_since, loads) else {
         return RebalanceDecision::Unknown;
     };
+    // Reversed, so that the first of several equal workers is chosen.
     let heaviest = loads.iter().enumerate().rev().max_by_key(|(_, load)| **load);
     let Some((worker, peak)) = heaviest else { return RebalanceDecision::Unknown };
     let (settings, total) = (facts.settings, loads.iter().sum::<u64>());

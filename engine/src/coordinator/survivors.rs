@@ -18,6 +18,7 @@ pub(crate) struct Survivors {
     placement: Option<Arc<Assignment>>,
     /// Tasks of the regions that have not failed since.
     pub(crate) healthy: SparedTasks,
+    /// Tasks that the current generation did not restart.
     pub(crate) spared: SparedTasks,
 }
 

@@ -106,7 +106,7 @@ impl WorkerPool {
             slot.suspected = None;
             let granted = assignment.workers.iter().find(|(worker, _)| worker == node);
             let connected = env.job.workers.contains_key(node);
-            if granted.is_some_and(|(_, i)| *i != slot.incarnation || !connected) {
+            if granted.is_some_and(|(_, granted)| *granted != slot.incarnation || !connected) {
                 lost.push(*node);
             }
         }
@@ -223,8 +223,8 @@ impl WorkerPool {
         };
         let unusable = granted.keys().filter(|node| sorted.binary_search(node).is_err());
         let gone = unusable.filter(|node| self.slots.contains_key(node));
-        let all = usable.iter().map(|node| facts(node, true));
-        all.chain(gone.map(|node| facts(node, false))).collect()
+        let usable_facts = usable.iter().map(|node| facts(node, true));
+        usable_facts.chain(gone.map(|node| facts(node, false))).collect()
     }
 
     /// Starts a rebalance if the load is uneven and the scheduler finds a different assignment.
@@ -247,7 +247,8 @@ impl WorkerPool {
         let facts = rebalance::RebalanceFacts { now, running_since, loads: &loads, settings };
         if let rebalance::RebalanceDecision::Reassign { .. } = rebalance::decide(&facts) {
             self.is_load_rebalance = true;
-            if self.plan(&ready, env.log).0 == assignment.tasks {
+            let (tasks, _) = self.plan(&ready, env.log);
+            if tasks == assignment.tasks {
                 // No better assignment exists, so skip the checkpoint that precedes a rebalance.
                 self.is_load_rebalance = false;
                 return;
@@ -290,24 +291,24 @@ impl WorkerPool {
         workers: &[NodeId],
         env: &mut Env,
     ) -> Option<(Vec<NodeId>, Vec<TaskId>)> {
-        let plan = self.plan(workers, env.log);
+        let (tasks, executors) = self.plan(workers, env.log);
         let current = env.metadata().assignment();
         let is_unchanged =
-            self.is_load_rebalance && current.is_some_and(|current| current.tasks == plan.0);
+            self.is_load_rebalance && current.is_some_and(|current| current.tasks == tasks);
         // A worker that had joined may be gone again.
         let adds_no_worker = |current: &Arc<Assignment>| {
-            ascending(plan.0.iter().copied()).len() <= current.workers.len()
+            ascending(tasks.iter().copied()).len() <= current.workers.len()
         };
         let is_not_wider = self.is_scale_out && current.is_some_and(adds_no_worker);
         let is_useless = is_unchanged || is_not_wider && !env.cx.bug(bugs::SPREAD_IN_VAIN);
         self.rebalancing = None;
         self.is_load_rebalance &= !is_useless;
         self.is_scale_out &= !is_useless;
-        (!is_useless).then_some(plan)
+        (!is_useless).then_some((tasks, executors))
     }
 
-    fn plan(&self, workers: &[NodeId], ledger: &MetadataLog) -> (Vec<NodeId>, Vec<TaskId>) {
-        let (topology, goal) = (&ledger.cluster.topology, ledger.metadata.goal());
+    fn plan(&self, workers: &[NodeId], log: &MetadataLog) -> (Vec<NodeId>, Vec<TaskId>) {
+        let (topology, goal) = (&log.cluster.topology, log.metadata.goal());
         let components = topology.components().iter().map(|component| {
             let executors = goal.executors.get(&component.id).copied();
             (component.parallelism, executors.unwrap_or(component.parallelism))
@@ -315,30 +316,30 @@ impl WorkerPool {
         let executors = schedule::executors(&components.collect::<Vec<_>>());
         // Storm's rebalance schedules from scratch.
         let matches_goal = |current: &&Arc<Assignment>| current.goal_version == goal.version;
-        let current = ledger.metadata.assignment().filter(matches_goal);
+        let current = log.metadata.assignment().filter(matches_goal);
         let used = current.into_iter().flat_map(|a| a.workers.iter().map(|(node, _)| *node));
         let loads = match self.is_load_rebalance {
             true => self.meter.executor_loads(&executors, &used.collect::<Vec<_>>()),
             false => None,
         };
         let spreads_slots =
-            self.is_scale_out && ledger.cluster.control.scheduler == Scheduler::SlotSharing;
+            self.is_scale_out && log.cluster.control.scheduler == Scheduler::SlotSharing;
         let request = schedule::ScheduleRequest {
             slots: workers,
-            workers: goal.workers.unwrap_or_else(|| default_worker_count(ledger)),
+            workers: goal.workers.unwrap_or_else(|| default_worker_count(log)),
             executors: &executors,
             current: current.filter(|_| !spreads_slots).map(|current| current.tasks.as_slice()),
             edges: &schedule::edges(topology),
             loads: loads.as_deref().unwrap_or(&[]),
         };
-        let scheduler = match ledger.cluster.control.scheduler {
+        let scheduler = match log.cluster.control.scheduler {
             // The even scheduler would not move running executors.
             Scheduler::Even if self.is_scale_out => Scheduler::Default,
             scheduler => scheduler,
         };
         let mut tasks = schedule::schedule(scheduler, &request);
         if let Some(current) = current {
-            prefer_copy_holders(&mut tasks, current, workers, ledger.cluster.recovery.copies());
+            prefer_copy_holders(&mut tasks, current, workers, log.cluster.recovery.copies());
         }
         let first = |executor: schedule::Executor| executor.tasks().map(move |_| executor.first);
         (tasks, executors.into_iter().flat_map(first).collect())
@@ -381,27 +382,27 @@ pub(super) fn record_heartbeat(heartbeats: &mut Heartbeats, sent: Instant, env: 
 
 /// Returns the number of workers that get tasks unless an operator sets it: all slots but the
 /// spares.
-fn default_worker_count(ledger: &MetadataLog) -> u16 {
-    let spares = ledger.cluster.control.replacement.spares;
-    (slot_count(ledger) as u16).saturating_sub(spares).max(1)
+fn default_worker_count(log: &MetadataLog) -> u16 {
+    let spares = log.cluster.control.replacement.spares;
+    (slot_count(log) as u16).saturating_sub(spares).max(1)
 }
 
 /// Returns the number of slots of all current members.
-pub(super) fn slot_count(ledger: &MetadataLog) -> usize {
-    ledger.metadata.supervisors().count() * usize::from(ledger.cluster.slots)
+pub(super) fn slot_count(log: &MetadataLog) -> usize {
+    log.metadata.supervisors().count() * usize::from(log.cluster.slots)
 }
 
 /// Returns the slots of all current members, in fill order.
-fn usable_slots(ledger: &MetadataLog) -> Vec<NodeId> {
-    let slots = 1..=ledger.cluster.slots;
+fn usable_slots(log: &MetadataLog) -> Vec<NodeId> {
+    let slots = 1..=log.cluster.slots;
     let slots_of =
         |node: NodeId| slots.clone().map(move |slot| NodeId { port: node.port + slot, ..node });
-    let all: Vec<NodeId> = ledger.metadata.supervisors().flat_map(slots_of).collect();
-    schedule::interleaved(&all)
+    let nodes: Vec<NodeId> = log.metadata.supervisors().flat_map(slots_of).collect();
+    schedule::interleaved(&nodes)
 }
 
 /// The incarnation of a worker that the current generation was granted to.
-pub(super) fn granted_incarnation(ledger: &MetadataLog, node: NodeId) -> Option<u32> {
-    let workers = &ledger.metadata.assignment()?.workers;
+pub(super) fn granted_incarnation(log: &MetadataLog, node: NodeId) -> Option<u32> {
+    let workers = &log.metadata.assignment()?.workers;
     workers.iter().find(|(worker, _)| *worker == node).map(|(_, incarnation)| *incarnation)
 }

@@ -83,7 +83,8 @@ impl AckingTask {
             let starts_over =
                 env.component(runtime.id).is_external && env.cluster.recovery.tracks_tuples();
             let committed_or = |start: Root| {
-                let committed = offsets.positions.iter().find(|(p, _)| *p == start.partition());
+                let committed =
+                    offsets.positions.iter().find(|(other, _)| *other == start.partition());
                 committed
                     .filter(|_| !starts_over)
                     .map_or(start, |(partition, offset)| Root::new(*partition, *offset))

@@ -110,9 +110,9 @@ pub fn recover(
         && offset == at as u64
     {
         let marker = match FrameBody::decode(body)? {
-            FrameBody::Base(cut, entries) if at == 0 => {
+            FrameBody::Base(record, entries) if at == 0 => {
                 state.extend(entries);
-                cut
+                record
             }
             FrameBody::Changes(changes) if at > 0 => {
                 for EntryChange { key, value } in changes {
@@ -123,7 +123,7 @@ pub fn recover(
                 }
                 None
             }
-            FrameBody::Mark(cut) if at > 0 => Some(cut),
+            FrameBody::Mark(record) if at > 0 => Some(record),
             _ => return None,
         };
         if let Some((mark, data)) = marker {

@@ -141,12 +141,13 @@ impl BoltTask {
             keyed.prefetch(data.batch.heads().map(|(head, _)| head.hash));
         }
         let keyed = keyed.as_mut().map(Arc::make_mut);
+        // Each tuple has `width` rows: one per declared read, then the answer to its look-up.
         let mut rows = self.reads.as_mut().map_or_else(Vec::new, |reads| reads.take());
         let mut width = component.reads.len();
         if let Some(lookups) = &mut self.lookups {
             (rows, width) = (lookups.append_answers(&rows, width), width + 1);
         }
-        let (reads, mut rows) = (!rows.is_empty(), rows.chunks(width.max(1)));
+        let (has_rows, mut rows) = (!rows.is_empty(), rows.chunks(width.max(1)));
         let mut cx = Emitter::new(task, component, keyed, operator.as_mut(), outbox, env);
         cx.sender = from;
         if let Some(clock) = clock {
@@ -172,7 +173,7 @@ impl BoltTask {
             let mut tuple = Tuple { values: &[], fields, source, stream, input, root, id };
             for (head, values) in tuples {
                 let (root, child) = (head.root, head.child);
-                if reads {
+                if has_rows {
                     cx.foreign_rows = rows.next().unwrap_or_default();
                 }
                 cx.begin(root, child, broadcast);

@@ -228,6 +228,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let keyed = &self.component.cells;
         self.note(|step| {
             let first = if cell.kind.is_keyed() { 0 } else { keyed.len() };
+            // One bit per cell, keyed cells first. Cells from 63 on share a bit.
             step.written |= 1 << (first + usize::from(cell.slot)).min(63);
         });
     }
@@ -436,6 +437,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             Some(held) => held.head.tree != Tree::NONE,
             None => *number == self.input.number && !self.outbox.is_unanchored(),
         });
+        // A single anchor needs no link, because the tuple joins its tree.
         let several = numbers.iter().filter(|_| numbers.len() > 1);
         let links: Vec<_> =
             several.map(|number| self.outbox.link(*number, self.input.root)).collect();
@@ -489,8 +491,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     #[inline]
     fn next_child(&mut self) -> Child {
         self.charge();
-        let (next, step) = self.input.next;
-        self.input.next.0 = next + step;
+        let (next, increment) = self.input.next;
+        self.input.next.0 = next + increment;
         self.input.parent.step(next)
     }
 
@@ -792,8 +794,8 @@ impl BoltContext for Emitter<'_, '_, '_> {
         let HeldTuple { head, edges, next_child, used_streams } = held;
         self.note(|step| step.held.push((head.root, HeldUse::Anchored)));
         let anchor_execution = Execution::new(head.root, head.child, false);
-        let of_anchor = Execution { next: (next_child, 1), used_streams, ..anchor_execution };
-        let current = core::mem::replace(&mut self.input, of_anchor);
+        let resumed = Execution { next: (next_child, 1), used_streams, ..anchor_execution };
+        let current = core::mem::replace(&mut self.input, resumed);
         let before = self.outbox.swap_tree((head.tree, edges));
         self.emit_to(stream, values);
         let (_, mut sent) = self.outbox.swap_tree(before);

@@ -1,10 +1,6 @@
-//! The receiving side of a task: order, alignment, credits.
+//! The receiving side of a task: its channels, its queue of batches, and credits.
 //!
-//! Alignment follows Flink's `SingleCheckpointBarrierHandler`. A channel is blocked after its
-//! barrier, and the task takes its snapshot when every channel has delivered the barrier. A barrier
-//! of a newer checkpoint aborts the older one, and a barrier of an obsolete checkpoint is ignored.
-//! At-least-once mode blocks nothing and counts the barriers of several checkpoints concurrently.
-//! The submodule `unaligned` handles barriers that may overtake data.
+//! `barrier_alignment` handles barriers that wait behind data, and `unaligned` those that overtake.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -14,21 +10,18 @@ use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::stream::write_stream_name;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_cluster::message::{Credit, Data, Message};
-use stormglass_cluster::model::checkpoint::BarrierMode;
-use stormglass_cluster::observation::CheckpointStep;
-use stormglass_cluster::probes::{Probe, Site};
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::sorted::SortedSet;
 
 use super::links::{Env, TaskLocation};
-use crate::task::bugs;
 
+mod barrier_alignment;
 pub(crate) mod unaligned;
 
+use barrier_alignment::BarrierCount;
 use unaligned::UnalignedCheckpoint;
 
 const NO_CHANNEL: u16 = u16::MAX;
-/// Maximum number of aborted checkpoints to remember. Far fewer are ever pending at once.
-const MAX_ABORTED: usize = 128;
 
 /// The receiving side of one task for one attempt.
 #[derive(Clone, Debug)]
@@ -66,12 +59,6 @@ struct Channel {
     credit_owed: u32,
     /// Whether the channel carries only another component's writes to this task's state.
     carries_state_writes: bool,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct BarrierCount {
-    checkpoint: CheckpointId,
-    arrived: usize,
 }
 
 impl Inputs {
@@ -183,24 +170,6 @@ impl Inputs {
         self.next_sequence += 1;
     }
 
-    /// Reserves memory for the batches queued during alignment. If that is refused, returns the
-    /// checkpoint to abort: executing the batches needs no extra memory.
-    pub(crate) fn reserve_alignment_memory(&mut self, env: &mut Env) -> Option<CheckpointId> {
-        let checkpoint = self.aligning?.checkpoint;
-        let bytes = self.queued_bytes;
-        if bytes > self.reserved_bytes && !env.reserve(Site::InputBuffers, self.task, bytes) {
-            return Some(checkpoint);
-        }
-        self.reserved_bytes = self.reserved_bytes.max(bytes);
-        None
-    }
-
-    fn release_memory(&mut self, env: &mut Env) {
-        if core::mem::take(&mut self.reserved_bytes) > 0 {
-            env.reserve(Site::InputBuffers, self.task, 0);
-        }
-    }
-
     fn remove(&mut self, at: usize, env: &mut Env) -> Option<Arc<Data>> {
         let (_, data) = self.queue.remove(at)?;
         self.queued_bytes -= data.batch.size();
@@ -244,101 +213,5 @@ impl Inputs {
             }
         }
         channel.credit_owed = 0;
-    }
-
-    /// Handles a barrier on a channel. Returns the checkpoint if this was its last barrier, so that
-    /// the task must take its snapshot.
-    pub(crate) fn on_barrier(
-        &mut self,
-        from: TaskId,
-        checkpoint: CheckpointId,
-        env: &mut Env,
-    ) -> Option<CheckpointId> {
-        if checkpoint <= self.last_finished {
-            return None;
-        }
-        if self.aborted.contains(&checkpoint) {
-            env.cx.probe(Probe::AbortedBarrier);
-            return None;
-        }
-        if env.cluster.barriers == BarrierMode::Tracked {
-            return self.track(checkpoint);
-        }
-        match self.aligning {
-            Some(aligning) if checkpoint < aligning.checkpoint => return None,
-            Some(aligning) if checkpoint > aligning.checkpoint => {
-                env.cx.probe(Probe::BarrierOvertook);
-                self.finish_checkpoint(aligning.checkpoint);
-            }
-            _ => {}
-        }
-        assert!(
-            self.aligning.is_some() || self.channels.iter().all(|channel| !channel.is_blocked),
-            "channels are blocked only during alignment"
-        );
-        let at = self.channel_index(from);
-        let passes =
-            self.channels[at].carries_state_writes && env.cx.bug(bugs::WRITES_PASS_BARRIERS);
-        self.channels[at].is_blocked = !passes;
-        let aligning = self.aligning.get_or_insert(BarrierCount { checkpoint, arrived: 0 });
-        aligning.arrived += 1;
-        let arrived = aligning.arrived;
-        assert!(arrived <= self.channels.len(), "one barrier a channel");
-        if arrived == 1 && self.channels.len() > 1 {
-            env.observe_step(CheckpointStep::Aligning, self.task, checkpoint);
-        }
-        let is_aligned = |channel: &Channel| channel.is_blocked || channel.carries_state_writes;
-        assert!(
-            arrived < self.channels.len() || self.channels.iter().all(is_aligned),
-            "an aligned snapshot has a barrier from every channel"
-        );
-        (arrived == self.channels.len()).then_some(checkpoint)
-    }
-
-    /// Counts a barrier without blocking (Flink's `CheckpointBarrierTracker`). Returns the
-    /// checkpoint if this was its last barrier.
-    fn track(&mut self, checkpoint: CheckpointId) -> Option<CheckpointId> {
-        let found = self.tracked.binary_search_by_key(&checkpoint, |tracked| tracked.checkpoint);
-        let at = found.unwrap_or_else(|at| {
-            self.tracked.insert(at, BarrierCount { checkpoint, arrived: 0 });
-            at
-        });
-        self.tracked[at].arrived += 1;
-        (self.tracked[at].arrived == self.channels.len()).then_some(checkpoint)
-    }
-
-    /// Marks a checkpoint and all older ones as taken or obsolete, and unblocks their channels.
-    pub(crate) fn finish_checkpoint(&mut self, checkpoint: CheckpointId) {
-        self.last_finished = self.last_finished.max(checkpoint);
-        self.aborted.retain(|aborted| *aborted >= self.last_finished);
-        self.tracked.retain(|tracked| tracked.checkpoint > checkpoint);
-        self.unaligned.take_if(|unaligned| unaligned.checkpoint() <= checkpoint);
-        if self.aligning.is_some_and(|aligning| aligning.checkpoint <= checkpoint) {
-            self.unblock();
-        }
-        assert!(
-            self.aligning.is_none_or(|aligning| aligning.checkpoint > checkpoint),
-            "a finished checkpoint blocks no channel"
-        );
-    }
-
-    /// Aborts a checkpoint. Older ones may still be taken.
-    pub(crate) fn abort(&mut self, checkpoint: CheckpointId) {
-        if checkpoint > self.last_finished {
-            self.aborted.insert(checkpoint);
-        }
-        if self.aborted.len() > MAX_ABORTED {
-            self.aborted.pop_first();
-        }
-        self.tracked.retain(|tracked| tracked.checkpoint != checkpoint);
-        self.unaligned.take_if(|unaligned| unaligned.checkpoint() == checkpoint);
-        if self.aligning.is_some_and(|aligning| aligning.checkpoint == checkpoint) {
-            self.unblock();
-        }
-    }
-
-    fn unblock(&mut self) {
-        self.aligning = None;
-        self.channels.iter_mut().for_each(|channel| channel.is_blocked = false);
     }
 }

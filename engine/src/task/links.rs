@@ -36,8 +36,8 @@ impl Links {
     pub(crate) fn find(&mut self, conn: ConnId) -> Option<&mut Link> {
         let stores = &mut self.stores.links;
         let clients = self.clients.open.iter_mut().map(|(_, link)| link);
-        let mut all = self.peers.iter_mut().chain(stores).chain(clients);
-        all.find(|link| link.conn == Some(conn))
+        let mut links = self.peers.iter_mut().chain(stores).chain(clients);
+        links.find(|link| link.conn == Some(conn))
     }
 
     pub(crate) fn client_index(&self, conn: ConnId) -> Option<usize> {
@@ -229,8 +229,8 @@ impl<'a, 'b> Env<'a, 'b> {
         let cpu = cpu_each * tuples;
         let lane = self.lane(task);
         self.cx.spend(lane, cpu);
-        if let Some(tally) = self.load_stats {
-            tally.add(task, tuples, cpu);
+        if let Some(counter) = self.load_stats {
+            counter.add(task, tuples, cpu);
         }
     }
 

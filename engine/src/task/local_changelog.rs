@@ -138,11 +138,11 @@ impl LocalChangelog {
 
 /// Loads the local state of a starting task, with the number of transactions that it covers.
 pub(crate) fn load(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
-    let found = read(task, env);
-    if found.is_some() {
+    let state = read(task, env);
+    if state.is_some() {
         env.cx.probe(Probe::LocalStateTaken);
     }
-    found
+    state
 }
 
 fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {

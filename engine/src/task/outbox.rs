@@ -441,6 +441,7 @@ impl Channel {
     /// Allocates the next batch.
     #[inline(never)]
     fn open_batch(&mut self, arity: usize) {
+        // Room for a quarter more tuples than recent batches had.
         let tuples = (self.recent_batch_len + self.recent_batch_len / 4 + 1).next_multiple_of(4);
         self.open = OpenBatch::with_capacity(tuples, arity);
     }

@@ -64,9 +64,9 @@ impl FileDownload {
             contents: None,
         };
         let files = files.iter().map(file).collect();
-        let mut reading = FileDownload { task, started_at: env.cx.now(), files };
-        reading.request_missing(env);
-        reading
+        let mut download = FileDownload { task, started_at: env.cx.now(), files };
+        download.request_missing(env);
+        download
     }
 
     /// Returns the CPU time still needed to load these files after the last has arrived. Loading
@@ -122,9 +122,9 @@ impl FileDownload {
         if let Some(error) = error {
             return self.on_read_error(id, store, error, env);
         }
-        let all: Option<Vec<Payload>> =
+        let contents: Option<Vec<Payload>> =
             self.files.iter().map(|file| file.contents.clone()).collect();
-        all.map_or(DownloadStatus::InProgress, DownloadStatus::Complete)
+        contents.map_or(DownloadStatus::InProgress, DownloadStatus::Complete)
     }
 
     /// Handles a store's reply that its copy is missing, corrupt or unreadable.
@@ -143,12 +143,12 @@ impl FileDownload {
             // generation retries.
             file.order.retain(|other| *other != store);
             file.order.push(store);
-            let others = file.order.iter().any(|other| {
+            let has_other_store = file.order.iter().any(|other| {
                 *other != store
                     && !file.bad_replicas.contains(*other)
                     && env.links.stores.is_reachable(*other)
             });
-            if !others {
+            if !has_other_store {
                 return DownloadStatus::Unreadable;
             }
         } else {
@@ -226,7 +226,7 @@ pub(crate) fn rescaled_snapshot(
             let state = SourceState::decode(component, &cluster.recovery, part.operator.as_ref());
             state.merge_into(&mut source_state, reads);
         }
-        let owned = part.groups.iter().filter(|g| groups.contains(&g.group.0));
+        let owned = part.groups.iter().filter(|saved| groups.contains(&saved.group.0));
         owned.for_each(|group| insert_group(&mut key_groups, group.clone()));
         if snapshot.states.is_empty() {
             snapshot.states = part.states;
@@ -242,8 +242,9 @@ pub(crate) fn rescaled_snapshot(
     }
     if component.inputs.is_empty() {
         if origin.parts_of(component.id).is_empty() {
-            let all = (0..cluster.partitions).map(Partition);
-            let owned = all.filter(|partition| component.reader_of(*partition) == Some(index));
+            let partitions = (0..cluster.partitions).map(Partition);
+            let owned =
+                partitions.filter(|partition| component.reader_of(*partition) == Some(index));
             snapshot.positions.extend(owned.map(|partition| Root::new(partition, 0)));
         }
         snapshot.operator = source_state.encode(component, &cluster.recovery);

@@ -101,7 +101,7 @@ impl SnapshotUploads {
         if !pause.is_zero() {
             env.cx.spend(env.lane(task), pause);
         }
-        let (state, checksum) = (snapshot.state_size(), snapshot.checksum());
+        let (state_size, checksum) = (snapshot.state_size(), snapshot.checksum());
         let base = barrier.base.filter(|_| !barrier.kind.is_savepoint());
         let unchanged = |snapshot: &&DurableSnapshot| {
             Some(snapshot.checkpoint) == base && snapshot.checksum == checksum
@@ -112,12 +112,12 @@ impl SnapshotUploads {
             None => {
                 let data = snapshot.encode_with(checksum);
                 let (bytes, files) = (data.size(), snapshot.base().to_vec());
-                let handle = SnapshotHandle { task, state_size: state, pause, inline: None, files };
+                let handle = SnapshotHandle { task, state_size, pause, inline: None, files };
                 (Some(data), bytes, Arc::new(handle))
             }
         };
-        if handle.state_size != state {
-            Arc::make_mut(&mut handle).state_size = state;
+        if handle.state_size != state_size {
+            Arc::make_mut(&mut handle).state_size = state_size;
         }
         if env.cx.rare(RareEvent::PartDeclined) {
             return self.decline(checkpoint, AbortReason::Declined, env);
@@ -187,7 +187,7 @@ impl SnapshotUploads {
     /// Handles the receiver's confirmation of a sink's transactions up to this checkpoint.
     pub(crate) fn on_pre_committed(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         for upload in &mut self.pending {
-            upload.awaits_receiver = upload.awaits_receiver.filter(|ends| *ends > checkpoint);
+            upload.awaits_receiver = upload.awaits_receiver.filter(|awaited| *awaited > checkpoint);
         }
         self.acknowledge(env);
     }
@@ -216,8 +216,8 @@ impl SnapshotUploads {
 
     /// Returns the files of the task's snapshot for a checkpoint, if this attempt acknowledged it.
     pub(crate) fn files_of(&self, checkpoint: CheckpointId) -> Option<&[FileRef]> {
-        let found = self.acknowledged.iter().find(|snapshot| snapshot.checkpoint == checkpoint);
-        found.map(|snapshot| &snapshot.handle.files[..])
+        let durable = self.acknowledged.iter().find(|snapshot| snapshot.checkpoint == checkpoint);
+        durable.map(|snapshot| &snapshot.handle.files[..])
     }
 
     /// Returns the files of the newest snapshot that this attempt acknowledged.

@@ -106,8 +106,9 @@ impl Source {
     /// Returns offset 0 of each of the task's partitions.
     pub(crate) fn initial_positions(&self, env: &Env) -> Vec<Root> {
         let component = env.component(self.task);
-        let all = component.partitions.start..component.partitions.end.min(env.cluster.partitions);
-        let owned = all.map(Partition).filter(|p| component.reader_of(*p) == Some(self.index));
+        let end = component.partitions.end.min(env.cluster.partitions);
+        let partitions = (component.partitions.start..end).map(Partition);
+        let owned = partitions.filter(|id| component.reader_of(*id) == Some(self.index));
         owned.map(|partition| Root::new(partition, 0)).collect()
     }
 
@@ -145,7 +146,8 @@ impl Source {
 
     /// Activates or deactivates reading. A fetch in flight is not cancelled.
     pub(crate) fn activate(&mut self, active: bool) {
-        if core::mem::replace(&mut self.is_inactive, !active) == active {
+        let was_active = !core::mem::replace(&mut self.is_inactive, !active);
+        if was_active != active {
             self.spout.set_active(active);
         }
     }
@@ -488,10 +490,10 @@ impl Source {
     #[inline(always)]
     fn read(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> TaskResult {
         let (task, generation, child) = (self.task, cx.env.generation, Child::ROOT);
-        let number = self.tracker.as_mut().map(|tracker| tracker.pending.on_emitted(root));
-        if let Some(number) = number {
-            let follows = cx.env.cluster.recovery.tracks_tuples();
-            cx.outbox.begin_tree(if follows { Tree::new(task, number) } else { Tree::NONE });
+        let attempt = self.tracker.as_mut().map(|tracker| tracker.pending.on_emitted(root));
+        if let Some(attempt) = attempt {
+            let tracks = cx.env.cluster.recovery.tracks_tuples();
+            cx.outbox.begin_tree(if tracks { Tree::new(task, attempt) } else { Tree::NONE });
         }
         cx.begin(root, child, false);
         cx.observe_executed(Sender::BROKER, None);
@@ -510,9 +512,9 @@ impl Source {
             }
             time.after_record(root, cx);
         }
-        if let (Some(number), Some(tracker)) = (number, &mut self.tracker) {
-            let verdict = tracker.acker.init(root, number, cx.outbox.edges());
-            self.on_tree_verdict(root, number, verdict, cx.env);
+        if let (Some(attempt), Some(tracker)) = (attempt, &mut self.tracker) {
+            let verdict = tracker.acker.init(root, attempt, cx.outbox.edges());
+            self.on_tree_verdict(root, attempt, verdict, cx.env);
         }
         Ok(())
     }
@@ -521,25 +523,25 @@ impl Source {
     pub(crate) fn on_tree_verdict(
         &mut self,
         root: Root,
-        number: u16,
+        attempt: u16,
         verdict: Option<TreeVerdict>,
         env: &mut Env,
     ) {
         let (Some(tracker), Some(verdict)) = (&mut self.tracker, verdict) else { return };
         let (task, generation) = (self.task, env.generation);
         let is_wanted = verdict == TreeVerdict::Acked
-            && tracker.pending.is_in_flight(root, number)
+            && tracker.pending.is_in_flight(root, attempt)
             && self.spout.wants_again(root);
         let verdict = if is_wanted { TreeVerdict::Failed } else { verdict };
         let (is_new, event) = match verdict {
             TreeVerdict::Acked => {
                 let event = AckingEvent::Acked { task, generation, root };
-                (tracker.pending.on_acked(root, number), event)
+                (tracker.pending.on_acked(root, attempt), event)
             }
             TreeVerdict::Failed => {
                 let timed_out = false;
                 let event = AckingEvent::Failed { task, generation, root, timed_out };
-                (tracker.pending.on_failed(root, number), event)
+                (tracker.pending.on_failed(root, attempt), event)
             }
         };
         if !is_new {
@@ -555,8 +557,10 @@ impl Source {
             }
         }
         if self.shares_queue() {
-            let HostedReader { acked, failed, .. } = &mut self.reader;
-            if verdict == TreeVerdict::Acked { acked } else { failed }.push(root);
+            match verdict {
+                TreeVerdict::Acked => self.reader.acked.push(root),
+                TreeVerdict::Failed => self.reader.failed.push(root),
+            }
         }
     }
 

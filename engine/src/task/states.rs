@@ -105,16 +105,17 @@ impl States {
         let origin = env.cluster.origin.as_ref();
         let origin = origin.filter(|origin| Some(origin.completed.checkpoint) == env.restored);
         let drops_unclaimed = origin.is_some_and(|origin| origin.drops_unclaimed);
-        let (keyed, operator) = match mappings(&snapshot.states, component, drops_unclaimed) {
-            Ok(mappings) => mappings,
-            // Incompatible states are the user's mistake.
-            Err(error) => env.call(component.first_task, |_| {
-                panic!("component `{}` cannot be restored: {error}", component.name)
-            }),
-        };
+        let (keyed_mapping, operator_mapping) =
+            match mappings(&snapshot.states, component, drops_unclaimed) {
+                Ok(mappings) => mappings,
+                // Incompatible states are the user's mistake.
+                Err(error) => env.call(component.first_task, |_| {
+                    panic!("component `{}` cannot be restored: {error}", component.name)
+                }),
+            };
         let mut groups = snapshot.groups.iter();
         let is_valid = match self.keyed() {
-            Some(state) => groups.all(|group| state.restore_mapped(group, &keyed)),
+            Some(state) => groups.all(|group| state.restore_mapped(group, &keyed_mapping)),
             None => snapshot.groups.is_empty() || drops_unclaimed,
         };
         if let Some(state) = self.keyed()
@@ -127,9 +128,9 @@ impl States {
             return is_valid;
         }
         let is_valid = match (&mut self.operator, &snapshot.operator) {
-            (Some(state), Some(data)) => state.restore(data, &operator),
+            (Some(state), Some(data)) => state.restore(data, &operator_mapping),
             (_, None) => true,
-            (None, Some(_)) => operator.stored_cells() == 0,
+            (None, Some(_)) => operator_mapping.stored_cells() == 0,
         };
         let slot = component.timing.watermark_slot;
         if let (Some(operator), Some(slot)) = (&mut self.operator, slot) {
@@ -252,10 +253,11 @@ impl States {
             _ => SnapshotScope::Changed,
         };
         let rows = decoded.as_ref().or(self.keyed.as_deref()).map(|state| {
-            let all =
+            // Either all rows, or only those of the changed keys.
+            let whole =
                 state.all_rows().take_while(|_| changed.is_none()).map(|(_, key, row)| (key, row));
             let keys = changed.into_iter().flatten();
-            all.chain(keys.map(|(_, key)| (&key[..], state.row(key).unwrap_or(&[]))))
+            whole.chain(keys.map(|(_, key)| (&key[..], state.row(key).unwrap_or(&[]))))
         });
         let operator = self.operator.as_ref().map_or(&[][..], OperatorState::values);
         let watermark = self.clock.as_ref().map_or(BEGINNING, WatermarkValve::watermark);

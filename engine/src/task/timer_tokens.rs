@@ -74,9 +74,9 @@ impl Token {
             16 => Token::Initialized(generation),
             32 => Token::Client(TaskId(number), generation, (token >> 48) as u8),
             kind => {
-                let all =
+                let timers =
                     [Flush, Poll, Acks, Tick, Commit, Alignment, ProcessingTime, Reads, BoltTick];
-                let timer = all.into_iter().find(|timer| *timer as u64 == kind);
+                let timer = timers.into_iter().find(|timer| *timer as u64 == kind);
                 Token::Task(timer.expect("no other token is made"), TaskId(number), generation)
             }
         }

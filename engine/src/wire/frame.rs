@@ -50,14 +50,17 @@ struct Cost(u64, u64);
 
 const WRITE: Cost = Cost(100, 800);
 const READ: Cost = Cost(100, 1_500);
-const LZ4: (Cost, Cost) = (Cost(300, 1_500), Cost(100, 400));
+const LZ4_COMPRESS: Cost = Cost(300, 1_500);
+const LZ4_DECOMPRESS: Cost = Cost(100, 400);
 /// Costs to compress and decompress with the C library at level 1, which real clusters use.
-const ZSTD: (Cost, Cost) = (Cost(8_000, 4_000), Cost(2_000, 2_000));
+const ZSTD_COMPRESS: Cost = Cost(8_000, 4_000);
+const ZSTD_DECOMPRESS: Cost = Cost(2_000, 2_000);
 const ENCRYPTION: Cost = Cost(700, 1_500);
 
 impl Cost {
     const fn for_bytes(self, bytes: usize) -> Span {
-        Span::nanos(self.0 + self.1 * bytes as u64 / 1_000)
+        let Cost(nanos, picos_per_byte) = self;
+        Span::nanos(nanos + picos_per_byte * bytes as u64 / 1_000)
     }
 }
 
@@ -118,9 +121,9 @@ fn compress(codec: Compression, frame: &mut Vec<u8>) -> Span {
     let (compressed, cost) = match codec {
         Compression::Zstd => {
             let level = ruzstd::encoding::CompressionLevel::Fastest;
-            (ruzstd::encoding::compress_to_vec(body, level), ZSTD.0)
+            (ruzstd::encoding::compress_to_vec(body, level), ZSTD_COMPRESS)
         }
-        _ => (lz4_flex::block::compress(body), LZ4.0),
+        _ => (lz4_flex::block::compress(body), LZ4_COMPRESS),
     };
     let (cpu, len) = (cost.for_bytes(body.len()), body.len() as u32);
     frame.truncate(HEADER_BYTES);
@@ -167,17 +170,17 @@ pub fn read(
     if frame[4] != VERSION {
         return Err(WireFault::Version);
     }
-    let (content, seal) = frame.split_at(frame.len() - trailer_len);
+    let (content, trailer) = frame.split_at(frame.len() - trailer_len);
     let (head, body) = content.split_at(HEADER_BYTES);
     let incarnation = u32::from_be_bytes(head[6..10].try_into().expect("4 bytes"));
     let count = u64::from_be_bytes(head[10..].try_into().expect("8 bytes"));
     let number = FrameId { incarnation, count };
     if !settings.encryption {
-        let is_intact = seal == checksum(content).to_be_bytes();
+        let is_intact = trailer == checksum(content).to_be_bytes();
         let read = if is_intact { decode_body(head, body, settings) } else { None };
         return read.map(|(message, cpu)| (number, message, cpu)).ok_or(WireFault::Corrupt);
     }
-    let (mut body, tag) = (body.to_vec(), Tag::try_from(seal).expect("it has that length"));
+    let (mut body, tag) = (body.to_vec(), Tag::try_from(trailer).expect("it has that length"));
     cipher(key)
         .decrypt_inout_detached(&nonce(from, number), head, (&mut body[..]).into(), &tag)
         .map_err(|_| WireFault::Corrupt)?;
@@ -196,7 +199,7 @@ fn decode_body(head: &[u8], body: &[u8], settings: &WireSettings) -> Option<(Mes
         }
         _ => {
             unpacked = decompress(codec, body)?;
-            let cost = if codec == Compression::Zstd { ZSTD.1 } else { LZ4.1 };
+            let cost = if codec == Compression::Zstd { ZSTD_DECOMPRESS } else { LZ4_DECOMPRESS };
             cpu = cost.for_bytes(unpacked.len());
             &unpacked[..]
         }

@@ -44,10 +44,10 @@ impl Worker {
 
     /// Reports the load of the tasks, if the scheduler is load-based.
     pub(crate) fn report_load(&mut self, cx: &mut Cx) {
-        let (Some(tally), Some(control)) = (&mut self.load_stats, &mut self.control) else {
+        let (Some(counter), Some(control)) = (&mut self.load_stats, &mut self.control) else {
             return;
         };
-        let load = tally.report(cx.now());
+        let load = counter.report(cx.now());
         control.send(Message::Load(Arc::new(load)), cx);
     }
 

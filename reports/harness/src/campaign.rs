@@ -4,8 +4,8 @@
 //! verdict. A number that varies has a [`distribution`]. Tests need no more than that.
 //!
 //! The `command` runs each `subject` within its `limits`, shrinks its `failures`, and writes a
-//! `page` and `junit`. It keeps the rows and a `manifest` in a `folder`; `merge` combines those of
-//! shards.
+//! report as a `page` and as `junit` XML. It keeps the rows and a `manifest` in a `folder`;
+//! `merge` combines the folders of shards.
 
 #[cfg(feature = "cli")]
 pub mod args;

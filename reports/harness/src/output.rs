@@ -70,7 +70,7 @@ impl Output {
     /// Opens the file at a path; `-` is standard output.
     pub fn new(path: &Path) -> Output {
         let (temp_path, writer, error) = match open(path) {
-            Ok((part, to)) => (part, Some(BufWriter::new(to)), None),
+            Ok((temporary, target)) => (temporary, Some(BufWriter::new(target)), None),
             Err(error) => (None, None, Some(error)),
         };
         Output { path: path.to_path_buf(), temp_path, writer, bytes_written: 0, error }
@@ -88,7 +88,7 @@ impl Output {
     /// # Errors
     /// Returns the first error since the file was opened. The temporary file is then removed.
     pub fn finish(mut self) -> Result<u64, Unwritable> {
-        let flushed = self.writer.take().map_or(Ok(()), |mut to| to.flush());
+        let flushed = self.writer.take().map_or(Ok(()), |mut writer| writer.flush());
         let written = self.error.take().map_or(flushed, Err);
         let renamed = written.and_then(|()| match &self.temp_path {
             Some(temp_path) => fs::rename(temp_path, resolve_links(&self.path)),
@@ -155,6 +155,7 @@ fn resolve_links(path: &Path) -> PathBuf {
     fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf())
 }
 
+/// Returns the path of the temporary file, if there is one, and the writer.
 fn open(path: &Path) -> std::io::Result<(Option<PathBuf>, Box<dyn Write>)> {
     if path == Path::new(STDOUT) {
         return Ok((None, Box::new(std::io::stdout())));

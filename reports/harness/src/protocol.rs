@@ -195,7 +195,7 @@ impl Harness {
     }
 
     /// Runs seeds in parallel, and passes their outcomes to `on_run` in order, until it says stop.
-    /// The first seed runs twice before.
+    /// Checks beforehand that the first seed repeats.
     ///
     /// # Panics
     /// If the system is invalid or does not repeat; not if a check fails.
@@ -205,7 +205,9 @@ impl Harness {
         let mut next = Next::Continue;
         let run = |seed| self.run_seed(seed);
         or_fail(parallel::run(&run, job_count(None), seeds, &|_| true, |outcome| {
-            next = if next == Next::Stop { next } else { on_run(outcome) };
+            if next != Next::Stop {
+                next = on_run(outcome);
+            }
             next
         }));
     }
@@ -316,15 +318,15 @@ impl Harness {
         ];
         let sizes = sizes
             .iter()
-            .filter(|size| size.0 > 0)
+            .filter(|(from, ..)| *from > 0)
             .map(|(from, to, noun)| format!("{} to {to}, ", plural(*from as u64, noun)));
         let ended_early = runs >= budget.runs;
         Ok(ShrunkRun { sizes: sizes.collect(), outcome: shrunk, runs, ended_early })
     }
 
     fn check_folder(&self, folder: &Path) -> Result<(), CommandError> {
-        let files =
-            std::fs::read_dir(folder).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
+        let files = std::fs::read_dir(folder)
+            .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
         let mut files: Vec<PathBuf> = files
             .map_err(|error| format!("{}: {}", folder.display(), describe_io_error(&error)))?;
         files.retain(|file| file.extension().is_some_and(|extension| extension == "json"));
@@ -342,6 +344,7 @@ impl Harness {
 
     fn check_pinned(&self, SavedCase { case, header, .. }: &SavedCase) -> Result<(), CommandError> {
         self.checked(case)?;
+        // A case without bugs need not catch one, and a case without faults needs no effect.
         let (mut is_caught, mut has_effect) = (case.bugs.is_empty(), case.plan().is_empty());
         for fork in [case.fork].into_iter().chain(1..=PINNED_FORKS) {
             let mut case = ProtocolCase { fork, ..case.clone() };

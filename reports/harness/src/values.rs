@@ -40,6 +40,7 @@ fn day_seed(date: &str) -> Result<u64, String> {
     let parts: Option<Vec<u64>> = date.split('-').map(|part| part.parse().ok()).collect();
     match parts.as_deref() {
         Some([year @ 1000..=9999, month @ 1..=12, day @ 1..=31]) => {
+            // The seven hexadecimal digits of a commit stay below 2^28.
             Ok(((1 << 28) + year * 10_000 + month * 100 + day) << SEED_BLOCK_BITS)
         }
         _ => Err(format!("`{date}` is not a date; write it as `date +%F` does: 2026-12-31")),

@@ -90,10 +90,11 @@ impl ScriptArgs {
         scenario: Option<&String>,
         settings: &mut Vec<Override>,
     ) -> Result<(), Diagnostic> {
-        let mut needs_script = true;
+        // With a configuration but no script, the release only says how to read the configuration.
+        let mut sets_version = true;
         if let Some(path) = &self.flink_config {
             let script = scenario.filter(|name| files::names_script(name, settings));
-            needs_script = script.is_some();
+            sets_version = script.is_some();
             let configured = files::flink_config::settings(path, self.version(), script, settings)?;
             // `--set` has the last word.
             settings.splice(0..0, configured);
@@ -139,7 +140,7 @@ impl ScriptArgs {
             let setting = Override::at(&["topics", table, kind, "file"], relative(file));
             add(&format!("--input {table}={}", file.display()), setting);
         }
-        if let Some(release) = self.flink_version.as_deref().filter(|_| needs_script) {
+        if let Some(release) = self.flink_version.as_deref().filter(|_| sets_version) {
             add("--flink-version", Override::new("topology.flink-version", release));
         }
         if !self.allowed.is_empty() {

@@ -59,6 +59,7 @@ pub fn budget() -> CommandResult {
 /// Formats a table cell: its symbols, and the number of the footnote with the reason. Adds new
 /// footnotes to `notes`.
 fn format_cell(harm: Harm, service: Service, notes: &mut Vec<&'static str>) -> (String, Style) {
+    // Spared: enough other replicas are intact.
     let [spared, unspared] = [true, false].map(|spared| cell(harm, service, spared));
     let mut text = symbol(spared.guarantee).to_string();
     if unspared.guarantee != spared.guarantee {

@@ -185,15 +185,13 @@ fn lives_section(title: &str, lines: &[LifeLine], shows_all: bool, terminal: Ter
         return String::new();
     }
     let render = |lines| crate::text::lives::render(lines, terminal);
-    let body = match lines.len().checked_sub(MAX_LINES).filter(|omitted| *omitted > 1 && !shows_all)
-    {
-        None => render(lines),
-        Some(omitted) => {
-            let (first, rest) = lines.split_at(MAX_LINES / 4);
-            let note =
-                format!("  ({} omitted; see --all)\n", words::plural(omitted as u64, "line"));
-            render(first) + &note + &render(&rest[omitted..])
-        }
+    let omitted = lines.len().saturating_sub(MAX_LINES);
+    let body = if shows_all || omitted <= 1 {
+        render(lines)
+    } else {
+        let (first, rest) = lines.split_at(MAX_LINES / 4);
+        let note = format!("  ({} omitted; see --all)\n", words::plural(omitted as u64, "line"));
+        render(first) + &note + &render(&rest[omitted..])
     };
     format!("{}\n{body}", terminal.styled(Style::Bold, title))
 }
@@ -269,6 +267,7 @@ impl Explanation<'_> {
     fn page(&self) -> String {
         let terminal = self.report.terminal;
         let WrongRecords { differences, title, lines, is_guess } = &self.records;
+        // The causal chain is left out if the records alone explain the failure.
         let records_suffice = lives::is_about_data(self.violation)
             && (!differences.is_empty() || !lines.is_empty() && !is_guess)
             && self.violation.invariant() != Invariant::Progress;
@@ -311,11 +310,11 @@ impl Explanation<'_> {
                 (event, _) => self.describe_event(&names, event),
             };
             let mut causes: Vec<String> =
-                link.predecessors.iter().map(|at| (at + 1).to_string()).collect();
+                link.predecessors.iter().map(|cause| (cause + 1).to_string()).collect();
             if let Some(message) = &link.message {
                 let links = &self.chain.links;
                 let is_sender_listed =
-                    link.predecessors.iter().any(|at| links[*at].node == Some(message.from));
+                    link.predecessors.iter().any(|cause| links[*cause].node == Some(message.from));
                 let from = if is_sender_listed { String::new() } else { names.node(message.from) };
                 causes.push(format!("{} {from}", message.name).trim_end().to_string());
             }
@@ -431,7 +430,7 @@ impl Explanation<'_> {
             node: link.node.map(|node| names.node(node)),
             what: self.describe_event(&names, &link.event),
             after: link.predecessors.iter().map(|at| at + 1).collect(),
-            message: link.message.as_ref().map(|letter| letter.name.clone()),
+            message: link.message.as_ref().map(|message| message.name.clone()),
         });
         let point = |&ForkResults { at, forks, same, other }| {
             let at = at.nanos();

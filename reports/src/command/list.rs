@@ -50,12 +50,12 @@ pub fn list(args: &ListArgs) -> CommandResult {
         let special = ("For one planted bug or figure each", scenario_items(special_scenarios()));
         (vec![general, special], "Run one: PROGRAM run NAME")
     };
-    let all = Vec::from_iter(sections.iter().flat_map(|(_, items)| items));
+    let all_items = Vec::from_iter(sections.iter().flat_map(|(_, items)| items));
     if args.json {
-        return CommandResult::new(super::to_json(&all), ExitStatus::Holds);
+        return CommandResult::new(super::to_json(&all_items), ExitStatus::Holds);
     }
     let terminal = Terminal::of_stdout();
-    let widest = all.iter().map(|item| item.name.len()).max().unwrap_or(0);
+    let widest = all_items.iter().map(|item| item.name.len()).max().unwrap_or(0);
     let mut text = String::new();
     for (title, items) in sections {
         text += &terminal.heading(title);

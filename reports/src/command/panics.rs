@@ -14,11 +14,10 @@ pub(crate) fn install_hook() {
     std::panic::set_hook(Box::new(move |info| {
         if !backtrace {
             *LAST_PANIC.lock().unwrap_or_else(|e| e.into_inner()) = Some(info.to_string());
-        } else if printed
-            .lock()
-            .unwrap_or_else(|e| e.into_inner())
-            .insert(info.location().map(ToString::to_string))
-        {
+            return;
+        }
+        let location = info.location().map(ToString::to_string);
+        if printed.lock().unwrap_or_else(|e| e.into_inner()).insert(location) {
             default_hook(info);
         }
     }));

@@ -48,9 +48,9 @@ pub fn plan(args: &PlanArgs, registry: &Registry) -> Result<CommandResult, Diagn
         false if scenario.generate.is_some() => {
             let (job, _) = setup.scenario.origin.text_and_settings().unwrap_or_default();
             let faults = page(&setup.scenario, &setup.plan, Terminal::of_stdout());
-            faults
-                .lines()
-                .fold(format!("{job}\n"), |text, line| text + format!("# {line}").trim_end() + "\n")
+            // Print the generated scenario, with its faults as comments.
+            let comment = |line: &str| format!("# {line}").trim_end().to_string() + "\n";
+            format!("{job}\n{}", String::from_iter(faults.lines().map(comment)))
         }
         false => page(&setup.scenario, &setup.plan, Terminal::of_stdout()),
     };

@@ -44,9 +44,11 @@ struct ReplayJson<'a> {
 /// If the file is not a case that this program can read.
 pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let case = files::read_case(&args.case)?;
+    // Without permission to start programs, their recorded answers take their place.
     let recorded =
         case.answers.as_ref().filter(|_| matches!(registry.programs(), Programs::Refused));
-    let replaying = recorded.map(|all| registry.clone().with_programs(Programs::recorded(all)));
+    let replaying =
+        recorded.map(|answers| registry.clone().with_programs(Programs::recorded(answers)));
     let registry = replaying.as_ref().unwrap_or(registry);
     let mut setup = super::case_setup(&case, registry)?;
     setup.record.control_events = args.timeline;

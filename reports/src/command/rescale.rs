@@ -70,21 +70,21 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     let mut before = Report::new(&first_scenario, &topology, &outcome, &rerun_command);
     before.show_timeline = args.timeline;
     let Some(savepoint) = savepoint else {
-        let mut answer = command_result(&before, false);
-        if answer.exit == ExitStatus::Holds {
-            answer.exit = ExitStatus::CouldNotJudge;
-            answer
+        let mut result = command_result(&before, false);
+        if result.exit == ExitStatus::Holds {
+            result.exit = ExitStatus::CouldNotJudge;
+            result
                 .text
                 .insert_str(0, "not judged: the job was not rescaled\n\nBefore the savepoint\n");
         }
-        answer.text += &format!(
+        result.text += &format!(
             "\n\nNot resumed with {}: the job did not end with a savepoint.\nTry another seed: \
              --seed {}\n",
             new_tasks,
             args.seed.wrapping_add(1)
         );
-        args.outputs.write_rows(&before, &mut answer);
-        return Ok(answer);
+        args.outputs.write_rows(&before, &mut result);
+        return Ok(result);
     };
     let seed = args.seed;
     let mut second = Setup::from_savepoint(&Arc::new(rescaled), registry, &load, seed, &savepoint)?;
@@ -103,10 +103,10 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
         Verdict::CouldNotJudge(_) => 1,
         Verdict::Broken { .. } => 2,
     };
-    let (decisive, when) = match severity(&before) >= severity(&after) {
-        true if severity(&before) == 0 => (&after, "before and after"),
-        true => (&before, "before"),
-        false => (&after, "after"),
+    let (decisive, when) = match (severity(&before), severity(&after)) {
+        (0, 0) => (&after, "before and after"),
+        (earlier, later) if earlier >= later => (&before, "before"),
+        _ => (&after, "after"),
     };
     let text = format!(
         "{}: {when} the savepoint\n\n{}\n{}\n\n{}",
@@ -115,9 +115,9 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
         describe_savepoint(&savepoint, &new_tasks),
         after.page()
     );
-    let mut answer = CommandResult::new(text, exit_status(&decisive.outcome.verdict));
-    args.outputs.write_rows(&after, &mut answer);
-    Ok(answer)
+    let mut result = CommandResult::new(text, exit_status(&decisive.outcome.verdict));
+    args.outputs.write_rows(&after, &mut result);
+    Ok(result)
 }
 
 fn describe_savepoint(savepoint: &Savepoint, to: &str) -> String {

@@ -119,6 +119,7 @@ fn explain_script(args: &RunArgs, problem: Diagnostic) -> Result<CommandResult, 
     let text = files::script::explanations_only(&args.scenario, args.script.version());
     let text = text.ok_or(problem)?;
     let has_files = args.case.is_some() || args.plan.is_some();
+    // `--flink-version` has become a setting, which does not count.
     let has_settings = args.settings.len() > usize::from(args.script.flink_version.is_some());
     if args.json || has_files || has_settings || !args.bugs.is_empty() {
         let problem = Diagnostic::new(&args.scenario, "the script has nothing to run");

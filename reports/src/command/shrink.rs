@@ -101,8 +101,8 @@ impl FailedRun for FailedJob {
         // Shrinking changes only a script that was generated.
         let keys = case.scenario.lines().filter(|line| !line.starts_with("scripts."));
         let script = scenario.origin.script().filter(|script| script.file == GENERATED_SCRIPT);
-        let keys = keys.chain(script.into_iter().flat_map(|script| script.text().lines()));
-        let scenario_text: String = keys.map(|line| format!("  {line}\n")).collect();
+        let lines = keys.chain(script.into_iter().flat_map(|script| script.text().lines()));
+        let scenario_text: String = lines.map(|line| format!("  {line}\n")).collect();
         let parts = [
             format!(
                 "{} {}\n",

@@ -75,7 +75,8 @@ fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut
     }
     let phases = outcome.recoveries.iter().flat_map(RecoveryFacts::intervals);
     for (phase, from, length) in phases.filter(|(.., length)| !length.is_zero()) {
-        tracks.add_clipped(CLUSTER, "recovery", from..from + length, PHASES[phase].0.to_string());
+        let (name, _) = PHASES[phase];
+        tracks.add_clipped(CLUSTER, "recovery", from..from + length, name.to_string());
     }
     for (index, generation) in history.generations.iter().enumerate() {
         let next = history.generations.get(index + 1).map_or(outcome.ended, |next| next.granted);
@@ -110,7 +111,8 @@ fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut
 /// Adds a track per task with its alignment and upload phase in each checkpoint.
 fn add_checkpoint_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut Tracks) {
     for checkpoint in &history.checkpoints {
-        let granted = history.generations.iter().find(|g| g.generation == checkpoint.generation);
+        let granted =
+            history.generations.iter().find(|grant| grant.generation == checkpoint.generation);
         let Some(granted) = granted else { continue };
         let nodes: BTreeMap<TaskId, NodeId> = granted.tasks.iter().copied().collect();
         let end = checkpoint.end.map_or(input.outcome.ended, |(at, _)| at);

@@ -42,8 +42,9 @@ const COMPLEMENT_THRESHOLD: f64 = 0.8;
 
 fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelData> {
     let is_nearly_one = |measure: Measure| {
-        let all = input.swept.points.iter().map(|point| point.summary(measure));
-        all.filter(|summary| summary.samples > 0)
+        let summaries = input.swept.points.iter().map(|point| point.summary(measure));
+        summaries
+            .filter(|summary| summary.samples > 0)
             .all(|summary| centre_and_band(measure, &summary).0 >= COMPLEMENT_THRESHOLD)
     };
     let plotted_measure = |measure: &Measure| match measure.complement() {
@@ -55,8 +56,8 @@ fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelDat
     // One panel per combination of points on the third and later axes, which vary fastest.
     let facets: usize = grid.axes.iter().skip(2).map(|axis| axis.points.len()).product();
     let series = |measure, first_cell: usize| {
-        let along =
-            grid.axes[0].points.iter().zip(cells[first_cell..].iter().step_by(lines * facets));
+        let line_cells = cells[first_cell..].iter().step_by(lines * facets);
+        let along = grid.axes[0].points.iter().zip(line_cells);
         let along = along.filter_map(|(x, cell)| Some((x.number?, cell.summary(measure))));
         let label = grid.labels(first_cell).into_iter().nth(1).unwrap_or_default();
         Series { label, points: along.filter(|(_, summary)| summary.samples > 0).collect() }

@@ -46,9 +46,9 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
             phases: PHASES.map(|(measure, ..)| point.summary(measure).p50),
             total: point.summary(Measure::RecoveryTime),
         });
-    let all: Vec<RecoveryBreakdown> =
-        breakdowns.filter(|recoveries| recoveries.total.samples > 0).collect();
-    let samples: u64 = all.iter().map(|recoveries| recoveries.total.samples).sum();
+    let known: Vec<RecoveryBreakdown> =
+        breakdowns.filter(|breakdown| breakdown.total.samples > 0).collect();
+    let samples: u64 = known.iter().map(|breakdown| breakdown.total.samples).sum();
     let subtitle = format!(
         "Scenario {}, by {}: time from a fault until outputs are as timely as without faults. \
          Bars: median of each phase. Marks: median and 5th to 95th percentile of the total. The \
@@ -58,10 +58,10 @@ pub fn plot(input: &FigureInput<'_>) -> Plot {
         crate::text::words::count(samples)
     );
     Plot {
-        title: title(axis, &all),
+        title: title(axis, &known),
         subtitle,
         legend: Vec::new(),
-        panels: vec![panel(axis, &all)],
+        panels: vec![panel(axis, &known)],
         columns: 1,
         notes: input.notes.to_vec(),
     }
@@ -89,8 +89,8 @@ fn panel(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> Panel {
     let mut x = Axis::covering(&axis.name, axis.unit, log, numbers());
     if log && breakdowns.len() > 1 {
         let (first, last) = (breakdowns[0].x, breakdowns[breakdowns.len() - 1].x);
-        let half = libm::pow(last / first, 0.5 / (breakdowns.len() - 1) as f64);
-        (x.from, x.to) = (first / half, last * half);
+        let half_step = libm::pow(last / first, 0.5 / (breakdowns.len() - 1) as f64);
+        (x.from, x.to) = (first / half_step, last * half_step);
     }
     let heights = layers.iter().flat_map(Layer::y_values);
     let unit = Measure::RecoveryTime.unit();
@@ -118,7 +118,7 @@ pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
             format!("{trend}; from {x} on most of it is replay and catch-up")
         }
         None => {
-            let sum = |phase: &usize| breakdowns.iter().map(|at| at.phases[*phase]).sum::<f64>();
+            let sum = |phase: &usize| breakdowns.iter().map(|bar| bar.phases[*phase]).sum::<f64>();
             let longest = (0..PHASES.len()).max_by(|a, b| sum(a).total_cmp(&sum(b))).unwrap_or(0);
             format!("{trend}; the longest phase is {}", PHASES[longest].0.label())
         }

@@ -57,20 +57,20 @@ impl LineShape {
         let exceeds_both_ends = |point: &DataPoint, sign: f64| {
             [first, last].iter().all(|end| differ(point, end) && sign * (point.y - end.y) > 0.0)
         };
-        // Index of the highest (`sign` 1) or lowest (-1) point, optionally only among the points
-        // that exceed both ends.
+        // Index of the extreme point, optionally only among the points that exceed both ends.
         let extreme = |sign: f64, interior_only: bool| {
-            let all =
+            let points =
                 indexed().filter(|(_, point)| !interior_only || exceeds_both_ends(point, sign));
-            all.max_by(|a, b| (sign * a.1.y).total_cmp(&(sign * b.1.y))).map(|(at, _)| at)
+            points.max_by(|(_, a), (_, b)| (sign * a.y).total_cmp(&(sign * b.y))).map(|(at, _)| at)
         };
-        match (extreme(-1.0, true), extreme(1.0, true)) {
+        let (lowest, highest) = (-1.0, 1.0);
+        match (extreme(lowest, true), extreme(highest, true)) {
             (None, Some(high)) => LineShape::Peak(high),
             (Some(low), None) => LineShape::Valley(low),
             (None, None) if differ(first, last) => LineShape::slope(line),
             _ => LineShape::Uneven {
-                low: extreme(-1.0, false).unwrap_or_default(),
-                high: extreme(1.0, false).unwrap_or_default(),
+                low: extreme(lowest, false).unwrap_or_default(),
+                high: extreme(highest, false).unwrap_or_default(),
             },
         }
     }
@@ -84,6 +84,7 @@ impl LineShape {
             !differ(&line[a], &line[b])
                 && (line[b].y - line[a].y).abs() <= linear_change.abs() / 4.0
         };
+        // Cut off the longest flat start, then the longest flat end.
         let from = (0..end).rev().find(|at| (0..=*at).all(|b| is_flat(0, b))).unwrap_or(0);
         let to = (from + 1..=end).find(|at| (*at..=end).all(|a| is_flat(a, end))).unwrap_or(end);
         LineShape::Slope { from, to }

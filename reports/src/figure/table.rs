@@ -34,6 +34,7 @@ pub const COLUMNS: &[Column] = &[
     ("catch_up_ns", |f| phase_sum(f, 4..5)),
     ("suspicions", |f| f.suspicions.to_string()),
     ("wrong_suspicions", |f| f.wrong_suspicions.to_string()),
+    // Element 0 of `noticed`, `latency` and `checkpoint` is the number of samples.
     ("noticed_p50_ns", |f| if_sampled(f.noticed[0], f.noticed[1])),
     ("noticed_max_ns", |f| if_sampled(f.noticed[0], f.noticed[3])),
     ("latency_p50_ns", |f| if_sampled(f.latency[0], f.latency[1])),
@@ -67,7 +68,7 @@ fn if_sampled(samples: u64, value: u64) -> String {
 
 /// Returns the total duration of a range of phases of the run's longest recovery, in nanoseconds.
 fn phase_sum(facts: &SweepFacts, range: std::ops::Range<usize>) -> String {
-    facts.recovery.map_or(String::new(), |all| all[range].iter().sum::<u64>().to_string())
+    facts.recovery.map_or(String::new(), |phases| phases[range].iter().sum::<u64>().to_string())
 }
 
 pub fn runs_csv(swept: &SweepResults) -> String {

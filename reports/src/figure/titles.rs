@@ -65,7 +65,7 @@ fn widest_gap(a: &Series, b: &Series, measure: Measure) -> Option<(DataPoint, Da
     let pair_up =
         |point: &DataPoint| b.iter().find(|other| other.x == point.x).map(|other| (*point, *other));
     let pairs = || a.iter().filter_map(pair_up);
-    let gap = |pair: &(DataPoint, DataPoint)| (pair.0.y - pair.1.y).abs();
+    let gap = |(point, other): &(DataPoint, DataPoint)| (point.y - other.y).abs();
     let significant = pairs().filter(|(point, other)| differ(point, other));
     significant.max_by(|p, q| gap(p).total_cmp(&gap(q))).or_else(|| pairs().next_back())
 }
@@ -77,8 +77,8 @@ fn value_at(series: &Series, measure: Measure, x: f64) -> Option<f64> {
 }
 
 fn max_value(measure: Measure, all_series: &[Series]) -> f64 {
-    let all = all_series.iter().flat_map(|series| series_points(series, measure));
-    all.map(|point| point.y).fold(0.0, f64::max)
+    let points = all_series.iter().flat_map(|series| series_points(series, measure));
+    points.map(|point| point.y).fold(0.0, f64::max)
 }
 
 /// Formats a ratio: `2.4 times`.
@@ -159,8 +159,8 @@ fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     });
     let fastest = choices.min_by(|(_, a, _), (_, b, _)| a.total_cmp(b));
     let Some((timeout, delay, label)) = fastest else {
-        let all = lines.iter().flat_map(|series| series_points(series, suspicions));
-        let fewest = all.min_by(|a, b| a.y.total_cmp(&b.y))?;
+        let points = lines.iter().flat_map(|series| series_points(series, suspicions));
+        let fewest = points.min_by(|a, b| a.y.total_cmp(&b.y))?;
         return Some(format!(
             "Even with a heartbeat timeout of {} there are {} false suspicions per hour",
             quantity(fewest.x, axis.unit),
@@ -353,9 +353,9 @@ fn generic_title(axis: &GridAxis, panels: &[PanelData]) -> String {
         let point_of = |(label, line): &(&'_ str, Vec<DataPoint>)| {
             line.iter().find(|point| point.x == x).map(|point| (label.to_string(), *point))
         };
-        let mut all: Vec<(String, DataPoint)> = lines.iter().filter_map(point_of).collect();
-        all.sort_by(|(_, a), (_, b)| a.y.total_cmp(&b.y));
-        Some((all.first()?.clone(), all.last()?.clone()))
+        let mut points: Vec<(String, DataPoint)> = lines.iter().filter_map(point_of).collect();
+        points.sort_by(|(_, a), (_, b)| a.y.total_cmp(&b.y));
+        Some((points.first()?.clone(), points.last()?.clone()))
     };
     let gaps = longest.iter().filter_map(|point| extremes(point.x));
     let apart = gaps.filter(|((_, low), (_, high))| differ(low, high));

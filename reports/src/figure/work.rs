@@ -87,7 +87,10 @@ fn overhead(assumptions: FormulaParameters, point: &CellResults) -> [f64; 3] {
     let run_seconds = |facts: &SweepFacts| facts.ended_ns as f64 / 1e9;
     let checkpoints =
         mean_over_runs(&|facts| facts.completed as f64 * assumptions.cost / run_seconds(facts));
-    let down = mean_over_runs(&|facts| facts.downtime.1 as f64 / 1e9 / run_seconds(facts));
+    let down = mean_over_runs(&|facts| {
+        let (_, total_ns) = facts.downtime;
+        total_ns as f64 / 1e9 / run_seconds(facts)
+    });
     let lost = 1.0 - mean(&point.samples(Measure::UsefulWork)).0;
     [checkpoints, down, (lost - checkpoints - down).max(0.0)]
 }
@@ -137,8 +140,8 @@ impl MeasuredWork {
             );
         }
         if let Some((work, error, interval)) = self.adaptive {
-            let at = format!("ends at {}", time(interval));
-            out += &format!("{:>11}  {:>8}  {work:>11.4}  {error:>6.4}  {at}\n", "adaptive", "");
+            let note = format!("ends at {}", time(interval));
+            out += &format!("{:>11}  {:>8}  {work:>11.4}  {error:>6.4}  {note}\n", "adaptive", "");
         }
         out + "\n" + &self.verdict() + "\n"
     }
@@ -286,10 +289,11 @@ fn overhead_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
         layers.push(Layer::Bars { points: points.collect(), look, label: name.to_string() });
     }
     let mut x = interval_axis(axis, analysis);
+    // Leave room for half a bar at both ends.
     if let [first, .., last] = &analysis.compared[..] {
         let steps = (analysis.compared.len() - 1) as f64;
-        let half = libm::pow(last.interval / first.interval, 0.5 / steps);
-        (x.from, x.to) = (first.interval / half, last.interval * half);
+        let half_step = libm::pow(last.interval / first.interval, 0.5 / steps);
+        (x.from, x.to) = (first.interval / half_step, last.interval * half_step);
     }
     let heights = layers.iter().flat_map(Layer::y_values);
     let y = Axis::covering("share of the task's CPU time", Unit::Share, false, heights);

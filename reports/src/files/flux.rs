@@ -45,9 +45,10 @@ pub(super) fn implied_scenario(
     let given = settings
         .iter()
         .filter(|setting| !setting.starts_with(FILTER) && !setting.starts_with(ENV_FILTER));
-    let all = flux.settings().chain(given.cloned());
-    let all = all.map(|setting| setting.moved(&["topics", flux.first_spout()], "input"));
-    let scenario = Scenario::from_tree(keys, file, &Vec::from_iter(all))?;
+    let overrides = flux.settings().chain(given.cloned());
+    let overrides =
+        overrides.map(|setting| setting.moved(&["topics", flux.first_spout()], "input"));
+    let scenario = Scenario::from_tree(keys, file, &Vec::from_iter(overrides))?;
     flux.notes.iter().for_each(|text| note!("note: {text}"));
     for (id, _) in
         flux.components.iter().filter(|(_, component)| component.kind == ComponentRole::KafkaSpout)

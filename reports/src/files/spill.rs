@@ -68,8 +68,9 @@ impl SegmentStore for SpillFile {
             return Arc::clone(records);
         }
         let mut ages = 0..;
-        loaded.retain(|(_, segment)| {
-            ages.next() < Some(CACHED_SEGMENTS) || Arc::strong_count(segment) > 1
+        loaded.retain(|(_, records)| {
+            let is_recent = ages.next() < Some(CACHED_SEGMENTS);
+            is_recent || Arc::strong_count(records) > 1
         });
         let Range { start, end } = places[segment];
         buffer.resize((end - start) as usize, 0);

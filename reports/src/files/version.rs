@@ -42,8 +42,9 @@ pub(crate) fn head_commit(git: &Path) -> Option<String> {
     let Some(name) = head.strip_prefix("ref:").map(str::trim) else {
         return Some(head.trim().to_string());
     };
-    let common = read(folder.join("commondir")).map_or(folder.clone(), |at| folder.join(at.trim()));
-    let loose = [&folder, &common].into_iter().find_map(|at| read(at.join(name)));
+    let common =
+        read(folder.join("commondir")).map_or(folder.clone(), |dir| folder.join(dir.trim()));
+    let loose = [&folder, &common].into_iter().find_map(|dir| read(dir.join(name)));
     loose.map(|commit| commit.trim().to_string()).or_else(|| {
         let packed = read(common.join("packed-refs"))?;
         let line = packed.lines().find(|line| line.ends_with(&format!(" {name}")))?;

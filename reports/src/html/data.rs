@@ -115,7 +115,7 @@ impl ChartData {
         let nodes = timeline::column_nodes(&names.places, &entries);
         let lanes = Lanes((0..).zip(&nodes).map(|(at, node)| (*node, at)).collect());
         let shown = thin_out(&entries, MAX_OBSERVATIONS);
-        let observed = || shown.iter().filter_map(|told| told.event);
+        let observed = || shown.iter().filter_map(|entry| entry.event);
         let events = match &outcome.causes {
             Some(past) => Events::with_causes(past, observed(), |node| lanes.index_of(node)),
             None => Events::default(),
@@ -135,7 +135,7 @@ impl ChartData {
             focus: focus_range(outcome),
             witness: (outcome.violations().first())
                 .and_then(|violation| violation.events.last())
-                .and_then(|last| shown.iter().position(|told| is_witness(told, last)))
+                .and_then(|last| shown.iter().position(|entry| is_witness(entry, last)))
                 .map_or(-1, |at| at as i64),
             story: observation_columns(&shown, &lanes, &events),
             events,
@@ -172,7 +172,7 @@ fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: 
         let event = event.map(|(number, _)| number);
         entries.push(TimelineEvent { at, node: Some(node), symbol: WITNESS, description, event });
     }
-    entries.sort_by_key(|told| told.at);
+    entries.sort_by_key(|entry| entry.at);
 }
 
 fn is_witness(entry: &TimelineEvent, witness: &Witness) -> bool {
@@ -336,11 +336,12 @@ fn observation_columns(
 /// kinds.
 pub(super) fn thin_out(entries: &[TimelineEvent], limit: usize) -> Vec<&TimelineEvent> {
     let mut counts: BTreeMap<char, usize> = BTreeMap::new();
-    entries.iter().for_each(|told| *counts.entry(told.symbol).or_default() += 1);
+    entries.iter().for_each(|entry| *counts.entry(entry.symbol).or_default() += 1);
     let mut by_count: Vec<(usize, char)> = counts.iter().map(|(sign, n)| (*n, *sign)).collect();
     by_count.sort_unstable();
     let (mut remaining, mut kinds) = (limit, by_count.len());
     let mut quotas: BTreeMap<char, usize> = BTreeMap::new();
+    // Rarest first: a kind that needs less than its even share leaves the rest to the others.
     for (count, sign) in by_count {
         let quota = count.min(remaining.div_ceil(kinds));
         quotas.insert(sign, quota);

@@ -108,9 +108,10 @@ fn edge_label(topology: &Topology, input: &Input) -> String {
     let from = topology.component(input.from);
     let stream = &from.streams[usize::from(input.stream.0)];
     let oracle = topology.whole_input();
-    let field = |at: &u16| {
-        let label = oracle.and_then(|oracle| oracle.label(&from.name, (*at).into(), &Value::Null));
-        label.map_or(stream.fields.0[usize::from(*at)].as_str(), |(name, _)| name)
+    let field = |index: &u16| {
+        let label =
+            oracle.and_then(|oracle| oracle.label(&from.name, (*index).into(), &Value::Null));
+        label.map_or(stream.fields.0[usize::from(*index)].as_str(), |(name, _)| name)
     };
     let mut key = Vec::from_iter(input.key.iter().map(field));
     key.retain(|name| !name.is_empty() && *name != HIDDEN_FIELD);
@@ -124,12 +125,13 @@ fn edge_label(topology: &Topology, input: &Input) -> String {
 }
 
 fn component(component: &Component, samples: &[GaugeSample]) -> ComponentJson {
-    let own = |sample: &GaugeSample| sample.components[usize::from(component.id.0)];
+    let gauges = |sample: &GaugeSample| sample.components[usize::from(component.id.0)];
     let shares = |time: fn(ComponentGauges) -> Span| {
+        // Each sample with the one before it. The first is paired with itself.
         let pairs = samples.first().into_iter().chain(samples).zip(samples);
         Vec::from_iter(pairs.map(|(old, new)| {
             let whole = new.at.since(old.at).as_nanos() * u64::from(component.parallelism);
-            let part = time(own(new)).as_nanos().saturating_sub(time(own(old)).as_nanos());
+            let part = time(gauges(new)).as_nanos().saturating_sub(time(gauges(old)).as_nanos());
             (part / (whole / 1_000).max(1)).min(1_000)
         }))
     };
@@ -142,12 +144,12 @@ fn component(component: &Component, samples: &[GaugeSample]) -> ComponentJson {
         },
         first: component.first_task.0 - 1,
         tasks: component.parallelism,
-        received: samples.iter().map(|sample| own(sample).received).collect(),
-        emitted: samples.iter().map(|sample| own(sample).emitted).collect(),
+        received: samples.iter().map(|sample| gauges(sample).received).collect(),
+        emitted: samples.iter().map(|sample| gauges(sample).emitted).collect(),
         busy: shares(|gauge| gauge.busy),
         blocked: shares(|gauge| gauge.back_pressured),
-        watermark: samples.iter().map(|sample| own(sample).watermark).collect(),
-        state: samples.iter().map(|sample| own(sample).state_bytes).collect(),
+        watermark: samples.iter().map(|sample| gauges(sample).watermark).collect(),
+        state: samples.iter().map(|sample| gauges(sample).state_bytes).collect(),
     }
 }
 
@@ -165,10 +167,9 @@ fn cell_text(value: &Value) -> String {
 }
 
 /// Describes how many of all items a table lists.
-fn listed(all: usize, limit: usize, noun: &str) -> String {
-    let first =
-        if all > limit { format!("the first {} of ", count(limit as u64)) } else { String::new() };
-    first + &plural(all as u64, noun)
+fn listed(total: usize, limit: usize, noun: &str) -> String {
+    let whole = plural(total as u64, noun);
+    if total > limit { format!("the first {} of {whole}", count(limit as u64)) } else { whole }
 }
 
 fn field_columns(rows: &SinkRows) -> impl Iterator<Item = (&str, Align)> {
@@ -230,12 +231,13 @@ impl<'a> RowTables<'a> {
             ];
             for (values, other, [alone, in_pair], class) in sides {
                 let Some(values) = values else { continue };
-                let differs = |at| other.is_some_and(|other| other.get(at) != values.get(at));
+                let differs =
+                    |column| other.is_some_and(|other| other.get(column) != values.get(column));
                 let mut row = TableRow::default();
                 row.cells
                     .push(TableCell::new(if other.is_some() { in_pair } else { alone }, class));
-                row.cells.extend(values.iter().enumerate().map(|(at, value)| {
-                    TableCell::new(cell_text(value), if differs(at) { "differs" } else { "" })
+                row.cells.extend(values.iter().enumerate().map(|(column, value)| {
+                    TableCell::new(cell_text(value), if differs(column) { "differs" } else { "" })
                 }));
                 self.link(&mut row, |finder| finder.of_wrong_row(table.component, values));
                 rows.push(row);
@@ -250,24 +252,25 @@ impl<'a> RowTables<'a> {
     fn sink(&mut self, number: usize, sink: &SinkRows) -> Section {
         let changes = &sink.changes[sink.inherited..];
         // The sinks of other jobs are not in this topology, and have no lives.
-        let own = self.report.topology.find(&sink.sink);
+        let component = self.report.topology.find(&sink.sink);
         let has_kinds = changes.iter().any(|change| change.kind != RowKind::Insert);
         let mut rows = Vec::new();
-        for (at, change) in changes.iter().take(MAX_SINK_ROWS).enumerate() {
+        for (index, change) in changes.iter().take(MAX_SINK_ROWS).enumerate() {
             let mut cells = vec![words::instant(change.at)];
             cells.extend(has_kinds.then(|| change.kind.name().to_string()));
             let values = sink.fields.iter().map(|field| change.row.get(&field.name));
             cells.extend(values.map(|value| value.map(cell_text).unwrap_or_default()));
             let mut row = TableRow::from_iter(cells);
-            if let Some(own) = own.filter(|_| at < TRACED_ROWS) {
-                let copy = changes[..at].iter().filter(|earlier| earlier.row == change.row).count();
-                self.link(&mut row, |finder| finder.of_change(own.id, change, copy));
+            if let Some(component) = component.filter(|_| index < TRACED_ROWS) {
+                let copy =
+                    changes[..index].iter().filter(|earlier| earlier.row == change.row).count();
+                self.link(&mut row, |finder| finder.of_change(component.id, change, copy));
             }
             rows.push(row);
         }
         let mut note =
             listed(changes.len(), MAX_SINK_ROWS, if has_kinds { "change" } else { "row" });
-        if own.is_some() && self.writer.is_some() {
+        if component.is_some() && self.writer.is_some() {
             let among = if changes.len() > TRACED_ROWS {
                 format!(" of the first {TRACED_ROWS}")
             } else {
@@ -322,7 +325,7 @@ impl<'a> RowTables<'a> {
     fn dropped(&mut self) -> Section {
         let Some(writer) = self.writer else { return Section::default() };
         let dropped = writer.finder.dropped();
-        // A filter in a source can drop most records.
+        // A filter in a source can drop most records, so only the first of these are listed.
         let mut filtered = 0..;
         let shown = dropped.iter().filter(|(_, reason)| {
             **reason != DropReason::NothingEmitted || filtered.next() < Some(MAX_SINK_ROWS)

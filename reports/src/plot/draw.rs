@@ -68,11 +68,13 @@ pub(super) fn draw(plot: &Plot) -> Picture {
         (_, 1) => 390.0,
         _ => 320.0,
     };
-    let keys = labels::layout_legend(&plot.legend, MARGIN, MARGIN + content_width);
-    let key_rows = keys.last().map_or(0, |(row, _)| row + 1);
-    let titles_bottom = 24.0 + title.len() as f64 * 25.0 + subtitle.len() as f64 * 18.0;
-    let header_height = titles_bottom + key_rows as f64 * labels::LEGEND_ROW_HEIGHT + 14.0;
-    let footer_height = notes.len() as f64 * 14.0 + 26.0;
+    let legend_places = labels::layout_legend(&plot.legend, MARGIN, MARGIN + content_width);
+    let legend_rows = legend_places.last().map_or(0, |(row, _)| row + 1);
+    let [title_top, title_line, text_line, note_line]: [f64; 4] = [24.0, 25.0, 18.0, 14.0];
+    let title_bottom = title_top + title.len() as f64 * title_line;
+    let legend_top = title_bottom + subtitle.len() as f64 * text_line;
+    let header_height = legend_top + legend_rows as f64 * labels::LEGEND_ROW_HEIGHT + 14.0;
+    let footer_height = notes.len() as f64 * note_line + 26.0;
     let height = header_height + rows as f64 * row_height + footer_height;
 
     let mut picture = Picture { size: (WIDTH as u32, height as u32), shapes: Vec::new() };
@@ -84,11 +86,10 @@ pub(super) fn draw(plot: &Plot) -> Picture {
             pen.text(line, at, size, weight, colour.dark(), TOP_LEFT);
         }
     };
-    paragraph(&title, 24.0, 25.0, TITLE_SIZE, Weight::Bold, Colour::Ink);
-    let title_bottom = 24.0 + title.len() as f64 * 25.0;
-    paragraph(&subtitle, title_bottom, 18.0, SUBTITLE_SIZE, Weight::Regular, Colour::Muted);
-    for ((row, x), (look, label)) in keys.iter().zip(&plot.legend) {
-        let y = titles_bottom + 14.0 + *row as f64 * labels::LEGEND_ROW_HEIGHT;
+    paragraph(&title, title_top, title_line, TITLE_SIZE, Weight::Bold, Colour::Ink);
+    paragraph(&subtitle, title_bottom, text_line, SUBTITLE_SIZE, Weight::Regular, Colour::Muted);
+    for ((row, x), (look, label)) in legend_places.iter().zip(&plot.legend) {
+        let y = legend_top + 14.0 + *row as f64 * labels::LEGEND_ROW_HEIGHT;
         pen.legend_entry((*x, y), *look, label);
     }
     let panel_width = (content_width - PANEL_GAP * (columns - 1) as f64) / columns as f64;
@@ -100,7 +101,7 @@ pub(super) fn draw(plot: &Plot) -> Picture {
         pen.panel(panel, Frame { left, top, right: left + panel_width, bottom });
     }
     let notes_top = height - footer_height + 6.0;
-    paragraph(&notes, notes_top, 14.0, NOTE_SIZE, Weight::Regular, Colour::Muted);
+    paragraph(&notes, notes_top, note_line, NOTE_SIZE, Weight::Regular, Colour::Muted);
     drop(pen);
     picture
 }

@@ -46,7 +46,7 @@ pub(super) fn layout_line(text: &str, weight: Weight) -> (Vec<Glyph>, f32) {
 
 /// Returns the outline of a glyph in font units, with y pointing down; `None` for a space.
 pub(super) fn outline(id: GlyphId, weight: Weight) -> Option<Path> {
-    let down = |point: Point| 0.0 - point.y;
+    let down = |point: Point| 0.0 - point.y; // Unlike a negation, this never gives -0.
     let (mut path, mut end) = (PathBuilder::new(), None);
     for curve in weight.font().outline(id)?.curves {
         let (from, control, to) = match curve {
@@ -54,6 +54,7 @@ pub(super) fn outline(id: GlyphId, weight: Weight) -> Option<Path> {
             OutlineCurve::Quad(from, control, to) => (from, Some(control), to),
             OutlineCurve::Cubic(..) => unreachable!("TrueType has no cubic curves"),
         };
+        // A curve that does not start at the end of the previous one begins a new contour.
         if end.replace(to) != Some(from) {
             path.move_to(from.x, down(from));
         }

@@ -80,7 +80,7 @@ pub(super) fn ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
 
 fn log_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
     const DIGIT_SETS: [&[u32]; 4] = [&[1, 2, 3, 4, 5, 6, 7, 8, 9], &[1, 2, 5], &[1, 3], &[1]];
-    let (from, to) = (axis.from * 0.999, axis.to * 1.001);
+    let (from, to) = (axis.from * 0.999, axis.to * 1.001); // Tolerates rounding at the ends.
     let first = libm::floor(libm::log10(axis.from)) as i32;
     let last = libm::ceil(libm::log10(axis.to)) as i32;
     let candidates: Vec<(f64, u32, i32)> = (first..=last)
@@ -115,9 +115,9 @@ fn linear_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
         return Vec::new();
     }
     // Long times have ticks at whole minutes or hours.
-    let long = [(7_200.0, 3_600.0, "h"), (600.0, 60.0, "min")]
-        .into_iter()
-        .find(|unit| axis.unit == Unit::Seconds && axis.to >= unit.0);
+    let long_units = [(7_200.0, 3_600.0, "h"), (600.0, 60.0, "min")];
+    let long =
+        long_units.into_iter().find(|(from, ..)| axis.unit == Unit::Seconds && axis.to >= *from);
     if let Some((_, unit_size, name)) = long {
         let scaled = Axis {
             unit: Unit::Number,

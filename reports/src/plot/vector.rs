@@ -54,8 +54,8 @@ fn paint_attributes(paint: Paint, attribute: &str) -> String {
 }
 
 fn path_data(points: &[PixelPoint]) -> String {
-    let all = points.iter().map(|(x, y)| format!("{} {}", format_coord(*x), format_coord(*y)));
-    all.collect::<Vec<_>>().join("L")
+    let pairs = points.iter().map(|(x, y)| format!("{} {}", format_coord(*x), format_coord(*y)));
+    pairs.collect::<Vec<_>>().join("L")
 }
 
 fn outline_data(outline: &Path) -> String {
@@ -105,9 +105,9 @@ fn write_shape(out: &mut String, shape: &Shape, used: &mut UsedGlyphs) {
             );
             for glyph in font::layout_line(text, *weight).0 {
                 let Some(outline) = font::outline(glyph.id, *weight) else { continue };
-                let key = (*weight == Weight::Bold, glyph.id.0);
-                used.entry(key).or_insert_with(|| outline_data(&outline));
-                let (name, x) = (glyph_element_id(key.0, key.1), format_coord(glyph.x));
+                let (bold, number) = (*weight == Weight::Bold, glyph.id.0);
+                used.entry((bold, number)).or_insert_with(|| outline_data(&outline));
+                let (name, x) = (glyph_element_id(bold, number), format_coord(glyph.x));
                 let _ = write!(out, "<use href=\"#{name}\" x=\"{x}\"/>");
             }
             writeln!(out, "</g>")

@@ -38,7 +38,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
     }
     for (first, topic) in scenario.script_topics() {
         let InputSource::Rows { count, .. } = topic.source else { continue };
-        let more = format!("`topics.{}.rows.count` sets their number", first.name);
+        let remedy = format!("`topics.{}.rows.count` sets their number", first.name);
         let is_json = first.format.as_ref().is_some_and(|format| format.name == "json");
         for table in script.sources().into_iter().filter(|source| source.storage == first.storage) {
             let mut note =
@@ -46,17 +46,17 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
             if let Ok(Some(rows)) = generator_rows(table)
                 && rows as u64 > count
             {
-                note(format!("{count} of its {rows} rows are generated; {more}"));
+                note(format!("{count} of its {rows} rows are generated; {remedy}"));
             }
             if let Some(offset) = table.first_offset().filter(|offset| *offset > 0) {
-                note(format!("it starts at offset {offset} of {count} generated rows; {more}"));
+                note(format!("it starts at offset {offset} of {count} generated rows; {remedy}"));
             }
             if table.columns != first.columns && !(is_json && table.format == first.format) {
                 note(format!("it reads the rows that are generated for `{}`", first.name));
             }
         }
     }
-    let at =
+    let located =
         |location: &Range<usize>, text: &str| format!("line {}: {text}", parsed.line(location));
     for (kind, label) in [
         (ScriptNoteKind::Cut, "stand-in"),
@@ -65,11 +65,11 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         (ScriptNoteKind::Version, "release"),
     ] {
         let notes = script.notes().iter().filter(|note| note.kind == kind);
-        lines.extend(notes.map(|note| (label, at(&note.location, &note.text))));
+        lines.extend(notes.map(|note| (label, located(&note.location, &note.text))));
     }
     for hazard in script_hazards(script) {
         let text = format!("{} ({})", hazard.message, hazard.kind.name());
-        lines.push(("can differ", at(&hazard.location, &text)));
+        lines.push(("can differ", located(&hazard.location, &text)));
     }
     lines.dedup();
     lines

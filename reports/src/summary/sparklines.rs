@@ -74,7 +74,7 @@ pub fn page(report: &Report<'_>) -> String {
 fn column_buckets(series: &TimeSeries, length: usize) -> impl Iterator<Item = &[Bucket]> {
     let buckets = &series.buckets;
     let start = move |column: usize| column * buckets.len() / length;
-    (0..length).map(move |sign| &buckets[start(sign)..start(sign + 1)])
+    (0..length).map(move |column| &buckets[start(column)..start(column + 1)])
 }
 
 /// Returns the average rate of each column, in thousandths per second.
@@ -90,7 +90,7 @@ fn rates(series: &TimeSeries, length: usize, metric: impl Fn(&Bucket) -> u64) ->
 /// Returns the maximum of each column.
 fn peaks(series: &TimeSeries, length: usize, metric: impl Fn(&Bucket) -> u64) -> Vec<u64> {
     column_buckets(series, length)
-        .map(|share| share.iter().map(&metric).max().unwrap_or(0))
+        .map(|buckets| buckets.iter().map(&metric).max().unwrap_or(0))
         .collect()
 }
 

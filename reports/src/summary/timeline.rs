@@ -178,11 +178,8 @@ fn event(observer: NodeId, observation: &Observation, names: &Names<'_>) -> (Nod
         O::Acking(AckingEvent::Stepped { .. }) => (observer, '$', words),
         O::InFlight { task, generation, checkpoint, .. } => {
             let task = names.topology.task_name(task);
-            (
-                observer,
-                '~',
-                format!("{task} saved tuples in flight in {checkpoint} of {generation}"),
-            )
+            let words = format!("{task} saved tuples in flight in {checkpoint} of {generation}");
+            (observer, '~', words)
         }
         O::Input(_) | O::TransactionExpired { .. } | O::TransactionLost { .. } => {
             (observer, '#', words)

@@ -98,9 +98,9 @@ pub fn schema() -> Value {
     let mut alternatives = Vec::new();
     for kind in kinds() {
         let mut properties = Map::new();
-        for (name, kind, description) in COMMON_FIELDS {
-            properties
-                .insert(name.to_string(), json!({ "type": kind, "description": description }));
+        for (name, json_type, description) in COMMON_FIELDS {
+            let property = json!({ "type": json_type, "description": description });
+            properties.insert(name.to_string(), property);
         }
         properties.insert("what".to_string(), json!({ "const": kind.name }));
         for fact in kind.facts {

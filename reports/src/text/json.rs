@@ -95,7 +95,7 @@ fn verdict(verdict: &Verdict, names: &Names<'_>) -> Value {
 
 pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
     let events: Vec<Value> =
-        violation.events.iter().map(|seen| witness_json(seen, names)).collect();
+        violation.events.iter().map(|witness| witness_json(witness, names)).collect();
     let finding = match &violation.finding {
         Finding::Raft { what, .. } => what.name(),
         Finding::Cluster { what, .. } => what.name(),
@@ -110,9 +110,9 @@ pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
         "events": events,
     });
     if let Finding::RowsDiffer { difference, .. } = &violation.finding {
-        let rows = |all: &[(String, u64)]| -> Value {
+        let rows = |list: &[(String, u64)]| -> Value {
             let row = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
-            all.iter().map(|(text, times)| json!({ "row": row(text), "times": times })).collect()
+            list.iter().map(|(text, times)| json!({ "row": row(text), "times": times })).collect()
         };
         value["missing"] = rows(&difference.missing);
         value["unexpected"] = rows(&difference.unexpected);

@@ -141,10 +141,10 @@ impl<'a> LifeWriter<'a> {
         let component = self.trace.topology.component_of(step.task);
         let cells = (0..).zip(component.cells.iter().chain(&component.operator_cells));
         cells
-            .map(|(at, cell)| {
+            .map(|(slot, cell)| {
                 let name =
-                    if Some(at) == component.timing.timer_slot { "timers" } else { cell.name };
-                let value = state.get(usize::from(at)).filter(|value| **value != Value::Null);
+                    if Some(slot) == component.timing.timer_slot { "timers" } else { cell.name };
+                let value = state.get(usize::from(slot)).filter(|value| **value != Value::Null);
                 (name, value.map_or("empty".to_string(), |value| shortened(&self.value(value))))
             })
             .collect()
@@ -153,8 +153,8 @@ impl<'a> LifeWriter<'a> {
     fn emitted(&self, step: &TaskStep) -> String {
         let component = self.trace.topology.component_of(step.task);
         let mut tuples = Vec::new();
-        for (at, (stream, values)) in step.emitted.iter().take(MAX_EMITTED).enumerate() {
-            let is_new_stream = at == 0 || step.emitted[at - 1].0 != *stream;
+        for (index, (stream, values)) in step.emitted.iter().take(MAX_EMITTED).enumerate() {
+            let is_new_stream = index == 0 || step.emitted[index - 1].0 != *stream;
             let mut text = self.tuple(component, *stream, values, is_new_stream);
             if component.default_stream != Some(*stream) {
                 text += &format!(" on stream `{}`", component.streams[usize::from(stream.0)].name);
@@ -173,13 +173,13 @@ impl<'a> LifeWriter<'a> {
         let record = topology.record_name(step.root());
         match &step.kind {
             StepKind::Read => {
-                let same_spout = |at: &usize| {
-                    self.trace.step(*at).is_some_and(|other| {
+                let same_spout = |read: &usize| {
+                    self.trace.step(*read).is_some_and(|other| {
                         topology.component_of(other.task).id == topology.component_of(step.task).id
                     })
                 };
                 let is_again =
-                    lineage.readings(step.root()).filter(same_spout).any(|at| Some(at) < index);
+                    lineage.readings(step.root()).filter(same_spout).any(|read| Some(read) < index);
                 format!("reads {record}{}", if is_again { " again" } else { "" })
             }
             StepKind::Tuple { from, stream, values } => {
@@ -225,14 +225,14 @@ impl<'a> LifeWriter<'a> {
         let timer_slot = self.trace.topology.component_of(step.task).timing.timer_slot;
         let cells = self.cells(step, &step.before).into_iter().zip(self.cells(step, &step.after));
         let mut changes = Vec::new();
-        for (at, ((name, old), (_, new))) in cells.enumerate() {
-            if !step.changes_cell(at) {
+        for (slot, ((name, old), (_, new))) in cells.enumerate() {
+            if !step.changes_cell(slot) {
                 continue;
             }
-            let are_few_timers = timer_slot.map(usize::from) == Some(at) && new.len() < 80;
+            let are_few_timers = timer_slot.map(usize::from) == Some(slot) && new.len() < 80;
             changes.push(if old != new && (self.shows_state || are_few_timers) {
                 format!("{name}: {old} → {new}")
-            } else if step.after.get(at).is_none_or(|value| *value == Value::Null) {
+            } else if step.after.get(slot).is_none_or(|value| *value == Value::Null) {
                 format!("clears `{name}`")
             } else {
                 format!("changes `{name}`")
@@ -436,10 +436,8 @@ impl<'a> LifeWriter<'a> {
                 }
                 TraceEvent::Error(error) => {
                     let place = self.trace.step(index - 1).map(|step| self.names.task(step.task));
-                    (
-                        LineKind::Fault,
-                        (place.unwrap_or_default(), format!("fails: {}", shortened(error))),
-                    )
+                    let text = format!("fails: {}", shortened(error));
+                    (LineKind::Fault, (place.unwrap_or_default(), text))
                 }
                 TraceEvent::Observed(observation) => {
                     let (place, mut text) =

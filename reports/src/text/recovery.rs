@@ -59,9 +59,9 @@ pub const fn unknown_reason(why: UnknownRecovery) -> &'static str {
 
 /// Describes how many of `total` runs have an unknown recovery time, with the reason for the first.
 pub fn unknown_runs_note((runs, first): (u64, UnknownRecovery), total: u64) -> String {
-    let (runs, all) = (words::count(runs), words::plural(total, "run"));
+    let (runs, all_runs) = (words::count(runs), words::plural(total, "run"));
     format!(
-        "recovery time is unknown in {runs} of {all}, which are left out: {}",
+        "recovery time is unknown in {runs} of {all_runs}, which are left out: {}",
         unknown_reason(first)
     )
 }

@@ -122,7 +122,7 @@ pub fn change_lines(sinks: &[SinkRows], window: &Range<Instant>) -> impl Iterato
     for rows in sinks {
         let within =
             rows.changes.iter().enumerate().filter(|(_, change)| window.contains(&change.at));
-        changes.extend(within.map(|(at, change)| (at >= rows.inherited, &rows.sink, change)));
+        changes.extend(within.map(|(index, change)| (index >= rows.inherited, &rows.sink, change)));
     }
     // Time restarts from zero after a savepoint, so sort the earlier run's changes first.
     changes.sort_by_key(|(is_own, _, change)| (*is_own, change.at));
@@ -180,8 +180,8 @@ pub fn unmatched_note(rows: &SinkRows) -> String {
 /// Returns the non-empty groups of missing, unexpected and repeated rows, each with its label.
 fn difference_groups(difference: &RowDifference) -> impl Iterator<Item = (&str, &[(String, u64)])> {
     let RowDifference { missing, unexpected, repeated } = difference;
-    let all = [("missing", missing), ("unexpected", unexpected), ("repeated", repeated)];
-    all.into_iter().filter(|(_, rows)| !rows.is_empty()).map(|(label, rows)| (label, &rows[..]))
+    let groups = [("missing", missing), ("unexpected", unexpected), ("repeated", repeated)];
+    groups.into_iter().filter(|(_, rows)| !rows.is_empty()).map(|(label, rows)| (label, &rows[..]))
 }
 
 /// Summarises a difference: `2 rows missing, 1 row unexpected`.

@@ -57,8 +57,8 @@ impl Names<'_> {
         let uncompared = outcome.uncompared().map(|why| {
             (why.name(), format!("the result was not compared: {}", self.skip_reason(why)))
         });
-        let all = of_job.chain(uncompared).filter(|_| outcome.verdict == Verdict::Holds);
-        all.map(|(name, sentence)| (name.to_string(), sentence)).collect()
+        let named = of_job.chain(uncompared).filter(|_| outcome.verdict == Verdict::Holds);
+        named.map(|(name, sentence)| (name.to_string(), sentence)).collect()
     }
 
     /// Describes a warning about the job.
@@ -69,13 +69,13 @@ impl Names<'_> {
 
     /// Describes a run that did not finish.
     pub(super) fn unfinished_run(&self, standstill: &UnfinishedRun) -> String {
-        let UnfinishedRun { after, pending, crash_loop: failing, obstacle } = standstill;
-        let failing = failing.as_ref().map(|failing| self.failing_processes(failing));
-        let failing = failing.or_else(|| obstacle.as_ref().map(describe_obstacle));
+        let UnfinishedRun { after, pending, crash_loop, obstacle } = standstill;
+        let exits = crash_loop.as_ref().map(|failing| self.failing_processes(failing));
+        let cause = exits.or_else(|| obstacle.as_ref().map(describe_obstacle));
         format!(
             "the job has not finished {after} after the last fault: {}{}",
             self.pending(pending),
-            failing.map_or(String::new(), |failing| format!("; {failing}"))
+            cause.map_or(String::new(), |cause| format!("; {cause}"))
         )
     }
 

@@ -129,6 +129,8 @@ impl<'a> Names<'a> {
         out
     }
 
+    /// Formats a fact by its placeholder. In `spec`, `*` stands for the default text, `#` for the
+    /// number, `=` for a duration and `@` for traced values. An unknown `spec` is a noun to count.
     fn format_fact(&self, fact: &Fact, spec: &str, fallback: &str) -> String {
         let number = match fact {
             Fact::Missing => return fallback.to_string(),

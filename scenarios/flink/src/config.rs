@@ -109,7 +109,7 @@ impl FlinkConfig {
         source: &str,
         version: FlinkVersion,
     ) -> Self {
-        let entries = pairs.into_iter().map(|(key, value)| (key, (value, 0))).collect();
+        let entries = pairs.into_iter().map(|(key, value)| (key, (value, 0))).collect(); // No line.
         FlinkConfig { source: source.into(), version, entries, skipped_lines: Vec::new() }
     }
 
@@ -204,8 +204,9 @@ impl FlinkConfig {
     ) -> Vec<(&str, UnusedKey)> {
         let reason = |key: &str| {
             let is_in = |version| table::keys_in(version).flatten().any(|known| known == key);
-            let mut keys = table::keys_in(self.version);
-            let Some(mut keys) = keys.find(|keys| keys.clone().any(|known| known == key)) else {
+            let mut by_option = table::keys_in(self.version);
+            let Some(mut keys) = by_option.find(|keys| keys.clone().any(|known| known == key))
+            else {
                 let is_open = OPEN_PREFIXES.split(' ').any(|prefix| key.starts_with(prefix));
                 return Some(match is_in(FlinkVersion::V1_20) || is_in(FlinkVersion::V2_3) {
                     true => UnusedKey::OtherRelease,

@@ -109,7 +109,8 @@ impl SinkCheck {
         trial: CheckTrial,
         seeds: &Range<u64>,
     ) {
-        let budget = WORK_PER_SEED.saturating_mul(seeds.size_hint().0.max(100));
+        let (seed_count, _) = seeds.size_hint();
+        let budget = WORK_PER_SEED.saturating_mul(seed_count.max(100));
         let (mut compared, mut wrong) = (0, Vec::new());
         subject.work.set(0);
         for seed in seeds.clone().take_while(|_| subject.work.get() < budget) {
@@ -133,7 +134,7 @@ impl SinkCheck {
                 }
                 Err(Void::Fails(error)) => match self.failures.last_mut() {
                     Some((last, _, cases)) if *last == trial => *cases += 1,
-                    Some((CheckTrial::Changes, ..)) => {}
+                    Some((CheckTrial::Changes, ..)) => {} // It fails even without a disturbance.
                     _ => self.failures.push((trial, error.0, 1)),
                 },
                 Err(_) => {}

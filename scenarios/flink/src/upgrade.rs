@@ -57,13 +57,14 @@ fn planner_settings(script: &Script) -> BTreeSet<(&String, &String)> {
     sets.map(|set| (&set.key, &set.value)).collect()
 }
 
+/// Returns the names of the operators in each chain.
 fn chains(version: &JobVersion) -> Vec<Vec<&'static str>> {
     let (mut chains, mut chain_of) = (Vec::<Vec<_>>::new(), Vec::new());
     for operator in &version.graph {
-        let at = if operator.is_chained { chain_of[operator.inputs[0]] } else { chains.len() };
-        chains.resize(chains.len().max(at + 1), Vec::new());
-        chains[at].push(operator.kind.name());
-        chain_of.push(at);
+        let chain = if operator.is_chained { chain_of[operator.inputs[0]] } else { chains.len() };
+        chains.resize(chains.len().max(chain + 1), Vec::new());
+        chains[chain].push(operator.kind.name());
+        chain_of.push(chain);
     }
     chains
 }
@@ -130,38 +131,44 @@ pub fn upgrade(
     findings.chains = [&old, &new].map(chains);
 
     let mut stopped = RunningJob::new(&old);
-    let read = stopped.read(input, input.stop);
-    let read = read.and_then(|()| if options.drains { stopped.drain() } else { Ok(()) });
+    let old_outcome = stopped.read(input, input.stop);
+    let old_outcome =
+        old_outcome.and_then(|()| if options.drains { stopped.drain() } else { Ok(()) });
     findings.before = stopped.take_changes();
 
+    // The reference is the new job, run from the first record.
     let mut reference = RunningJob::new(&new);
-    let mut unwritten = SinkChanges::new();
-    let finished = reference.read(input, input.stop).and_then(|()| {
+    let mut reference_before = SinkChanges::new();
+    let new_outcome = reference.read(input, input.stop).and_then(|()| {
         let undrained = UpgradeOptions { drains: false, ..options };
-        findings.restarted = restore(&reference, &new, input, undrained, true).outputs;
-        unwritten = reference.take_changes();
+        let runs = true;
+        findings.restarted = restore(&reference, &new, input, undrained, runs).outputs;
+        reference_before = reference.take_changes();
         reference.finish(input).map(|changes| findings.uninterrupted = changes)
     });
-    findings.input_errors = [read, finished].map(|result| result.err().map(|error| error.0));
+    findings.input_errors =
+        [old_outcome, new_outcome].map(|result| result.err().map(|error| error.0));
 
     let runs = findings.input_errors == [None, None];
     findings.attempts.push(restore(&stopped, &new, input, options, runs));
     let mut saved = old.graph.iter().filter(|operator| !operator.states.is_empty());
     if saved.any(|was| new.graph.iter().all(|is| is.id != was.id)) {
-        options.ignores_unclaimed ^= true;
+        // Some state is unclaimed, so the other value of the option has another result.
+        options.ignores_unclaimed = !options.ignores_unclaimed;
         findings.attempts.push(restore(&stopped, &new, input, options, runs));
     }
     for (_, sink) in sinks::sinks(&new).filter(|(_, sink)| sink.has_updates && sink.place.is_some())
     {
-        let (left, meant) = ((&old, &findings.before), (&new, &unwritten));
-        if options.drains || sinks::table(sink, &[left]) == sinks::table(sink, &[meant]) {
+        let (written, expected) = ((&old, &findings.before), (&new, &reference_before));
+        if options.drains || sinks::table(sink, &[written]) == sinks::table(sink, &[expected]) {
             continue;
         }
         for attempt in &mut findings.attempts {
             let Some(outputs) = &attempt.outputs else { continue };
-            let runs = [[left, (&new, outputs)], [meant, (&new, &findings.uninterrupted)]];
-            for (tables, runs) in attempt.tables.iter_mut().zip(runs) {
-                tables.insert(sink.name.clone(), sinks::table(sink, &runs));
+            let histories =
+                [[written, (&new, outputs)], [expected, (&new, &findings.uninterrupted)]];
+            for (tables, history) in attempt.tables.iter_mut().zip(histories) {
+                tables.insert(sink.name.clone(), sinks::table(sink, &history));
             }
         }
     }
@@ -169,7 +176,7 @@ pub fn upgrade(
     let [old_classes, classes] = scripts.map(|script| &script.functions);
     let replaced = old_classes.iter().find(|(name, class)| classes.get(*name) != Some(class));
     let has_state = old.graph.iter().any(|operator| operator.key.is_some());
-    findings.replaced_function = replaced.filter(|_| has_state).map(|entry| entry.0.clone());
+    findings.replaced_function = replaced.filter(|_| has_state).map(|(name, _)| name.clone());
     let mut names: BTreeSet<String> = unrecorded(&old).chain(unrecorded(&new)).collect();
     names.extend(settings[0].iter().map(|(key, _)| format!("'{key}'")));
     let states = findings.attempts.iter().flat_map(|attempt| &attempt.states);

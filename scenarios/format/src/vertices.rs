@@ -1,8 +1,8 @@
 //! Builds a job without code from `topology.vertices`, which gives only rates, costs and sizes.
 //!
 //! First the real rate of records into each vertex is computed ([`VertexFlow`]). Then each vertex
-//! becomes a spout or bolt (`component`) that emits far fewer records. Its CPU time per record grows
-//! by the ratio of its real to its simulated input, so it is as busy as the real vertex.
+//! becomes a spout or bolt (`component`) that emits far fewer records. Its CPU time per record
+//! grows by the ratio of its real to its simulated input, so it is as busy as the real vertex.
 
 use std::collections::BTreeMap;
 

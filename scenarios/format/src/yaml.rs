@@ -40,6 +40,7 @@ impl YamlNode {
     /// If the text is not YAML, has several documents or a key that is no scalar, or is too large.
     pub fn parse(text: &str, source: &str) -> Result<YamlNode, Diagnostic> {
         // The collections that have not ended, each with its line, anchor and children.
+        // The first is the stream of documents. Anchor 0 stands for none.
         let mut open = vec![(0, 0, Vec::<YamlNode>::new())];
         let (mut anchors, mut copied) = (BTreeMap::<usize, YamlNode>::new(), 0);
         for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
@@ -83,9 +84,11 @@ impl YamlNode {
             }
             let node = YamlNode { line, value };
             anchors.extend((anchor > 0).then(|| (anchor, node.clone())));
-            open.last_mut().expect("the stream is open").2.push(node);
+            let (.., siblings) = open.last_mut().expect("the stream is open");
+            siblings.push(node);
         }
-        match &open[0].2[..] {
+        let (.., documents) = &open[0];
+        match &documents[..] {
             [_, second, ..] => {
                 Err(error_at(source, second.line, "this is a second document").help("remove `---`"))
             }

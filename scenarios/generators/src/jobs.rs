@@ -55,7 +55,7 @@ impl GeneratedJob {
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[String],
     ) -> Result<GeneratedJob, Diagnostic> {
-        let (registry, mut refused, mut last) = (Registry::default(), 0, None);
+        let (registry, mut refused, mut last_refusal) = (Registry::default(), 0, None);
         for attempt in 0..100 {
             let mut draft = Draft {
                 job: GeneratedJob { seed, refused, ..GeneratedJob::default() },
@@ -92,10 +92,10 @@ impl GeneratedJob {
             draft.turn = seed;
             match cluster::draw(&mut draft) {
                 Ok(()) => return Ok(draft.job),
-                Err(problem) => (refused, last) = (draft.job.refused, Some(problem)),
+                Err(problem) => (refused, last_refusal) = (draft.job.refused, Some(problem)),
             }
         }
-        Err(last.expect("there was an attempt"))
+        Err(last_refusal.expect("there was an attempt"))
     }
 }
 

@@ -123,8 +123,9 @@ impl<'a> FileRecords<'a> {
             |why: String| Diagnostic::new("", format!("cannot read `{}`: {why}", self.name));
         let (wanted, bytes) = (CHUNK_BYTES.max(self.unparsed.len()), &mut self.unparsed);
         let is_last = reader(wanted, bytes).map_err(unreadable)? < wanted;
-        if self.line == 1 && bytes.starts_with("\u{feff}".as_bytes()) {
-            bytes.drain(..3);
+        let byte_order_mark = "\u{feff}".as_bytes();
+        if self.line == 1 && bytes.starts_with(byte_order_mark) {
+            bytes.drain(..byte_order_mark.len());
         }
         let line_at = |at: usize| self.line + memchr::memchr_iter(b'\n', &bytes[..at]).count();
         let end = if is_last { bytes.len() } else { end_of_last_row(bytes) };

@@ -152,7 +152,8 @@ fn build(
             Ok(distribute(input, readers, seed, None, |_, _| rows.next()))
         }
         InputSource::Words { count, vocabulary, skew, shift } => {
-            let zipf = Zipf::new(*vocabulary, (skew * 1e6 + 0.5) as u32);
+            let skew_ppm = (skew * 1e6 + 0.5) as u32;
+            let zipf = Zipf::new(*vocabulary, skew_ppm);
             let words: Vec<SmolStr> = (0..*vocabulary).map(word).collect();
             let mut rng = RandomStream::new(seed, &[fingerprint(b"words")]);
             let mut shifts = RankRotation::new(*shift, *vocabulary, seed);
@@ -198,6 +199,7 @@ pub fn digest(log: &InputLog) -> Digest {
         hasher.word(number);
         for records in partition.origin().read(0..partition.origin().len()) {
             for record in &*records {
+                // The numbers 0 to 4 keep the parts of a record apart.
                 hasher.text(0, record.text.as_bytes());
                 if let Some(key) = record.key() {
                     hasher.text(1, key);

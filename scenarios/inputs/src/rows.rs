@@ -43,7 +43,7 @@ impl RowField {
         let sink = topology.sinks().find(|sink| sink.input(input.from, input.stream).is_some());
         let reference = sink.and_then(|sink| topology.whole_input_of(sink));
         let types = reference.map_or(Vec::new(), |whole| whole.column_types());
-        // The first field is the kind of the change.
+        // The first field is the kind of the change. It has no type, nor has a field outside SQL.
         let types = [None].into_iter().chain(types.into_iter().map(Some));
         let names = stream.fields.0.iter().map(ToString::to_string);
         RowField::from_columns(names.zip(types.chain(std::iter::repeat(None))))

@@ -160,15 +160,15 @@ impl Dataflow {
                 first_input: first_input as u16,
             });
             let (upstream, depth) = (self.routing[id].upstream.clone(), self.routing[id].depth);
-            let part = &mut self.routing[at];
-            part.upstream.iter_mut().zip(upstream).for_each(|(mine, theirs)| *mine |= theirs);
-            part.upstream[id] = true;
-            part.depth = part.depth.max(depth + 1);
+            let routing = &mut self.routing[at];
+            routing.upstream.iter_mut().zip(upstream).for_each(|(mine, theirs)| *mine |= theirs);
+            routing.upstream[id] = true;
+            routing.depth = routing.depth.max(depth + 1);
         }
-        let part = &mut self.routing[id];
-        let has_time = part.late_stream != u16::MAX || component.timing.source.is_some();
-        if let ([Outlet { stream: 0, grouping, .. }], false) = (&part.outlets[..], has_time) {
-            part.fast_path = match grouping {
+        let routing = &mut self.routing[id];
+        let has_time = routing.late_stream != u16::MAX || component.timing.source.is_some();
+        if let ([Outlet { stream: 0, grouping, .. }], false) = (&routing.outlets[..], has_time) {
+            routing.fast_path = match grouping {
                 Grouping::Fields(fields) if fields.len() == 1 => FastPath::ByKey(fields[0]),
                 Grouping::Shuffle => FastPath::Shuffle,
                 _ => FastPath::None,
@@ -180,12 +180,9 @@ impl Dataflow {
         self.topology.components().iter().any(|component| component.timing.timer_slot.is_some())
     }
     pub fn upstream(&self, component: &Component) -> impl Iterator<Item = &Component> {
-        let both = self
-            .topology
-            .components()
-            .iter()
-            .zip(&self.routing[usize::from(component.id.0)].upstream);
-        both.filter(|(_, leads)| **leads).map(|(component, _)| component)
+        let upstream = &self.routing[usize::from(component.id.0)].upstream;
+        let flagged = self.topology.components().iter().zip(upstream);
+        flagged.filter(|(_, is_upstream)| **is_upstream).map(|(component, _)| component)
     }
     pub fn component(&self, task: TaskId) -> Option<&Component> {
         let known = (1..self.component_of.len()).contains(&usize::from(task.0));
@@ -218,8 +215,8 @@ impl Dataflow {
         };
         for first in outlets.iter().filter(in_set).map(|outlet| usize::from(outlet.to)) {
             reached[first] = true;
-            for (at, part) in self.routing.iter().enumerate() {
-                reached[at] |= part.upstream[first];
+            for (at, routing) in self.routing.iter().enumerate() {
+                reached[at] |= routing.upstream[first];
             }
         }
         reached
@@ -354,6 +351,7 @@ impl KeyGroupAssigner {
         if self.plain {
             return floor_mod(hash, self.groups);
         }
+        // Without the 31 that `hash_fields` adds, a key of one field has its own hash code.
         let word = (hash.wrapping_sub(31) as u32).wrapping_mul(0xcc9e2d51).rotate_left(15);
         let mut h = word.wrapping_mul(0x1b873593).rotate_left(13).wrapping_mul(5);
         h = h.wrapping_add(0xe6546b64) ^ 4;
@@ -368,10 +366,10 @@ impl KeyGroupAssigner {
 /// The index of the task that owns a key group.
 #[inline]
 pub fn owner(group: u16, tasks: u16, groups: u16) -> u16 {
-    let all = u32::from(group) * u32::from(tasks);
+    let product = u32::from(group) * u32::from(tasks);
     match groups.is_power_of_two() {
-        true => (all >> groups.ilog2()) as u16,
-        false => (all / u32::from(groups.max(1))) as u16,
+        true => (product >> groups.ilog2()) as u16,
+        false => (product / u32::from(groups.max(1))) as u16,
     }
 }
 
@@ -407,13 +405,8 @@ fn java_hash_slow(value: &Value) -> i32 {
     let long_hash = |bits: u64| ((bits >> 32) as u32 ^ bits as u32) as i32;
     match value {
         Value::Null => 0,
-        Value::Bool(yes) => {
-            if *yes {
-                1231
-            } else {
-                1237
-            }
-        }
+        Value::Bool(true) => 1231,
+        Value::Bool(false) => 1237,
         Value::Int(n) => long_hash(*n as u64),
         Value::Float(x) if x.is_nan() => long_hash(0x7ff8 << 48),
         Value::Float(x) => long_hash(x.to_bits()),

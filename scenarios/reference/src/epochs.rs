@@ -293,8 +293,8 @@ impl Oracle {
 
     /// Returns the windows that reopened because event time was reset.
     pub fn reopened_windows(&self) -> Vec<ReopenedWindow> {
-        let all = self.dataflow.topology.components().iter().zip(&self.tables);
-        let all = all.flat_map(|(component, table)| {
+        let tables = self.dataflow.topology.components().iter().zip(&self.tables);
+        let windows = tables.flat_map(|(component, table)| {
             let refired = table.iter().flat_map(|table| &table.refired_timers);
             refired.map(|(at, key)| ReopenedWindow {
                 component: component.name.to_string(),
@@ -302,7 +302,7 @@ impl Oracle {
                 time: *at,
             })
         });
-        all.collect()
+        windows.collect()
     }
 
     /// Rolls back to the state of an earlier checkpoint, because `lost` is unreadable.
@@ -327,7 +327,7 @@ impl Oracle {
         self.results.clone_from(&to.results);
         self.reversed.clone_from(&to.reversed);
         self.in_flight.clone_from(&to.in_flight);
-        self.instances.iter_mut().for_each(|stage| *stage = TaskInstance::default());
+        self.instances.iter_mut().for_each(|instance| *instance = TaskInstance::default());
         self.outputs.drop_checkpoint(lost);
     }
     /// Stops evaluating, because the expected state is no longer known.
@@ -426,9 +426,11 @@ impl Oracle {
                     }
                 }
             }
-            let mut groups =
-                0..if self.saves_rows || unmatched_keys == 0 { 0 } else { table.group_count() };
-            let lost = groups.find(|g| missing[usize::from(*g)] && !table.is_empty(*g));
+            if self.saves_rows || unmatched_keys == 0 {
+                continue;
+            }
+            let lost = (0..table.group_count())
+                .find(|group| missing[usize::from(*group)] && !table.is_empty(*group));
             if let Some(group) = lost {
                 let (component, (keys, _)) = (component.id, table.group_fingerprint(group));
                 let finding = Finding::KeyGroupMissing { component, group, checkpoint, keys };
@@ -459,11 +461,8 @@ impl Oracle {
             let found = reported.map(|(print, _)| print);
             if found != Some(expected) {
                 let finding = Finding::OperatorStateDiffers { task, checkpoint, found, expected };
-                findings.report(
-                    self.dataflow.subject(task),
-                    finding,
-                    reported.map(|(_, seen)| seen),
-                );
+                let witness = reported.map(|(_, seen)| seen);
+                findings.report(self.dataflow.subject(task), finding, witness);
             }
         }
     }

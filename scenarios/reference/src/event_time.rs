@@ -71,7 +71,7 @@ impl SpoutWatermarks {
     pub(crate) fn unfinished_task(&self) -> Option<usize> {
         let mut readers =
             self.tasks.iter().take(self.partitions.len().saturating_sub(self.first_partition));
-        readers.position(|told| told.watermark != Some(END))
+        readers.position(|task| task.watermark != Some(END))
     }
 
     /// Counts a tick, on which a task may emit a watermark without a record. Returns false if
@@ -120,25 +120,21 @@ impl SpoutWatermarks {
         let assigned =
             self.partitions.iter().enumerate().skip(self.first_partition + task).step_by(tasks);
         let open: SmallVec<[(i64, bool); 4]> = assigned
-            .filter(|(at, _)| !has_ended(*at) || self.seals[*at] == Some(false))
+            .filter(|(index, _)| !has_ended(*index) || self.seals[*index] == Some(false))
             .map(|(_, (time, idle))| {
-                (
-                    time.map_or(BEGINNING, |time| {
-                        time.saturating_sub(strategy.disorder.as_millis() + 1)
-                    }),
-                    *idle,
-                )
+                let delayed = |time: i64| time.saturating_sub(strategy.disorder.as_millis() + 1);
+                (time.map_or(BEGINNING, delayed), *idle)
             })
             .collect();
         let all_idle = !open.is_empty() && open.iter().all(|(_, idle)| *idle);
         let emitted = &mut self.tasks[task];
-        let (now, last) = (combined_watermark(&open), emitted.watermark.unwrap_or(BEGINNING));
+        let (next, last) = (combined_watermark(&open), emitted.watermark.unwrap_or(BEGINNING));
         let mut signals = Vec::new();
         let is_due =
-            now == END || all_idle || now >= last.saturating_add(strategy.every.as_millis());
-        if now > last && is_due {
-            emitted.watermark = Some(now);
-            signals.push(Value::Int(now));
+            next == END || all_idle || next >= last.saturating_add(strategy.every.as_millis());
+        if next > last && is_due {
+            emitted.watermark = Some(next);
+            signals.push(Value::Int(next));
         }
         if all_idle && !std::mem::replace(&mut emitted.idle, all_idle) {
             signals.push(Value::Bool(false));
@@ -166,6 +162,11 @@ const ALIGNED: i64 = 0;
 const IDLE: i64 = 1;
 const CATCHING_UP: i64 = 2;
 
+/// Words of an input before its channels: the number of channels, then the input's watermark.
+const HEADER_WORDS: usize = 2;
+/// Words of a channel: its watermark, then its state.
+const CHANNEL_WORDS: usize = 2;
+
 impl WatermarkMerger {
     pub(crate) fn new(
         topology: &Topology,
@@ -173,7 +174,7 @@ impl WatermarkMerger {
         partitions: usize,
     ) -> WatermarkMerger {
         let timed = component.inputs.iter().filter(|input| topology.is_watermark_input(input));
-        let mut all: Vec<_> = timed
+        let mut inputs: Vec<_> = timed
             .map(|input| {
                 let from = topology.component(input.from);
                 let tasks = usize::from(from.parallelism);
@@ -187,8 +188,8 @@ impl WatermarkMerger {
                 (from.first_task.0, tasks, emitting)
             })
             .collect();
-        all.sort_unstable();
-        WatermarkMerger(all)
+        inputs.sort_unstable();
+        WatermarkMerger(inputs)
     }
 
     /// Returns the state of a task that has this watermark and has received nothing.
@@ -211,14 +212,16 @@ impl WatermarkMerger {
         let mut state = self.initial_state(old.first().copied().unwrap_or(BEGINNING));
         let (mut rest, mut old_inputs) = (old.get(1..).unwrap_or_default(), Vec::new());
         while let Some(tasks) = rest.first()
-            && let Some((input, others)) = rest.split_at_checked(2 + 2 * *tasks as usize)
+            && let Some((input, others)) =
+                rest.split_at_checked(HEADER_WORDS + CHANNEL_WORDS * *tasks as usize)
         {
             old_inputs.push(input);
             rest = others;
         }
         let offsets = self.input_offsets(&state).filter(|new| new.len() == old_inputs.len());
         for (at, input) in offsets.unwrap_or_default().into_iter().zip(old_inputs) {
-            match input[0] == state[at] {
+            let has_same_channels = input[0] == state[at];
+            match has_same_channels {
                 true => state[at..][..input.len()].copy_from_slice(input),
                 false => state[at + 1] = input[1],
             }
@@ -243,17 +246,17 @@ impl WatermarkMerger {
         }
         let offsets = self.input_offsets(&words).unwrap_or_default();
         let (before, was_idle) = (words[0], self.is_idle(&words, &offsets));
-        for ((first, tasks, _), at) in self.0.iter().zip(&offsets) {
+        for ((first, tasks, _), input) in self.0.iter().zip(&offsets) {
             if (*first..).take(*tasks).any(|task| task == from.0) {
-                let channel = at + 2 + 2 * usize::from(from.0 - first);
-                update_channel(&mut words, *at, *tasks, channel, signal);
+                let channel = input + HEADER_WORDS + CHANNEL_WORDS * usize::from(from.0 - first);
+                update_channel(&mut words, *input, *tasks, channel, signal);
             }
         }
         let open = self.open_inputs(&words, &offsets);
         words[0] = before.max(combined_watermark(&open));
-        let (now, is_idle) = (words[0], self.is_idle(&words, &offsets));
+        let (after, is_idle) = (words[0], self.is_idle(&words, &offsets));
         *state = Value::List(Arc::new(words.into_iter().map(Value::Int).collect()));
-        ((now > before).then_some(now), (is_idle != was_idle).then_some(is_idle))
+        ((after > before).then_some(after), (is_idle != was_idle).then_some(is_idle))
     }
 
     /// Returns the offset of each input in `state`; `None` if the state has the layout of other
@@ -265,14 +268,14 @@ impl WatermarkMerger {
                 return None;
             }
             offsets.push(at);
-            at += 2 + 2 * tasks;
+            at += HEADER_WORDS + CHANNEL_WORDS * tasks;
         }
         (at == state.len()).then_some(offsets)
     }
 
     fn open_inputs(&self, state: &[i64], offsets: &[usize]) -> Vec<(i64, bool)> {
         let status = |((_, tasks, _), at): (&(u16, usize, usize), &usize)| {
-            (state[at + 1], all_idle(&state[at + 2..][..2 * tasks]))
+            (state[at + 1], all_idle(&state[at + HEADER_WORDS..][..CHANNEL_WORDS * tasks]))
         };
         self.0.iter().zip(offsets).map(status).filter(|(time, _)| *time != END).collect()
     }
@@ -289,40 +292,42 @@ pub(crate) fn activate_channels(state: &mut Value) {
     let words = Arc::make_mut(words);
     let mut input = 1;
     while let Some(tasks) = words.get(input).and_then(Value::as_int) {
-        for status in (0..tasks as usize).map(|channel| input + 3 + 2 * channel) {
+        for channel in 0..tasks as usize {
+            let status = input + HEADER_WORDS + CHANNEL_WORDS * channel + 1;
             if words[status] == Value::Int(IDLE) {
                 words[status] = Value::Int(ALIGNED);
             }
         }
-        input += 2 + 2 * tasks as usize;
+        input += HEADER_WORDS + CHANNEL_WORDS * tasks as usize;
     }
 }
 
 /// Whether there are unfinished channels and all of them are idle.
 fn all_idle(channels: &[i64]) -> bool {
-    let mut open = channels.chunks(2).filter(|channel| channel[0] != END).peekable();
+    let mut open = channels.chunks(CHANNEL_WORDS).filter(|channel| channel[0] != END).peekable();
     open.peek().is_some() && open.all(|channel| channel[1] == IDLE)
 }
 
 /// Applies a signal from one channel and updates the watermark of its input.
+/// `input` and `channel` are offsets in `words`. A `Bool` signal says whether the sender is active.
 fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize, signal: &Value) {
-    let (now, state) = (words[input + 1], words[channel + 1]);
+    let (watermark, state) = (words[input + 1], words[channel + 1]);
     match signal {
         Value::Int(_) if state == IDLE => return,
         Value::Int(time) => {
             words[channel] = words[channel].max(*time);
-            if words[channel] >= now {
+            if words[channel] >= watermark {
                 words[channel + 1] = ALIGNED;
             }
         }
         Value::Bool(true) if state == IDLE => {
-            words[channel + 1] = if words[channel] >= now { ALIGNED } else { CATCHING_UP };
+            words[channel + 1] = if words[channel] >= watermark { ALIGNED } else { CATCHING_UP };
             return;
         }
         Value::Bool(true) => return,
         _ => words[channel + 1] = IDLE,
     }
-    let channels = words[input + 2..][..2 * tasks].chunks(2);
+    let channels = words[input + HEADER_WORDS..][..CHANNEL_WORDS * tasks].chunks(CHANNEL_WORDS);
     let next = if channels.clone().any(|channel| channel[1] == CATCHING_UP) {
         channels
             .filter(|channel| channel[1] == ALIGNED)
@@ -335,7 +340,7 @@ fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize,
             .map(|channel| (channel[0], channel[1] == IDLE));
         combined_watermark(&open.collect::<Vec<_>>())
     };
-    words[input + 1] = now.max(next);
+    words[input + 1] = watermark.max(next);
 }
 
 /// Returns the timers in a state cell, in ascending order.
@@ -368,20 +373,20 @@ pub(crate) fn find_timer(cell: &Value, timer: (TimeDomain, i64)) -> Result<usize
 /// Adds a timer to a cell if `is_set`, or deletes it otherwise. Returns whether it was added.
 pub(crate) fn set_timer(cell: &mut Value, timer: (TimeDomain, i64), is_set: bool) -> bool {
     let new = match timer {
-        (TimeDomain::Event, at) => Value::Int(at),
-        (TimeDomain::Processing, at) => Value::Float(at as f64),
+        (TimeDomain::Event, time) => Value::Int(time),
+        (TimeDomain::Processing, time) => Value::Float(time as f64),
     };
     match (find_timer(cell, decode_timer(&new)), is_set, &mut *cell) {
         (Ok(_), true, _) | (Err(_), false, _) => return false,
-        (Ok(at), _, Value::List(all)) => {
-            Arc::make_mut(all).remove(at);
-            if let [only] = &all[..] {
+        (Ok(index), _, Value::List(timers)) => {
+            Arc::make_mut(timers).remove(index);
+            if let [only] = &timers[..] {
                 *cell = only.clone();
             }
         }
         (Ok(_), _, _) => *cell = Value::Null,
         (Err(_), _, Value::Null) => *cell = new,
-        (Err(at), _, Value::List(all)) => Arc::make_mut(all).insert(at, new),
+        (Err(index), _, Value::List(timers)) => Arc::make_mut(timers).insert(index, new),
         (Err(0), _, later) => *cell = Value::List(vec![new, later.clone()].into()),
         (Err(_), _, earlier) => *cell = Value::List(vec![earlier.clone(), new].into()),
     }

@@ -93,17 +93,19 @@ impl ExpectedOutputs {
     }
 
     pub(crate) fn drop_checkpoint(&mut self, checkpoint: CheckpointId) {
-        self.open.retain(|open| open.key.2 != checkpoint);
+        self.open.retain(|Transaction { key: (.., id), .. }| *id != checkpoint);
     }
     /// Returns the task, number of missing outputs, and checkpoint of the first open transaction.
     pub fn pending(&self) -> Option<(TaskId, u64, CheckpointId)> {
-        self.open.first().map(|open| (open.key.0, open.missing(), open.key.2))
+        let open = self.open.first()?;
+        let (task, _, checkpoint) = open.key;
+        Some((task, open.missing(), checkpoint))
     }
     /// Reports the outputs that are still not visible at the end of the run.
     pub fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
         for open in &self.open {
             let (task, generation, checkpoint) = open.key;
-            let (outputs, first) = (open.missing(), open.first_missing().0);
+            let (outputs, first) = (open.missing(), tuple_id(open.first_missing()).root);
             let finding = Finding::OutputsMissing { task, outputs, checkpoint, generation, first };
             findings.report(dataflow.subject(task), finding, []);
         }
@@ -132,7 +134,7 @@ impl Transaction {
         let (expected, tuple) = (tuple_id(*oracle_output), tuple_id(*engine_output));
         Some(match tuple == expected {
             true => {
-                let (found, expected) = (engine_output.2, oracle_output.2);
+                let ((.., found), (.., expected)) = (*engine_output, *oracle_output);
                 Finding::OutputDiffers { task, tuple, checkpoint, found, expected }
             }
             false => Finding::OutputReplaced { task, tuple, checkpoint, expected },

@@ -74,8 +74,8 @@ impl GroupingRouter {
                         .map(u32::from);
                 // Flink defines the emitters of each target, which has at least one.
                 let is_target = |target: &u16| {
-                    let [first, end] =
-                        [0, 1].map(|next| (u32::from(*target) + next) * emitters / tasks);
+                    let first = u32::from(*target) * emitters / tasks;
+                    let end = (u32::from(*target) + 1) * emitters / tasks;
                     index == first || (first..end).contains(&index)
                 };
                 GroupingRouter::Forward((0..outlet.tasks).filter(is_target).collect())
@@ -84,7 +84,7 @@ impl GroupingRouter {
                 GroupingRouter::PartialKey(vec![0; usize::from(outlet.tasks)])
             }
             Grouping::Custom(custom) => {
-                let mut of_user = custom.clone();
+                let mut grouping = custom.clone();
                 let task = |index: u16| TaskId(outlet.first_task + index);
                 let local: Vec<TaskId> = (0..outlet.tasks).filter(is_local).map(task).collect();
                 let targets: Vec<TaskId> = (0..outlet.tasks).map(task).collect();
@@ -96,8 +96,8 @@ impl GroupingRouter {
                     fields: &stream.fields,
                     local_targets: &local,
                 };
-                of_user.prepare(&context, &stream.name, &targets);
-                GroupingRouter::Custom(of_user)
+                grouping.prepare(&context, &stream.name, &targets);
+                GroupingRouter::Custom(grouping)
             }
             Grouping::LoadAwareShuffle | Grouping::None | Grouping::Random => {
                 GroupingRouter::Reported

@@ -111,31 +111,31 @@ impl Default for TaskHistory {
 impl TaskHistory {
     /// Returns the position of the task's snapshot for a checkpoint.
     pub fn cut(&self, checkpoint: CheckpointId) -> Option<CutPosition> {
-        self.cuts.iter().find(|mark| mark.checkpoint == checkpoint).copied()
+        self.cuts.iter().find(|cut| cut.checkpoint == checkpoint).copied()
     }
     /// Returns the observations about the task's snapshot for a checkpoint.
     pub(crate) fn snapshot_events(
         &self,
         checkpoint: CheckpointId,
     ) -> impl Iterator<Item = &Witness> {
-        self.snapshot_events.iter().filter(move |(_, id)| *id == checkpoint).map(|(seen, _)| seen)
+        self.snapshot_events.iter().filter(move |(_, id)| *id == checkpoint).map(|(event, _)| event)
     }
     /// Returns the next record of each partition, as stored in the task's snapshot.
     pub fn positions(&self, checkpoint: CheckpointId) -> impl Iterator<Item = Root> {
-        self.snapshot_events(checkpoint).filter_map(|seen| match seen.observation {
+        self.snapshot_events(checkpoint).filter_map(|event| match event.observation {
             Observation::Position { next, .. } => Some(next),
             _ => None,
         })
     }
     /// Returns the state reads up to a position, in order.
     pub(crate) fn reads_until(&self, entries: u64) -> impl Iterator<Item = &StateRead> {
-        self.reads.iter().filter(move |look| look.entries <= entries)
+        self.reads.iter().filter(move |read| read.entries <= entries)
     }
     /// Returns the channel state in the task's snapshot.
     pub fn in_flight(&self, checkpoint: CheckpointId) -> impl Iterator<Item = ChannelState> {
-        self.snapshot_events(checkpoint).filter_map(|seen| match seen.observation {
+        self.snapshot_events(checkpoint).filter_map(|event| match event.observation {
             Observation::InFlight { from, to, tuples, print, .. } => {
-                Some(ChannelState { from, to, tuples, fingerprint: print, witness: *seen })
+                Some(ChannelState { from, to, tuples, fingerprint: print, witness: *event })
             }
             _ => None,
         })
@@ -143,20 +143,20 @@ impl TaskHistory {
     /// Whether the task has no executions before its snapshot, no state reads and no channel state.
     fn was_idle(&self, checkpoint: CheckpointId) -> bool {
         let start = self.entries.start();
-        self.cut(checkpoint).is_none_or(|mark| mark.entries == start)
+        self.cut(checkpoint).is_none_or(|cut| cut.entries == start)
             && self.reads.is_empty()
             && self.in_flight(checkpoint).next().is_none()
     }
     /// Whether the coordinator has received the acknowledgement of the current attempt.
     pub fn has_acked(&self, checkpoint: CheckpointId) -> bool {
-        self.snapshot_events(checkpoint).any(|seen| match seen.observation {
+        self.snapshot_events(checkpoint).any(|event| match event.observation {
             Observation::CheckpointAcked { attempt, .. } => Some(attempt) == self.attempt,
             _ => false,
         })
     }
 
     fn drop_checkpoints(&mut self, mut should_drop: impl FnMut(CheckpointId) -> bool) {
-        self.cuts.retain(|mark| !should_drop(mark.checkpoint));
+        self.cuts.retain(|cut| !should_drop(cut.checkpoint));
         self.snapshot_events.retain(|(_, id)| !should_drop(*id));
     }
 }
@@ -166,6 +166,7 @@ impl TaskHistory {
 pub struct History {
     generation: Generation,
     pub spared: SparedHistory,
+    /// By task number. Numbers start at 1, so the first entry is unused.
     tasks: Vec<TaskHistory>,
 }
 
@@ -319,7 +320,7 @@ impl History {
             if let Some(cut) = task.cut(checkpoint) {
                 task.entries.drop_to(cut.entries);
                 task.nondet_values.drop_to(cut.nondet_values);
-                task.reads.retain(|look| look.entries > cut.entries);
+                task.reads.retain(|read| read.entries > cut.entries);
             }
             task.drop_checkpoints(|id| id <= checkpoint);
         }

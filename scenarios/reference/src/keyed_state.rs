@@ -17,6 +17,9 @@ mod tests;
 
 use rows::Rows;
 
+/// Maximum number of rows with lists that are prefetched together.
+const PREFETCH_ROWS: usize = 512;
+
 /// Keyed state of one component, across all its tasks. Clones of a run share it until it changes.
 #[derive(Clone, Debug)]
 pub struct OracleTable {
@@ -135,15 +138,16 @@ impl RowEntry {
 impl GroupState {
     /// Sorts the row list by key.
     fn sort(&mut self, rows: &Rows) {
-        let key = |at: &RowEntry| rows.row(at.row as usize).0;
+        let key = |item: &RowEntry| rows.row(item.row as usize).0;
         let compare =
             |a: &RowEntry, b: &RowEntry| a.rank.cmp(&b.rank).then_with(|| key(a).cmp(key(b)));
+        // A few new rows are faster to insert one by one.
         if self.order.len() - self.sorted > 64 {
             self.order.sort_by(compare);
         } else {
             for new in self.sorted..self.order.len() {
                 let entry = self.order[new];
-                let place = self.order[..new].partition_point(|at| compare(at, &entry).is_lt());
+                let place = self.order[..new].partition_point(|item| compare(item, &entry).is_lt());
                 self.order.copy_within(place..new, place + 1);
                 self.order[place] = entry;
             }
@@ -153,8 +157,8 @@ impl GroupState {
 }
 
 impl OracleTable {
-    pub fn new(spread: KeyGroupAssigner, cells: usize) -> Self {
-        let groups = vec![GroupState::default(); usize::from(spread.groups)];
+    pub fn new(assigner: KeyGroupAssigner, cells: usize) -> Self {
+        let groups = vec![GroupState::default(); usize::from(assigner.groups)];
         OracleTable {
             rows: Rows::default(),
             changed: Vec::new(),
@@ -162,7 +166,7 @@ impl OracleTable {
             listed_rows: 0,
             has_stale_group: false,
             new_timers: Vec::new(),
-            assigner: spread,
+            assigner,
             empty_cells: vec![Value::Null; cells],
             encode_buffer: Vec::new(),
             timer_slot: None,
@@ -210,9 +214,10 @@ impl OracleTable {
         loop {
             let Reverse(next) = *self.schedules[schedule].timers[domain as usize].peek()?;
             let hash = next as i32;
-            let at = Some(((next - i128::from(hash)) >> 32) as i64).filter(|at| *at <= until)?;
-            if let Some(key) = self.timer_key((domain, at), hash) {
-                return Some((at, hash, key.to_vec()));
+            let time =
+                Some(((next - i128::from(hash)) >> 32) as i64).filter(|time| *time <= until)?;
+            if let Some(key) = self.timer_key((domain, time), hash) {
+                return Some((time, hash, key.to_vec()));
             }
             self.schedules[schedule].timers[domain as usize].pop();
         }
@@ -269,7 +274,7 @@ impl OracleTable {
     pub(crate) fn prefetch_lists(&self, hashes: impl Iterator<Item = i32>) {
         if self.has_many_lists() {
             let rows = Vec::from_iter(
-                hashes.take(512).filter_map(|hash| self.rows.with_hash(hash).next()),
+                hashes.take(PREFETCH_ROWS).filter_map(|hash| self.rows.with_hash(hash).next()),
             );
             prefetch(rows.into_iter().map(|at| self.rows.key_and_cells(at)));
         }
@@ -282,7 +287,8 @@ impl OracleTable {
             && let timers = &schedule.timers[domain as usize]
             && timers.peek().filter(is_due).is_some()
         {
-            self.prefetch_lists(timers.iter().take(512).filter(is_due).map(|timer| timer.0 as i32));
+            let due = timers.iter().take(PREFETCH_ROWS).filter(is_due);
+            self.prefetch_lists(due.map(|timer| timer.0 as i32));
         }
     }
 
@@ -298,26 +304,26 @@ impl OracleTable {
     #[inline(always)]
     pub fn change<R>(
         &mut self,
-        found: KeyLookup<'_>,
+        lookup: KeyLookup<'_>,
         change: impl FnOnce(KeyRow<'_>) -> (bool, R),
     ) -> R {
-        let cells = match found.row {
-            Some(at) => &mut self.rows.cells_mut(at, found.key.len())[..self.empty_cells.len()],
+        let cells = match lookup.row {
+            Some(at) => &mut self.rows.cells_mut(at, lookup.key.len())[..self.empty_cells.len()],
             None => &mut self.empty_cells,
         };
-        let mut exists = found.row.is_some();
+        let mut exists = lookup.row.is_some();
         let (changed, result) =
             change(KeyRow { cells, exists: &mut exists, new_timers: &mut self.new_timers });
         if changed {
             // If the row was dirty already, so is its group.
             let was_dirty =
-                found.row.is_some_and(|at| std::mem::replace(&mut self.changed[at], true));
+                lookup.row.is_some_and(|at| std::mem::replace(&mut self.changed[at], true));
             if !was_dirty {
-                self.groups[usize::from(found.group)].fingerprint = None;
+                self.groups[usize::from(lookup.group)].fingerprint = None;
             }
         }
-        if exists != found.row.is_some() || !self.new_timers.is_empty() {
-            self.finish_change(found.key, found.hash, found.group, found.row, exists);
+        if exists != lookup.row.is_some() || !self.new_timers.is_empty() {
+            self.finish_change(lookup.key, lookup.hash, lookup.group, lookup.row, exists);
         }
         result
     }
@@ -375,12 +381,11 @@ impl OracleTable {
     /// 16-bit count.
     #[inline]
     pub(crate) fn group_fingerprint(&mut self, group: u16) -> (u32, u64) {
-        let Some(&GroupState { keys, fingerprint: print, .. }) =
-            self.groups.get(usize::from(group))
+        let Some(&GroupState { keys, fingerprint, .. }) = self.groups.get(usize::from(group))
         else {
             return (0, 0);
         };
-        (keys, print.unwrap_or_else(|| self.encode(group.into())))
+        (keys, fingerprint.unwrap_or_else(|| self.encode(group.into())))
     }
 
     #[inline(never)]
@@ -391,32 +396,31 @@ impl OracleTable {
             let rows = self.groups[group].order.iter().map(|entry| entry.row as usize);
             prefetch(rows.filter(|at| self.changed[*at]).map(|at| self.rows.key_and_cells(at)));
         }
-        let OracleTable { rows, groups, changed, empty_cells: none, encode_buffer: spare, .. } =
-            self;
-        let GroupState { keys, order, encoding: last, fingerprint: print, .. } = &mut groups[group];
-        let mut out = std::mem::take(spare);
+        let OracleTable { rows, groups, changed, empty_cells, encode_buffer, .. } = self;
+        let GroupState { keys, order, encoding, fingerprint, .. } = &mut groups[group];
+        let mut out = std::mem::take(encode_buffer);
         out.clear();
         out.extend(keys.to_le_bytes());
         // Copy unchanged rows from the last encoding, adjacent rows in one piece.
-        let mut unchanged = 4..4;
+        let mut unchanged = out.len()..out.len();
         for RowEntry { row, bytes, .. } in order {
             if !std::mem::take(&mut changed[*row as usize]) && *bytes > 0 {
                 unchanged.end += *bytes as usize;
                 continue;
             }
             if !unchanged.is_empty() {
-                out.extend_from_slice(&last[unchanged.clone()]);
+                out.extend_from_slice(&encoding[unchanged.clone()]);
             }
             let (after, start) = (unchanged.end + *bytes as usize, out.len());
             let (key, rest) = rows.row(*row as usize);
             encode_values(key, &mut out);
-            encode_values(&rest[..none.len()], &mut out);
+            encode_values(&rest[..empty_cells.len()], &mut out);
             (unchanged, *bytes) = (after..after, (out.len() - start) as u32);
         }
-        out.extend_from_slice(last.get(unchanged).unwrap_or_default());
-        *spare = std::mem::replace(last, out);
-        last.shrink_to(2 * last.len());
-        *print.insert(hash::checksum(last))
+        out.extend_from_slice(encoding.get(unchanged).unwrap_or_default());
+        *encode_buffer = std::mem::replace(encoding, out);
+        encoding.shrink_to(2 * encoding.len());
+        *fingerprint.insert(hash::checksum(encoding))
     }
 
     /// Brings the row lists of all groups up to date.
@@ -428,7 +432,8 @@ impl OracleTable {
                 rebuilt[group]
                     .extend(self.groups[group].is_stale.then(|| RowEntry::new(&self.rows, at)));
             }
-            for (group, order) in self.groups.iter_mut().zip(rebuilt).filter(|pair| pair.0.is_stale)
+            for (group, order) in
+                self.groups.iter_mut().zip(rebuilt).filter(|(group, _)| group.is_stale)
             {
                 (group.order, group.sorted, group.is_stale) = (order, 0, false);
             }
@@ -445,7 +450,7 @@ impl OracleTable {
     /// fingerprint of the key.
     pub(crate) fn row_fingerprint(&self, hash: i32, key: u64) -> u64 {
         let mut rows = self.rows.with_hash(hash).map(|at| self.row(at));
-        let row = rows.find(|(name, _)| fingerprint(name) == key);
+        let row = rows.find(|(row_key, _)| fingerprint(row_key) == key);
         fingerprint(row.map_or(&[], |(_, cells)| cells))
     }
 
@@ -465,7 +470,7 @@ impl OracleTable {
             other
                 .rows
                 .find(self.rows.header(at).hash, key)
-                .is_some_and(|at| other.row(at).1 == cells)
+                .is_some_and(|other_row| other.row(other_row).1 == cells)
         };
         self.rows.len() == other.rows.len() && (0..self.rows.len()).all(same)
     }

@@ -79,7 +79,7 @@ pub fn compare(
     let full_finding =
         pass.compare_state(state).filter(|_| reversed.is_some() || pass.failure.is_some());
     match full_finding.or(reversed_finding) {
-        Some(failure) => findings.report(dataflow.subject_of(failure.0), failure.1, []),
+        Some((component, finding)) => findings.report(dataflow.subject_of(component), finding, []),
         None => pass.check_comparable()?,
     }
     Ok(())
@@ -90,11 +90,11 @@ fn first_difference(
     reordered: &OracleTable,
     actual: &OracleTable,
 ) -> Option<(Option<StateRow>, Option<StateRow>)> {
-    let (mut free, mut ordered) = (reordered.rows(), actual.rows());
+    let (mut reordered_rows, mut actual_rows) = (reordered.rows(), actual.rows());
     loop {
-        let (a, b) = (free.next(), ordered.next());
+        let (a, b) = (reordered_rows.next(), actual_rows.next());
         if a == b {
-            a?;
+            a?; // Both tables have ended.
             continue;
         }
         let row = |(key, cells): (&[Value], &[Value])| StateRow {
@@ -154,8 +154,9 @@ impl TupleWatermark {
 
     /// Returns the entry of a tuple that follows `earlier` equal tuples. `entries` must be sorted.
     fn find(entries: &[TupleWatermark], tuple: u64, earlier: usize) -> Option<&TupleWatermark> {
-        let entry = entries.get(entries.partition_point(|met| met.fingerprint < tuple) + earlier);
-        entry.filter(|met| met.fingerprint == tuple)
+        let entry =
+            entries.get(entries.partition_point(|entry| entry.fingerprint < tuple) + earlier);
+        entry.filter(|entry| entry.fingerprint == tuple)
     }
 
     /// Whether a tuple with this event time was on time only because a restart reset the watermark.
@@ -196,6 +197,7 @@ pub struct ReorderedEvaluator {
     watermarks: Option<Arc<TupleWatermarks>>,
 }
 
+/// The index of the component that failed, the record, and the error.
 type Failure = (usize, Root, ComponentError);
 
 /// Evaluates one record on empty state. Returns the failing component and its error, if any.
@@ -254,7 +256,7 @@ impl ReorderedEvaluator {
         let mut is_relevant: Vec<bool> = keyed.collect();
         for component in components.iter().filter(|component| component.is_keyed()) {
             let upstream = &dataflow.routing[usize::from(component.id.0)].upstream;
-            is_relevant.iter_mut().zip(upstream).for_each(|(mine, above)| *mine |= above);
+            is_relevant.iter_mut().zip(upstream).for_each(|(relevant, feeds)| *relevant |= feeds);
         }
         ReorderedEvaluator {
             is_relevant,
@@ -425,8 +427,8 @@ impl ReorderedEvaluator {
         spout_arenas: &[Vec<Value>],
         records: Option<(Partition, &RecordRange)>,
     ) {
-        let at = usize::from(component.id.0);
-        let mut inbox = std::mem::take(&mut self.inboxes[at]);
+        let id = usize::from(component.id.0);
+        let mut inbox = std::mem::take(&mut self.inboxes[id]);
         if !self.is_valid() {
             return;
         }
@@ -436,26 +438,26 @@ impl ReorderedEvaluator {
             tables,
             inboxes,
             arenas,
-            is_relevant: matters,
-            routers: ways,
-            operator_state: own,
-            used_nondet: asked,
+            is_relevant,
+            routers,
+            operator_state,
+            used_nondet,
             ..
         } = self;
         let watermarks = self.watermarks.as_ref();
-        let mut arena = std::mem::take(&mut arenas[at]);
+        let mut arena = std::mem::take(&mut arenas[id]);
         let mut replay = BlockReplay {
             component,
-            routing: &dataflow.routing[at],
-            has_relevant_subscriber: dataflow.routing[at]
+            routing: &dataflow.routing[id],
+            has_relevant_subscriber: dataflow.routing[id]
                 .outlets
                 .iter()
-                .any(|outlet| matters[usize::from(outlet.to)]),
-            is_relevant: matters,
-            routers: &mut ways[at],
+                .any(|outlet| is_relevant[usize::from(outlet.to)]),
+            is_relevant,
+            routers: &mut routers[id],
             inboxes,
             arena: &mut arena,
-            used_nondet: asked,
+            used_nondet,
             missed_late_tuple: &mut self.missed_late_tuple,
             root: Root(0),
             time: BEGINNING,
@@ -468,25 +470,29 @@ impl ReorderedEvaluator {
             _ => &arenas[from][..],
         });
         let emitted: Vec<&[Value]> = emitted.collect();
-        let outcome = match &mut code[at] {
+        let outcome = match &mut code[id] {
             UserCode::Spout(spout) => records.map_or(Ok(()), |(partition, records)| {
-                replay.run_spout(spout.as_mut(), &mut own[at], partition, records)
+                replay.run_spout(spout.as_mut(), &mut operator_state[id], partition, records)
             }),
             UserCode::Bolt(bolt) => {
-                let table = tables[at].as_mut().map(Arc::make_mut);
-                let task = BoltTask { bolt: bolt.as_mut(), table, operator_state: &mut own[at] };
-                let tuple_watermarks = watermarks.as_ref().map(|all| &all[at][..]);
+                let table = tables[id].as_mut().map(Arc::make_mut);
+                let task = BoltTask {
+                    bolt: bolt.as_mut(),
+                    table,
+                    operator_state: &mut operator_state[id],
+                };
+                let tuple_watermarks = watermarks.as_ref().map(|lists| &lists[id][..]);
                 replay.run_bolt(task, &inbox, tuple_watermarks, &emitted, dataflow)
             }
             UserCode::Sink => {
-                let example = self.example.as_mut().filter(|(sink, ..)| *sink == at);
-                publish(component, &inbox, &emitted, &mut self.results[at], example);
+                let example = self.example.as_mut().filter(|(sink, ..)| *sink == id);
+                publish(component, &inbox, &emitted, &mut self.results[id], example);
                 Ok(())
             }
         };
         inbox.clear();
-        (self.inboxes[at], self.arenas[at]) = (inbox, arena);
-        self.failure = outcome.err().map(|(root, error)| (at, root, error));
+        (self.inboxes[id], self.arenas[id]) = (inbox, arena);
+        self.failure = outcome.err().map(|(root, error)| (id, root, error));
     }
 }
 
@@ -500,14 +506,16 @@ fn publish(
 ) {
     let keyed = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
     let mut key_buffer = Vec::new();
-    for &QueuedTuple { arena_offset: at, arity, input, .. } in inbox {
+    for &QueuedTuple { arena_offset, arity, input, .. } in inbox {
         let input = &sink.inputs[usize::from(input)];
-        let values = &emitted[usize::from(input.from.0)][at as usize..][..usize::from(arity)];
+        let values =
+            &emitted[usize::from(input.from.0)][arena_offset as usize..][..usize::from(arity)];
         let key = keyed.then(|| key_of(values, key_fields(&input.grouping), &mut key_buffer));
         let entry = results.add(sink, key.map_or(0, fingerprint), fingerprint(values));
-        if let Some((.., found)) = example.as_deref_mut().filter(|example| Some(example.1) == entry)
+        if let Some((.., captured)) =
+            example.as_deref_mut().filter(|(_, output, _)| Some(*output) == entry)
         {
-            *found = values.to_vec();
+            *captured = values.to_vec();
         }
     }
 }
@@ -577,22 +585,22 @@ impl BlockReplay<'_> {
         let mut occurrences: BTreeMap<u64, usize> = BTreeMap::new();
         // With event time, a timer may fire between any two tuples, so runs have length 1.
         for run in inbox.chunk_by(|a, b| a.input == b.input && watermarks.is_none()) {
-            let QueuedTuple { input, time, arena_offset: at, arity, .. } = run[0];
+            let QueuedTuple { input, time, arena_offset, arity, .. } = run[0];
             let feed = &feeds[usize::from(input)];
-            if let Some(met) = watermarks {
+            if let Some(entries) = watermarks {
                 self.fire_timers(
                     bolt,
                     table.as_deref_mut(),
                     operator_state,
                     time.saturating_sub(1),
                 )?;
-                let values = &emitted[feed.from][at as usize..][..usize::from(arity)];
+                let values = &emitted[feed.from][arena_offset as usize..][..usize::from(arity)];
                 let tuple = TupleWatermark::fingerprint_of(input, values);
                 let count = occurrences.entry(tuple).or_default();
-                let entry = TupleWatermark::find(met, tuple, *count);
+                let entry = TupleWatermark::find(entries, tuple, *count);
                 *self.missed_late_tuple |=
-                    entry.is_some_and(|met| met.was_late_before_restart(time));
-                let recorded = entry.map_or(BEGINNING, |met| met.watermark);
+                    entry.is_some_and(|entry| entry.was_late_before_restart(time));
+                let recorded = entry.map_or(BEGINNING, |entry| entry.watermark);
                 *count += 1;
                 (self.time, self.watermark) = (time, recorded.max(time.saturating_sub(1)));
             }
@@ -613,28 +621,25 @@ impl BlockReplay<'_> {
         &mut self,
         bolt: &mut dyn Bolt,
         run: &[QueuedTuple],
-        feed: &TaskInput<'v>,
+        input: &TaskInput<'v>,
         arena: &'v [Value],
         mut table: Option<&mut OracleTable>,
         operator_state: &mut [Value],
     ) -> Outcome {
-        let (mut tuple, mut key_buffer) = (feed.tuple(Root(0), &[]), Vec::new());
-        for &QueuedTuple { root, hash, arena_offset: at, arity, .. } in run {
-            let values = &arena[at as usize..][..usize::from(arity)];
+        let (mut tuple, mut key_buffer) = (input.tuple(Root(0), &[]), Vec::new());
+        for &QueuedTuple { root, hash, arena_offset, arity, .. } in run {
+            let values = &arena[arena_offset as usize..][..usize::from(arity)];
             (self.root, tuple.root, tuple.values) = (root, root, values);
             match &mut table {
                 None => Execution::new(&mut *self, None, operator_state).execute(bolt, &tuple)?,
-                Some(table) => table.with_row(
-                    hash,
-                    key_of(values, feed.key_fields, &mut key_buffer),
-                    |row| {
-                        (
-                            true,
-                            Execution::new(&mut *self, Some(row), operator_state)
-                                .execute(bolt, &tuple),
-                        )
-                    },
-                )?,
+                Some(table) => {
+                    let key = key_of(values, input.key_fields, &mut key_buffer);
+                    table.with_row(hash, key, |row| {
+                        let execution = Execution::new(&mut *self, Some(row), operator_state);
+                        let changed = true;
+                        (changed, execution.execute(bolt, &tuple))
+                    })?;
+                }
             }
         }
         Ok(())
@@ -696,29 +701,30 @@ impl BlockReplay<'_> {
     fn route(&mut self, stream: u16, direct: Option<TaskId>, values: &[Value]) {
         let BlockReplay {
             component,
-            routing: part,
-            is_relevant: matters,
-            routers: ways,
+            routing,
+            is_relevant,
+            routers,
             inboxes,
             arena,
             root,
             time,
-            event_time_error: untimed,
+            event_time_error,
             ..
         } = &mut *self;
         if let Some((_, field, _)) =
             component.timing.source.filter(|(source, ..)| source.0 == stream)
         {
             match &values[usize::from(field)] {
-                Value::Int(found) => *time = *found,
-                other => *untimed = Some(component.no_event_time(other)),
+                Value::Int(event_time) => *time = *event_time,
+                other => *event_time_error = Some(component.no_event_time(other)),
             }
         }
-        let (root, at, arity, time) = (*root, arena.len() as u32, values.len() as u16, *time);
+        let (root, arena_offset, arity, time) =
+            (*root, arena.len() as u32, values.len() as u16, *time);
         let mut reached = false;
-        for (nth, outlet) in part.outlets.iter().enumerate() {
+        for (nth, outlet) in routing.outlets.iter().enumerate() {
             let to = usize::from(outlet.to);
-            if outlet.stream != stream || !matters[to] {
+            if outlet.stream != stream || !is_relevant[to] {
                 continue;
             }
             let (copies, hash) = match (&outlet.grouping, direct) {
@@ -728,7 +734,7 @@ impl BlockReplay<'_> {
                     (u16::from(task.0.wrapping_sub(outlet.first_task) < outlet.tasks), 0)
                 }
                 (Grouping::Custom(_), None) => {
-                    match ways[nth].route(outlet, component.first_task, values) {
+                    match routers[nth].route(outlet, component.first_task, values) {
                         ExpectedTargets::Each(targets) => (targets.len() as u16, 0),
                         ExpectedTargets::One(_) | ExpectedTargets::Reported => (1, 0),
                     }
@@ -736,8 +742,7 @@ impl BlockReplay<'_> {
                 (Grouping::Direct, None) | (_, Some(_)) => (0, 0),
                 (_, None) => (1, 0),
             };
-            let tuple =
-                QueuedTuple { root, hash, arena_offset: at, arity, input: outlet.input, time };
+            let tuple = QueuedTuple { root, hash, arena_offset, arity, input: outlet.input, time };
             (0..copies).for_each(|_| inboxes[to].push(tuple));
             reached |= copies > 0;
         }

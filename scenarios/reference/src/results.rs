@@ -65,7 +65,7 @@ impl SinkResults {
             return checksum.add(delta, fingerprint(row));
         }
         let Some(key) = reference.upsert_key() else { return self.apply_change(delta, row) };
-        let key: Vec<Value> = key.iter().map(|at| row[*at].clone()).collect();
+        let key: Vec<Value> = key.iter().map(|column| row[*column].clone()).collect();
         if let Some(replaced) = self.upserted.remove(&key) {
             self.apply_change(-1, &replaced);
         }
@@ -93,8 +93,8 @@ impl SinkResults {
         if self.rows == other.rows {
             return BTreeSet::new();
         }
-        let all = self.rows.values().chain(other.rows.values()).flatten().map(|(row, _)| &row[..]);
-        all.filter(|row| self.multiplicity(row) != other.multiplicity(row)).collect()
+        let rows = self.rows.values().chain(other.rows.values()).flatten().map(|(row, _)| &row[..]);
+        rows.filter(|row| self.multiplicity(row) != other.multiplicity(row)).collect()
     }
     /// Returns the multiplicity of each row.
     pub fn counts(&self) -> BTreeMap<Vec<Value>, i64> {
@@ -116,7 +116,7 @@ impl SinkResults {
     }
 
     fn differing<'a>(&'a self, other: &'a SinkResults) -> impl Iterator<Item = u64> + 'a {
-        let differs = |(at, value): &(&u64, &u64)| other.outputs.get(at) != Some(value);
-        self.outputs.iter().filter(differs).map(|(at, _)| *at)
+        let differs = |(key, value): &(&u64, &u64)| other.outputs.get(key) != Some(value);
+        self.outputs.iter().filter(differs).map(|(key, _)| *key)
     }
 }

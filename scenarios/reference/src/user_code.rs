@@ -62,7 +62,7 @@ pub(crate) struct TaskInput<'a> {
 impl<'a> TaskInput<'a> {
     /// Returns the inputs of a component, in order.
     pub(crate) fn all(topology: &'a Topology, component: &'a Component) -> Vec<TaskInput<'a>> {
-        let feed = |(number, input): (usize, &'a Input)| {
+        let task_input = |(number, input): (usize, &'a Input)| {
             let Stream { fields, name: stream, .. } =
                 &topology.component(input.from).streams[usize::from(input.stream.0)];
             let (source, root, id) = (input.from, Root(0), MessageId::default());
@@ -74,7 +74,7 @@ impl<'a> TaskInput<'a> {
                 template: Tuple { values: &[], fields, source, stream, input: number, root, id },
             }
         };
-        component.inputs.iter().enumerate().map(feed).collect()
+        component.inputs.iter().enumerate().map(task_input).collect()
     }
 
     #[inline]
@@ -177,6 +177,7 @@ impl<'a, O: ExecutionHost> Execution<'a, O> {
     fn recorded_value(&mut self) -> Option<Value> {
         let length = usize::try_from(self.out.next_nondet()).ok()?;
         let mut bytes = Vec::new();
+        // The limit of 1 MiB guards against a word that is not a length.
         while bytes.len() < length.min(1 << 20) {
             bytes.extend(self.out.next_nondet().to_le_bytes());
         }

@@ -48,17 +48,17 @@ macro_rules! mechanisms {
             pub(crate) fn on_executed(
                 &mut self,
                 at: Instant, node: NodeId,
-                all: &[Observation],
+                batch: &[Observation],
                 findings: &mut Findings,
             ) {
                 match self {
-                    $(Recovery::$setting(checker) => checker.on_executed(at, node, all, findings),)+
+                    $(Recovery::$setting(inner) => inner.on_executed(at, node, batch, findings),)+
                 }
             }
             #[inline]
-            pub(crate) fn on_staged(&mut self, all: &[Observation]) {
+            pub(crate) fn on_staged(&mut self, batch: &[Observation]) {
                 match self {
-                    $(Recovery::$setting(checker) => checker.on_staged(all),)+
+                    $(Recovery::$setting(checker) => checker.on_staged(batch),)+
                 }
             }
             #[inline]
@@ -66,10 +66,10 @@ macro_rules! mechanisms {
                 &mut self,
                 at: Instant,
                 node: NodeId,
-                all: &[Observation],
+                batch: &[Observation],
             ) {
                 match self {
-                    $(Recovery::$setting(checker) => checker.on_snapshot_state(at, node, all),)+
+                    $(Recovery::$setting(checker) => checker.on_snapshot_state(at, node, batch),)+
                 }
             }
             #[inline]

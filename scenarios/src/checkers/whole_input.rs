@@ -86,13 +86,13 @@ impl WholeInputCheck {
                 Some(reference) => self.compare(reference, sink, recovery, late, end, findings),
                 None => Err(Skipped::NoReference),
             };
-            let found = catch_unwind(AssertUnwindSafe(compare)).unwrap_or_else(|payload| {
+            let compared = catch_unwind(AssertUnwindSafe(compare)).unwrap_or_else(|payload| {
                 let check = Name(format!("the `whole_input` check of {}", sink.name));
                 let message = UserText::from_panic(&*payload);
                 Ok(Some(Finding::CheckPanicked { check, message, seed: end.seed }))
             });
-            let result = found.map(|found| {
-                if let Some(finding) = found {
+            let result = compared.map(|difference| {
+                if let Some(finding) = difference {
                     findings.report(self.dataflow.subject_of(sink.id), finding, []);
                 }
             });
@@ -113,21 +113,20 @@ impl WholeInputCheck {
         findings: &mut Findings,
     ) -> Result<Option<Finding>, Skipped> {
         self.check_table_is_final(recovery, end)?;
-        let (evaluated, mut visible, mut is_exact) =
+        let (oracle, mut visible, mut is_exact) =
             (recovery.oracle_results(), SinkResults::default(), true);
-        if evaluated.is_none() {
+        if oracle.is_none() {
             let outputs = (end.outputs)(sink).ok_or(Skipped::AfterViolation)?;
             let changes = || outputs.iter().map(|output| reference.change(output));
             is_exact = self.is_exact(recovery, end);
             // Without state and retractions, repeated records can only repeat rows.
-            if !is_exact && (self.has_state() || changes().any(|(by, _)| by < 0)) {
+            if !is_exact && (self.has_state() || changes().any(|(delta, _)| delta < 0)) {
                 let RunEnd { restarts, replayed, .. } = *end;
                 return Err(Skipped::EffectsRepeated { restarts, replayed });
             }
             outputs.iter().for_each(|output| visible.apply_output(reference, output));
         }
-        let found =
-            evaluated.map_or(&visible, |evaluated| &evaluated.results[usize::from(sink.id.0)]);
+        let found = oracle.map_or(&visible, |oracle| &oracle.results[usize::from(sink.id.0)]);
         let input = self.partitions(recovery, late);
         let late: Vec<&LateTuple> = late.iter().map(|late| &late.1).collect();
         let mut spouts = self.dataflow.topology.spouts();
@@ -149,10 +148,11 @@ impl WholeInputCheck {
             findings.needs_tables |= reference.checksum(&run).map_err(abstained)? != checksum;
             return Ok(None);
         }
-        let is_met = |rows: &[Vec<Value>]| self.wrong_rows(rows, found, is_exact).is_empty();
+        let agrees = |rows: &[Vec<Value>]| self.wrong_rows(rows, found, is_exact).is_empty();
+        // The sink must agree with both tables. A difference from `table` is reported first.
         let rows = match (reference.table(&run), defined) {
-            (Ok(rows), Some(_)) if !is_met(&rows) => Ok(rows),
-            (Ok(_), Some(defined)) if !is_met(&defined) => {
+            (Ok(rows), Some(_)) if !agrees(&rows) => Ok(rows),
+            (Ok(_), Some(defined)) if !agrees(&defined) => {
                 let wrong = self.wrong_rows(&defined, found, is_exact);
                 keep_difference(findings, sink, &wrong, &defined, found);
                 let (rows, example) = (wrong.len() as u64, wrong.into_iter().next().map(OutputRow));
@@ -168,21 +168,23 @@ impl WholeInputCheck {
             }
             Err(_) => Vec::new(),
         };
-        if evaluated.is_none()
+        if oracle.is_none()
             && reference.upsert_key().is_none()
             && let Ok(rows) = &rows
         {
             self.remove_overwritten(sink, rows, found, &mut wrong);
         }
         keep_difference(findings, sink, &wrong, rows.as_deref().unwrap_or_default(), found);
-        if let (Some(expected), Some(whole), true) =
-            (&mut findings.expected, self.dataflow.topology.whole_input(), is_exact && rows.is_ok())
+        if let Some(expected) = &mut findings.expected
+            && let Some(whole) = self.dataflow.topology.whole_input()
+            && is_exact
+            && rows.is_ok()
         {
             let table = |bolt: &Component| Some((bolt.id, whole.table_of(&bolt.name, &run)?));
             expected.stages.extend(self.dataflow.upstream(sink).filter_map(table));
         }
         // Rows that failed attempts left in an upsert sink are unknown to the oracle.
-        let is_replay = wrong.is_empty() && evaluated.is_some() && end.restarts > 0;
+        let is_replay = wrong.is_empty() && oracle.is_some() && end.restarts > 0;
         if is_replay
             && self.keeps_lost_writes(sink)
             && let Some(outputs) = (end.outputs)(sink)
@@ -340,13 +342,13 @@ impl WholeInputCheck {
         let mut read = Vec::new();
         for spout in self.dataflow.topology.components().iter().filter(|c| c.inputs.is_empty()) {
             let partitions = (0..=u16::MAX).zip(self.input.partitions.iter());
-            for (at, log) in partitions.filter(|(at, _)| spout.partitions.contains(at)) {
+            for (id, log) in partitions.filter(|(id, _)| spout.partitions.contains(id)) {
                 read.push(ReadPartition {
                     spout: &spout.name,
-                    partition: Partition(at),
-                    in_topic: spout.position_of(Root::new(Partition(at), 0)).partition(),
+                    partition: Partition(id),
+                    in_topic: spout.position_of(Root::new(Partition(id), 0)).partition(),
                     log: log.clone(),
-                    watermarks: watermarks[usize::from(at)].clone(),
+                    watermarks: watermarks[usize::from(id)].clone(),
                 });
             }
         }
@@ -377,14 +379,16 @@ impl WholeInputCheck {
                     raise(seen.root, seen.watermark);
                 }
             }
-            for entry in late.iter().filter(|entry| entry.1.bolt == bolt.name) {
-                raise(entry.0, entry.1.watermark);
+            let entries = late.iter().map(|entry| &**entry);
+            for (root, tuple) in entries.filter(|(_, tuple)| tuple.bolt == bolt.name) {
+                raise(*root, tuple.watermark);
             }
         }
         watermarks
     }
 }
 
+/// Keeps the expected and the actual count of each wrong row, if a trace needs them.
 fn keep_difference(
     findings: &mut Findings,
     sink: &Component,

@@ -121,18 +121,18 @@ impl DetectionMetrics {
 
     /// Returns the processes suspected since the last sample.
     pub(crate) fn suspects(&self) -> impl Iterator<Item = NodeId> {
-        self.unclassified.iter().map(|fresh| fresh.node)
+        self.unclassified.iter().map(|suspicion| suspicion.node)
     }
 
     /// Classifies the suspicions since the last sample. `died` returns the last crash time of a
     /// process.
     pub(super) fn classify(&mut self, died: impl Fn(NodeId) -> Option<Instant>) {
-        for NewSuspicion { at, node, reason, started, unreachable_since: trouble } in
+        for NewSuspicion { at, node, reason, started, unreachable_since } in
             std::mem::take(&mut self.unclassified)
         {
             self.suspicions += 1;
             let died = died(node).filter(|died| *died >= started && *died <= at);
-            if let Some(since) = died.into_iter().chain(trouble).min() {
+            if let Some(since) = died.into_iter().chain(unreachable_since).min() {
                 self.delay.add(at.since(since).as_nanos());
             } else if !matches!(reason, Suspicion::Reincarnated | Suspicion::TaskFailed) {
                 self.false_suspicions += 1;

@@ -28,13 +28,14 @@ fn bucket_of(value: u64) -> usize {
     (SUB_BUCKETS * shift + (value >> shift)) as usize
 }
 
+/// Returns the highest value that [`bucket_of`] maps to a bucket.
 fn upper_bound(bucket: usize) -> u64 {
-    let step = bucket as u64;
-    if step < 2 * SUB_BUCKETS {
-        return step;
+    let bucket = bucket as u64;
+    if bucket < 2 * SUB_BUCKETS {
+        return bucket;
     }
-    let shift = step / SUB_BUCKETS - 1;
-    ((step % SUB_BUCKETS + SUB_BUCKETS + 1) << shift) - 1
+    let shift = bucket / SUB_BUCKETS - 1;
+    ((bucket % SUB_BUCKETS + SUB_BUCKETS + 1) << shift) - 1
 }
 
 impl Histogram {

@@ -159,7 +159,8 @@ impl LoadSampler {
     /// Returns the load of each component, from `from` until the last execution.
     pub(super) fn facts(&self, from: Instant, useful: &WorkTracker) -> Vec<ComponentFacts> {
         let window = self.worked_until.since(from);
-        let count_of = |all: &[u64], task: TaskId| all.get(task_index(task)).copied().unwrap_or(0);
+        let count_of =
+            |sums: &[u64], task: TaskId| sums.get(task_index(task)).copied().unwrap_or(0);
         let task_load = |task| LoadFacts {
             busy: share_ppm(useful.busy_time(task), window),
             back_pressured: count_of(&self.back_pressured, task) * 1_000_000 / self.samples.max(1),
@@ -169,16 +170,14 @@ impl LoadSampler {
             let by_task = Vec::from_iter(component.tasks().map(task_load));
             let executed = by_task.iter().map(|task| task.executed).sum();
             let waiting = component.tasks().map(|task| count_of(&self.waiting, task)).sum();
+            let back_pressured = by_task.iter().map(|task| task.back_pressured);
             let busy = by_task.iter().map(|task| task.busy);
             ComponentFacts {
                 component: component.name.to_string(),
                 tasks: component.parallelism,
                 all: LoadFacts {
                     busy: busy.clone().sum::<u64>() / u64::from(component.parallelism),
-                    back_pressured: by_task
-                        .iter()
-                        .map(|task| task.back_pressured)
-                        .fold(0, u64::max),
+                    back_pressured: back_pressured.fold(0, u64::max),
                     ..self.flow(executed, waiting, window)
                 },
                 busiest: busy.max().unwrap_or(0),

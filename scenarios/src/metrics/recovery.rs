@@ -74,10 +74,10 @@ impl FaultHistory<'_> {
         output_gaps: &[(Instant, Span)],
     ) -> Vec<RecoveryFacts> {
         let restarts = self.restarts.iter().map(Evidence::Restart);
-        let mut all = Vec::from_iter(restarts.chain(delays.map(Evidence::Delay)));
-        all.cold_sort_by_key(Evidence::time);
+        let mut timeline = Vec::from_iter(restarts.chain(delays.map(Evidence::Delay)));
+        timeline.cold_sort_by_key(Evidence::time);
         let mut periods = Vec::new();
-        for evidence in all {
+        for evidence in timeline {
             let period = match evidence {
                 Evidence::Restart(restart) => self.restart_period(restart, periods.last()),
                 Evidence::Delay(delay) => self.delay_period(delay, periods.last()),

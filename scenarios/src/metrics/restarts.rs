@@ -155,8 +155,8 @@ impl RestartTracker {
     }
 
     /// Records a fault that took effect.
-    pub(crate) fn on_fault(&mut self, struck: InjectedFault) {
-        self.unblamed_faults.push(struck);
+    pub(crate) fn on_fault(&mut self, fault: InjectedFault) {
+        self.unblamed_faults.push(fault);
     }
 
     /// Whether a restart is due or in progress, or the sources are still catching up after one.
@@ -279,7 +279,7 @@ impl RestartTracker {
         granted: Instant,
         workers_before: u16,
         workers: u16,
-        furthest: &[u64],
+        highest_offsets: &[u64],
     ) -> RestartCause {
         if let Some(failure) = self.failures.iter().find(|failure| !failure.is_doubted) {
             return RestartCause::Failure(failure.clone());
@@ -289,7 +289,7 @@ impl RestartTracker {
                 self.unblamed_faults.iter().any(|fault| fault.node.machine == node.machine)
             };
             let node = missing.iter().copied().find(has_fault).or(missing.first().copied());
-            Failure::new(FailureKind::NewLeader, noticed, node, furthest)
+            Failure::new(FailureKind::NewLeader, noticed, node, highest_offsets)
         });
         if let Some(failure) =
             takeover.as_ref().filter(|failure| failure.node.is_some() || self.is_retry())
@@ -307,11 +307,11 @@ impl RestartTracker {
         if spreads {
             return RestartCause::Planned(RestartReason::Spread);
         }
-        let planned = match self.balances_load {
-            true => return RestartCause::Planned(RestartReason::Load),
-            false => RestartCause::Planned(RestartReason::Unexplained),
-        };
-        self.failures.last().cloned().or(takeover).map_or(planned, RestartCause::Failure)
+        if self.balances_load {
+            return RestartCause::Planned(RestartReason::Load);
+        }
+        let unexplained = RestartCause::Planned(RestartReason::Unexplained);
+        self.failures.last().cloned().or(takeover).map_or(unexplained, RestartCause::Failure)
     }
 
     /// Returns the fault that caused a failure, and whether the failure began with it. Prefers a
@@ -333,10 +333,11 @@ impl RestartTracker {
         let direct =
             find_last(&|fault| is_on_machine(fault) && (was_leaderless || is_recent(fault)))
                 .or_else(|| find_last(&is_recent).filter(|_| !self.is_retry()));
-        let at = direct.or_else(|| find_last(&is_on_machine))?;
-        let struck = &self.unblamed_faults[at];
-        let struck = if struck.repeats { struck.clone() } else { self.unblamed_faults.remove(at) };
-        Some((struck, direct.is_some()))
+        let index = direct.or_else(|| find_last(&is_on_machine))?;
+        let blamed = &self.unblamed_faults[index];
+        let blamed =
+            if blamed.repeats { blamed.clone() } else { self.unblamed_faults.remove(index) };
+        Some((blamed, direct.is_some()))
     }
 
     /// Whether the last restart has failed before the job ran again.

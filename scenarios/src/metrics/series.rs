@@ -24,6 +24,7 @@ pub(crate) struct SeriesBuilder {
     /// Number of buckets that the next widening merges into one. It alternates between 5 and 2, so
     /// that widths are round numbers.
     merge_factor: usize,
+    /// Each bucket with the latencies of its outputs.
     closed: Vec<(Bucket, Histogram)>,
     current: (Bucket, Histogram),
 }
@@ -78,13 +79,12 @@ impl SeriesBuilder {
     }
 }
 
-fn merge(into: &mut (Bucket, Histogram), part: &(Bucket, Histogram)) {
-    let (total, addend) = (&mut into.0, &part.0);
+fn merge((total, latencies): &mut (Bucket, Histogram), (addend, added): &(Bucket, Histogram)) {
     total.arrived += addend.arrived;
     total.read += addend.read;
     total.replayed += addend.replayed;
     total.hops += addend.hops;
     total.visible += addend.visible;
     total.lag = total.lag.max(addend.lag);
-    into.1.merge(&part.1);
+    latencies.merge(added);
 }

@@ -54,8 +54,8 @@ impl Envelope {
     /// Returns the highest latency near a bucket, or the overall highest if there is no sample
     /// nearby.
     fn max_near(&self, bucket: usize) -> Option<Span> {
-        let (reach, all) = (BUCKETS as usize, self.buckets.len());
-        let near = bucket.saturating_sub(reach).min(all)..(bucket + reach + 1).min(all);
+        let (reach, len) = (BUCKETS as usize, self.buckets.len());
+        let near = bucket.saturating_sub(reach).min(len)..(bucket + reach + 1).min(len);
         self.buckets[near].iter().copied().max().flatten().or(self.highest)
     }
 }
@@ -187,7 +187,8 @@ impl Timeliness {
         last_failure: Option<Instant>,
     ) -> bool {
         let (component, bucket) = (usize::from(component), self.bucket(arrival));
-        let wait = self.allowed_wait(false);
+        let is_transaction = false;
+        let wait = self.allowed_wait(is_transaction);
         let Some(baseline) = &self.baseline else {
             self.recorded.executions[component].add(bucket, now.since(arrival).max(wait));
             return true;
@@ -262,13 +263,13 @@ impl Overdue {
     }
 
     /// Appends the interval to a list, or extends the last entry if the two overlap.
-    fn add_to(self, all: &mut Vec<Overdue>) {
-        match all.last_mut().filter(|last| (last.due..=last.done).contains(&self.due)) {
+    fn add_to(self, intervals: &mut Vec<Overdue>) {
+        match intervals.last_mut().filter(|last| (last.due..=last.done).contains(&self.due)) {
             Some(last) => {
                 last.done = self.done;
                 last.kind = if self.kind == OverdueKind::Output { last.kind } else { self.kind };
             }
-            None => all.push(self),
+            None => intervals.push(self),
         }
     }
 }

@@ -101,8 +101,9 @@ impl WorkTracker {
                 if generations.is_current(task, generation) =>
             {
                 let zeros = || vec![0; self.executed.len()];
-                let at = usize::from(task.0) - 1;
-                self.at_checkpoint.entry(checkpoint).or_insert_with(zeros)[at] = self.executed[at];
+                let index = usize::from(task.0) - 1;
+                self.at_checkpoint.entry(checkpoint).or_insert_with(zeros)[index] =
+                    self.executed[index];
             }
             Observation::CheckpointCompleted { checkpoint, .. } => {
                 self.at_checkpoint.retain(|id, _| id.0 + RETAINED_CHECKPOINTS >= checkpoint.0);
@@ -114,8 +115,9 @@ impl WorkTracker {
                     Some(cut) => self.executed.clone_from(cut),
                     None => self.executed.fill(0),
                 }
-                for at in generations.spared.tasks(generation).map(|task| usize::from(task.0) - 1) {
-                    self.executed[at] = before[at];
+                for task in generations.spared.tasks(generation) {
+                    let index = usize::from(task.0) - 1;
+                    self.executed[index] = before[index];
                 }
                 let kept = before.iter().zip(&self.executed);
                 for (lost, (before, kept)) in self.lost.iter_mut().zip(kept) {
@@ -131,8 +133,8 @@ impl WorkTracker {
 
     /// Returns the number of tuples that a task has executed, including those lost to restores.
     pub(crate) fn executions(&self, task: TaskId) -> u64 {
-        let at = usize::from(task.0) - 1;
-        self.executed[at] + self.lost[at]
+        let index = usize::from(task.0) - 1;
+        self.executed[index] + self.lost[index]
     }
 
     /// Returns the CPU time that a task has spent on tuples.
@@ -184,14 +186,14 @@ impl WorkTracker {
             Some((ended, after)) => (*ended, after.clone()),
             None => (now, self.progress()),
         };
-        let each = self.topology.components().iter().zip(before.iter().zip(after));
-        let each = each.map(|(component, (before, after))| {
+        let progress = self.topology.components().iter().zip(before.iter().zip(after));
+        let shares = progress.map(|(component, (before, after))| {
             let useful = component.cpu * (after - before);
             let available = ended.since(*began) * u64::from(component.parallelism);
             let part = u128::from(useful.as_nanos()) * 1_000_000;
             let ppm = (part / u128::from(available.as_nanos().max(1))) as u64;
             UsefulWork { component: component.name.to_string(), useful, available, ppm }
         });
-        each.max_by_key(|work| work.ppm).unwrap_or_default()
+        shares.max_by_key(|work| work.ppm).unwrap_or_default()
     }
 }

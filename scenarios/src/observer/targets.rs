@@ -66,16 +66,17 @@ impl TargetResolver<'_> {
             Target::Actor(actor) => self.resolve_actor(*actor, context),
             Target::SupervisorOf(inner) => {
                 let worker = self.resolve(inner, context)?;
-                let mut all = self.layout.iter_nodes(Role::Supervisor);
-                all.find(|supervisor| supervisor.machine == worker.machine)
+                let mut supervisors = self.layout.iter_nodes(Role::Supervisor);
+                supervisors.find(|supervisor| supervisor.machine == worker.machine)
             }
             Target::Reporter => context.reporter,
             Target::Other(role) => {
-                let by = context.reporter;
-                let own_role =
-                    by.and_then(|by| self.layout.role_of(by)).filter(|(found, _)| found == role);
+                let reporter = context.reporter;
+                let own_role = reporter
+                    .and_then(|reporter| self.layout.role_of(reporter))
+                    .filter(|(found, _)| found == role);
                 let next = own_role.and_then(|(_, number)| self.layout.node(*role, number + 1));
-                next.or_else(|| self.layout.node(*role, 1)).filter(|other| Some(*other) != by)
+                next.or_else(|| self.layout.node(*role, 1)).filter(|other| Some(*other) != reporter)
             }
         }
     }
@@ -166,16 +167,16 @@ impl TargetResolver<'_> {
     /// Returns the `number`-th coordinator after the leader, wrapping around.
     fn follower(&self, number: u32) -> Option<NodeId> {
         let node = |number| self.layout.node(Role::Coordinator, number);
-        let all: Vec<NodeId> = (1..).map_while(node).collect();
+        let nodes: Vec<NodeId> = (1..).map_while(node).collect();
         let leader = self.protocols.leadership.leader;
-        let leader = leader.and_then(|leader| all.iter().position(|node| *node == leader));
-        let at = match leader {
+        let leader = leader.and_then(|leader| nodes.iter().position(|node| *node == leader));
+        let index = match leader {
             Some(leader) => {
-                let followers = all.len().checked_sub(1).filter(|followers| *followers > 0)?;
-                (leader + 1 + (number as usize - 1) % followers) % all.len()
+                let followers = nodes.len().checked_sub(1).filter(|followers| *followers > 0)?;
+                (leader + 1 + (number as usize - 1) % followers) % nodes.len()
             }
-            None => (number as usize - 1) % all.len(),
+            None => (number as usize - 1) % nodes.len(),
         };
-        Some(all[at])
+        Some(nodes[index])
     }
 }

@@ -100,14 +100,14 @@ impl ConditionalTrigger {
 
 impl TriggerStage {
     fn new(awaited: &PlannedEventTrigger, targets: &TargetResolver<'_>) -> TriggerStage {
-        let tasks = match (awaited.tasks, awaited.event) {
+        let required_tasks = match (awaited.tasks, awaited.event) {
             (Some(tasks), TriggerEvent::Observed(kind)) => {
-                let all = targets.reporting_tasks(kind, awaited.component.as_deref());
+                let reporting = targets.reporting_tasks(kind, awaited.component.as_deref());
                 Some(match tasks {
                     TaskThreshold::Share(share) => {
-                        (u64::from(share.0) * all as u64).div_ceil(1_000_000) as usize
+                        (u64::from(share.0) * reporting as u64).div_ceil(1_000_000) as usize
                     }
-                    TaskThreshold::AllBut(left) => all.saturating_sub(left.into()),
+                    TaskThreshold::AllBut(left) => reporting.saturating_sub(left.into()),
                 })
             }
             _ => None,
@@ -117,7 +117,7 @@ impl TriggerStage {
             matches!(awaited.event, TriggerEvent::Entered(phase) if is_initial(phase));
         TriggerStage {
             awaited: awaited.clone(),
-            required_tasks: tasks,
+            required_tasks,
             occurrences: 0,
             groups: Vec::new(),
             was_in_phase,

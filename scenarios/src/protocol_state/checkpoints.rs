@@ -173,7 +173,7 @@ impl CheckpointTracker {
         if let Some(tracked) = self.find(checkpoint) {
             let notified = tracked.tasks_at_step[Notified as usize];
             tracked.is_finished |=
-                tracked.is_complete && to_notify.is_some_and(|told| notified >= told);
+                tracked.is_complete && to_notify.is_some_and(|sinks| notified >= sinks);
         }
     }
 
@@ -270,8 +270,8 @@ impl TrackedCheckpoint {
 
     /// Returns the tasks that have not reached `step`, in order.
     fn tasks_before(&self, step: SnapshotProgress) -> impl Iterator<Item = TaskId> {
-        let all = (1..).map(TaskId).zip(&self.progress);
-        all.filter(move |(_, at)| **at < step).map(|(task, _)| task)
+        let tasks = (1..).map(TaskId).zip(&self.progress);
+        tasks.filter(move |(_, reached)| **reached < step).map(|(task, _)| task)
     }
 }
 
@@ -320,8 +320,8 @@ impl Recording {
     }
 
     fn end(&mut self, now: Instant, checkpoint: CheckpointId, end: CheckpointEnd) {
-        if let Some(at) = self.index_of(checkpoint) {
-            self.checkpoints[at].end.get_or_insert((now, end));
+        if let Some(index) = self.index_of(checkpoint) {
+            self.checkpoints[index].end.get_or_insert((now, end));
         }
     }
 
@@ -339,12 +339,12 @@ impl Recording {
         checkpoint: CheckpointId,
         task: TaskId,
     ) -> Option<&mut TaskCheckpointHistory> {
-        let at = self.index_of(checkpoint)?;
-        let parts = &mut self.checkpoints[at].parts;
-        let at = parts.binary_search_by_key(&task, |part| part.task).unwrap_or_else(|at| {
-            parts.insert(at, TaskCheckpointHistory { task, ..Default::default() });
-            at
+        let index = self.index_of(checkpoint)?;
+        let parts = &mut self.checkpoints[index].parts;
+        let slot = parts.binary_search_by_key(&task, |part| part.task).unwrap_or_else(|slot| {
+            parts.insert(slot, TaskCheckpointHistory { task, ..Default::default() });
+            slot
         });
-        Some(&mut parts[at])
+        Some(&mut parts[slot])
     }
 }

@@ -112,7 +112,7 @@ impl GenerationTracker {
             Observation::Suspected { .. } | Observation::JobFailed { .. } => {
                 let ran = match self.state {
                     JobState::Failed { ran } => ran,
-                    step => step == JobState::Running,
+                    state => state == JobState::Running,
                 };
                 let is_over = matches!(self.state, JobState::Ended | JobState::Delayed);
                 if !is_over && self.generation > Generation(0) {

@@ -33,14 +33,14 @@ struct Candidate {
 }
 
 impl LeaderTracker {
-    pub(crate) fn on_observation(&mut self, by: NodeId, observation: &Observation) {
+    pub(crate) fn on_observation(&mut self, reporter: NodeId, observation: &Observation) {
         // A leader of an older term may report late that it leads; it has no followers.
         let Observation::Leads { term } = *observation else { return };
         if term < self.term {
             return;
         }
         self.changes += u64::from(self.term > Term(0) && term > self.term);
-        (self.leader, self.term) = (Some(by), term);
+        (self.leader, self.term) = (Some(reporter), term);
         self.candidate = self.candidate.filter(|candidate| candidate.term > term);
         self.clear_activity();
     }
@@ -50,26 +50,26 @@ impl LeaderTracker {
         (self.is_transferring, self.snapshot_target) = (false, None);
     }
 
-    pub(crate) fn on_raft_event(&mut self, by: NodeId, point: RaftPoint) {
-        let is_leader = self.leader == Some(by);
+    pub(crate) fn on_raft_event(&mut self, reporter: NodeId, point: RaftPoint) {
+        let is_leader = self.leader == Some(reporter);
         if let RaftPoint::Elected { term } = point {
-            self.elected = Some((by, term));
+            self.elected = Some((reporter, term));
         }
         match point {
             RaftPoint::Campaigned { term } if self.is_newer(term) => {
-                self.candidate = Some(Candidate { node: by, term, is_elected: false });
+                self.candidate = Some(Candidate { node: reporter, term, is_elected: false });
             }
             RaftPoint::Elected { term } if term > self.term => {
-                self.candidate = Some(Candidate { node: by, term, is_elected: true });
+                self.candidate = Some(Candidate { node: reporter, term, is_elected: true });
             }
-            RaftPoint::VoteGranted { .. } => self.last_voter = Some(by),
+            RaftPoint::VoteGranted { .. } => self.last_voter = Some(reporter),
             // A restarted coordinator is no longer leader.
             RaftPoint::SteppedDown { .. } | RaftPoint::Recovered { .. } => {
                 if is_leader {
                     self.leader = None;
                     self.clear_activity();
                 }
-                self.candidate = self.candidate.filter(|candidate| candidate.node != by);
+                self.candidate = self.candidate.filter(|candidate| candidate.node != reporter);
             }
             RaftPoint::TransferBegan { .. } if is_leader => self.is_transferring = true,
             // A leader appends nothing during a transfer, so the transfer was aborted.

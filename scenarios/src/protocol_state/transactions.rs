@@ -22,7 +22,9 @@ pub(crate) fn take_part<T: Copy + Ord>(
     let mut copies: BTreeMap<T, u32> = BTreeMap::new();
     part.iter().for_each(|output| *copies.entry(*output).or_default() += 1);
     staged.retain(|output| {
-        copies.get_mut(output).filter(|left| **left > 0).map(|left| *left -= 1).is_none()
+        let Some(left) = copies.get_mut(output).filter(|left| **left > 0) else { return true };
+        *left -= 1;
+        false
     });
     part
 }
@@ -67,8 +69,7 @@ impl TransactionTracker {
                 let key = (task, generation, checkpoint);
                 let complete = self.remove_pre_committed(key);
                 self.pre_committed.push((key, complete));
-                // A receiver that crashed may have staged some of them before; keep only the last
-                // `records`.
+                // A receiver that crashed may have staged some of them before; keep the last ones.
                 if let Some((_, roots)) =
                     self.staged.iter_mut().rev().find(|(other, _)| *other == key)
                 {
@@ -84,10 +85,10 @@ impl TransactionTracker {
                 self.remove_pre_committed((task, generation, checkpoint));
                 self.on_published((task, generation, checkpoint));
             }
-            Observation::TransactionAborted { task, generation, checkpoint: Some(c), .. }
-            | Observation::TransactionExpired { task, generation, checkpoint: Some(c), .. } => {
-                self.remove_pre_committed((task, generation, c));
-                self.staged.retain(|(other, _)| *other != (task, generation, c));
+            Observation::TransactionAborted { task, generation, checkpoint: Some(id), .. }
+            | Observation::TransactionExpired { task, generation, checkpoint: Some(id), .. } => {
+                self.remove_pre_committed((task, generation, id));
+                self.staged.retain(|(other, _)| *other != (task, generation, id));
             }
             Observation::TransactionLost { task, generation, checkpoint, .. } => {
                 self.remove_pre_committed((task, generation, checkpoint));
@@ -97,12 +98,12 @@ impl TransactionTracker {
             {
                 // The transaction of an aborted checkpoint is covered by the next checkpoint of its
                 // generation.
-                let covered = |(task, by, ends): TransactionKey| {
-                    by == spared.generation_of(task, generation) && ends <= checkpoint
+                let covered = |(task, written_in, ended_by): TransactionKey| {
+                    written_in == spared.generation_of(task, generation) && ended_by <= checkpoint
                 };
                 self.pre_committed
                     .iter_mut()
-                    .for_each(|(name, complete)| *complete |= covered(*name));
+                    .for_each(|(key, complete)| *complete |= covered(*key));
             }
             _ => {}
         }
@@ -117,8 +118,9 @@ impl TransactionTracker {
     fn on_part_published(&mut self, key: TransactionKey, records: u32, commit: CommitNumber) {
         self.visible.clear();
         let Some(at) = self.staged.iter().position(|(other, _)| *other == key) else { return };
-        let part = take_part(&mut self.staged[at].1, records, commit);
-        if self.staged[at].1.is_empty() {
+        let (_, roots) = &mut self.staged[at];
+        let part = take_part(roots, records, commit);
+        if roots.is_empty() {
             self.staged.swap_remove(at);
             self.remove_pre_committed(key);
         }
@@ -140,8 +142,9 @@ impl TransactionTracker {
     /// Returns the phase of the transactions of one checkpoint, or of all if `checkpoint` is
     /// `None`.
     pub(crate) fn phase(&self, checkpoint: Option<CheckpointId>) -> Phase {
-        let is_selected =
-            |((.., ends), _): &&(TransactionKey, bool)| checkpoint.is_none_or(|id| id == *ends);
+        let is_selected = |((.., ended_by), _): &&(TransactionKey, bool)| {
+            checkpoint.is_none_or(|id| id == *ended_by)
+        };
         let phases = self.pre_committed.iter().filter(is_selected).map(|(_, complete)| *complete);
         match phases.max() {
             None => Phase::SinksOpen,

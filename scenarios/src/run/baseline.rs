@@ -15,6 +15,7 @@ use crate::outcome::{RecoveryFacts, RecoveryTime, RestartFacts};
 pub(super) fn branch_time(setup: &Setup) -> Option<Instant> {
     let is_one_job =
         setup.upstream.is_none() && setup.upgrade.is_none() && setup.submitted.is_empty();
+    // A triggered fault has no time, and `None` is the minimum.
     let first = setup.plan.faults.iter().map(injection_time).min()??;
     let is_running =
         setup.plan.operations.is_empty() && first <= Instant::ZERO + setup.input_duration();

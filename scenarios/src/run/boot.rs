@@ -155,6 +155,7 @@ pub(crate) fn boot<W: Watcher<Node>>(
     }
     let until = Instant::ZERO + records::duration(log).max(layout.topic_duration);
     for (number, node) in (1..).zip(layout.iter_nodes(Role::Client)) {
+        // Every third client only reads.
         let writes = number % 3 != 0;
         let work = Workload::Registers { registers: REGISTERS, pause: CLIENT_PAUSE, writes, until };
         world.boot(node, Node::Client(Client::new(Arc::clone(&cluster), work)));
@@ -177,22 +178,24 @@ fn input_files(
     scenario: &Scenario,
     cluster: &Cluster,
 ) -> Vec<(MachineId, FileName, Payload)> {
-    let mut all = Vec::new();
+    let mut placed = Vec::new();
     for partition in (0..cluster.partitions).map(Partition) {
         for (file, data) in cluster.input_files.of_partition(partition) {
-            let stores = file.replicas.iter().map(|at| cluster.stores[usize::from(at)].machine);
+            let stores =
+                file.replicas.iter().map(|index| cluster.stores[usize::from(index)].machine);
             let machines = match scenario.place_of(partition).medium {
                 Some(Medium::LocalFiles) => layout.machines_of(Role::Supervisor),
                 _ => stores.collect(),
             };
-            all.extend(machines.into_iter().map(|at| (at, path_of(file.id), data.clone())));
+            placed.extend(machines.into_iter().map(|id| (id, path_of(file.id), data.clone())));
         }
     }
-    all
+    placed
 }
 
 pub(crate) fn network_spec(scenario: &Scenario) -> NetworkSpec {
     let network = &scenario.network;
+    let (_, send_buffer) = scenario.simulated_packets();
     NetworkSpec {
         latency: Latency::Uniform { min: network.latency.min, max: network.latency.max },
         between_zones: network.between_zones,
@@ -200,7 +203,7 @@ pub(crate) fn network_spec(scenario: &Scenario) -> NetworkSpec {
         duplicate_ppm: network.duplicate.0,
         ack_timeout: network.patience,
         keepalive: Some(network.keepalive),
-        send_buffer: scenario.simulated_packets().1.0,
+        send_buffer: send_buffer.0,
         ..NetworkSpec::default()
     }
 }

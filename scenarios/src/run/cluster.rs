@@ -107,9 +107,9 @@ impl SimulatedCluster {
             observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
         }
         let origin = savepoint.as_ref().map(|savepoint| {
-            let known = savepoint.checkers_for(&description.dataflow);
-            observer.checkers.inherit(log, savepoint.checkpoint(), &known);
-            observer.metrics.inherit(savepoint.checkpoint(), known.spout_positions());
+            let snapshot = savepoint.checkers_for(&description.dataflow);
+            observer.checkers.inherit(log, savepoint.checkpoint(), &snapshot);
+            observer.metrics.inherit(savepoint.checkpoint(), snapshot.spout_positions());
             savepoint.origin(topology)
         });
         let mut world = World::new(plan.seed, network_spec(scenario), observer);
@@ -237,7 +237,7 @@ impl SimulatedCluster {
     pub(super) fn intact_copies(&self, file: &FileRef) -> impl Iterator<Item = Payload> {
         let (path, expected) = (path_of(file.id), file.checksum);
         let stores = self.layout.iter_nodes(Role::Store);
-        let copies = stores.filter_map(move |at| self.world.cached_file(at.machine, &path));
+        let copies = stores.filter_map(move |store| self.world.cached_file(store.machine, &path));
         copies.filter(move |copy| checksum(copy) == expected)
     }
 

@@ -30,7 +30,7 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     if progress.complete_at.is_none() {
         loss_proofs::prove_losses(cluster, faults);
     }
-    let failing = services.failing_services(cluster, faults);
+    let crash_loop = services.failing_services(cluster, faults);
     let overload = load::overload_reason(&run.load, cluster, progress);
     let now = cluster.world.now();
     let pending =
@@ -43,7 +43,7 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     } else if let Some(pending) = pending.filter(|_| overload.is_none()) {
         let after = progress.lull;
         let obstacle = observer.metrics.obstacle(&cluster.setup.scenario, &run.load, now);
-        let standstill = UnfinishedRun { after, pending, crash_loop: failing, obstacle };
+        let standstill = UnfinishedRun { after, pending, crash_loop, obstacle };
         match lost_topic {
             Some(proofs) => observer.checkers.on_input_destroyed(standstill, proofs),
             None => observer.checkers.on_standstill(standstill),
@@ -54,7 +54,8 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     cluster.world.watcher_mut().checkers.finish();
     sink_rows::compare_with_whole_input(cluster);
     inspect::inspect_leaks(cluster);
-    cluster.sample_gauges(true);
+    let is_last = true;
+    cluster.sample_gauges(is_last);
     let violations = cluster.world.watcher().checkers.violations().to_vec();
     outcome(run, violations, None, overload)
 }

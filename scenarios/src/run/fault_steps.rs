@@ -260,7 +260,7 @@ fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> Fau
 /// Returns all machines with the same role as `machine`, rotated so that it comes first.
 fn role_machines(cluster: &SimulatedCluster, machine: MachineId) -> Vec<MachineId> {
     let roles = Role::ALL.iter().map(|role| cluster.layout.machines_of(*role));
-    let mut machines = roles.into_iter().find(|its| its.contains(&machine)).unwrap_or_default();
+    let mut machines = roles.into_iter().find(|group| group.contains(&machine)).unwrap_or_default();
     let at = machines.iter().position(|other| *other == machine).unwrap_or(0);
     machines.rotate_left(at);
     machines
@@ -279,8 +279,8 @@ fn shuffled_group(
     };
     group.retain(|machine| *machine != first);
     let mut rng = RandomStream::new(deal.into(), &[fingerprint(b"deal")]);
-    for left in (1..group.len()).rev() {
-        group.swap(left, rng.below(left as u64 + 1) as usize);
+    for last in (1..group.len()).rev() {
+        group.swap(last, rng.below(last as u64 + 1) as usize);
     }
     group.insert(0, first);
     group

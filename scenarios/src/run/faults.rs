@@ -189,9 +189,9 @@ impl FaultInjector {
 
     fn inject_due_steps(&mut self, cluster: &mut SimulatedCluster) {
         let now = cluster.world.now();
-        while let Some(at) = self.scheduled_steps.iter().position(|later| later.at <= now) {
-            let ScheduledStep { plan_index: number, fault, .. } = self.scheduled_steps.remove(at);
-            self.inject_step(cluster, number, &fault);
+        while let Some(due) = self.scheduled_steps.iter().position(|later| later.at <= now) {
+            let ScheduledStep { plan_index, fault, .. } = self.scheduled_steps.remove(due);
+            self.inject_step(cluster, plan_index, &fault);
             let crashed = match fault {
                 Fault::Crash { node } => Some(node),
                 Fault::CrashMachine { machine } => Some(NodeId { machine, port: 0 }),
@@ -200,7 +200,7 @@ impl FaultInjector {
             if let Some(node) = crashed {
                 let observer = cluster.world.watcher_mut();
                 let offsets = observer.metrics.max_offsets.clone();
-                let fault = number + 1;
+                let fault = plan_index + 1;
                 let injected =
                     InjectedFault { fault, at: now, until: now, node, offsets, repeats: false };
                 observer.metrics.restarts.on_fault(injected);
@@ -243,27 +243,27 @@ impl FaultInjector {
         let is_struck = |target: NodeId| {
             target == node || target.machine == node.machine && cluster.layout.is_service(node)
         };
-        let mut both = cluster.setup.plan.faults.iter().zip(&self.states);
+        let mut plan = cluster.setup.plan.faults.iter().zip(&self.states);
         let has_repair =
             self.scheduled_steps.iter().any(|later| later.fault == Fault::Start { node });
         has_repair
-            || both.any(|(planned, state)| {
+            || plan.any(|(planned, state)| {
                 let (Some((target, until)), Some(resolved)) = (state.target_until, &state.resolved)
                 else {
                     return false;
                 };
                 let lasting = planned.action.lasting().copied().unwrap_or(Span::ZERO);
                 // The repairs of another job's fault are not among the scheduled steps.
-                is_struck(target)
-                    && now <= if target == node { resolved.at + lasting } else { until }
+                let held_until = if target == node { resolved.at + lasting } else { until };
+                is_struck(target) && now <= held_until
             })
     }
 
     /// Whether the machine of a process was the target of a fault that can destroy durable data. A
     /// lying sync does so only at the next power loss.
     pub(super) fn may_have_lost_data(&self, cluster: &SimulatedCluster, node: NodeId) -> bool {
-        let mut both = cluster.setup.plan.faults.iter().zip(&self.states);
-        both.any(|(planned, state)| {
+        let mut plan = cluster.setup.plan.faults.iter().zip(&self.states);
+        plan.any(|(planned, state)| {
             let here = |(struck, _): (NodeId, Instant)| struck.machine == node.machine;
             planned.action.destroys() && state.target_until.is_some_and(here)
         })
@@ -276,10 +276,10 @@ impl FaultInjector {
         node: NodeId,
         at: Instant,
     ) -> Option<usize> {
-        let both = (1..).zip(cluster.setup.plan.faults.iter().zip(&self.states));
-        let culprit = both.filter(|(_, (planned, state))| {
+        let plan = (1..).zip(cluster.setup.plan.faults.iter().zip(&self.states));
+        let culprit = plan.filter(|(_, (planned, state))| {
             state.target_until.is_some_and(|(struck, _)| struck.machine == node.machine)
-                && state.resolved.as_ref().is_some_and(|struck| struck.at <= at)
+                && state.resolved.as_ref().is_some_and(|resolved| resolved.at <= at)
                 && planned.action.destroys()
         });
         culprit.last().map(|(number, _)| number)
@@ -303,31 +303,28 @@ impl FaultInjector {
 
     /// Whether a fault has made a connector lose changes of its database.
     pub(super) fn has_lost_changes(&self, cluster: &SimulatedCluster) -> bool {
-        let both = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
-        both.take(cluster.own_faults).any(|(at, (planned, state))| {
+        let plan = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
+        plan.take(cluster.own_faults).any(|(index, (planned, state))| {
             planned.action.kind().harm() == Harm::LostChanges
-                && self.took_effect(cluster, at, state)
+                && self.took_effect(cluster, index, state)
         })
     }
 
     /// Returns the interval of each fault whose target was a process of this job.
     pub(super) fn intervals(&self, cluster: &SimulatedCluster) -> Vec<FaultInterval> {
-        let intervals = self.states.iter().enumerate().filter_map(|(at, state)| {
+        let intervals = self.states.iter().enumerate().filter_map(|(index, state)| {
             let ((node, until), resolved) = (state.target_until?, state.resolved.as_ref()?);
-            let interval = FaultInterval { fault: at + 1, node, from: resolved.at, until };
-            (at < cluster.own_faults || cluster.layout.contains(node)).then_some(interval)
+            let interval = FaultInterval { fault: index + 1, node, from: resolved.at, until };
+            (index < cluster.own_faults || cluster.layout.contains(node)).then_some(interval)
         });
         intervals.collect()
     }
 
     /// Returns the faults that took effect, in chronological order.
     pub(super) fn active_faults(&self, cluster: &SimulatedCluster) -> Vec<ActiveFault> {
-        let all = self
-            .states
-            .iter()
-            .enumerate()
-            .filter(|(at, state)| self.took_effect(cluster, *at, state));
-        let active = all.filter_map(|(index, state)| {
+        let states = self.states.iter().enumerate();
+        let effective = states.filter(|(index, state)| self.took_effect(cluster, *index, state));
+        let active = effective.filter_map(|(index, state)| {
             let (at, (_, until)) = (state.resolved.as_ref()?.at, state.target_until?);
             Some(ActiveFault { number: index + 1, at, until })
         });
@@ -337,25 +334,25 @@ impl FaultInjector {
     }
 
     pub(super) fn outcomes(&self, cluster: &SimulatedCluster) -> Vec<FaultOutcome> {
-        let both = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
-        both.map(|(at, (planned, state))| FaultOutcome {
-            number: at + 1,
+        let plan = cluster.setup.plan.faults.iter().zip(&self.states).enumerate();
+        plan.map(|(index, (planned, state))| FaultOutcome {
+            number: index + 1,
             planned: PlannedFault { resolved: state.resolved.clone(), ..planned.clone() },
             target: Name(cluster.target_name(
-                at,
+                index,
                 match &state.resolved {
                     Some(resolved) => resolved.target.clone(),
                     None => planned.target.to_string(),
                 },
             )),
             at: state.resolved.as_ref().map(|resolved| resolved.at),
-            took_effect: self.took_effect(cluster, at, state),
+            took_effect: self.took_effect(cluster, index, state),
             phases: state.phases,
             part: state.target_role,
             in_flight: state.in_flight,
             messages_lost: state.messages_lost,
             files_damaged: match planned.action.destroys() {
-                true => self.files_damaged(cluster, at + 1),
+                true => self.files_damaged(cluster, index + 1),
                 false => 0,
             },
         })

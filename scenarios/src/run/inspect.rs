@@ -145,7 +145,7 @@ impl Inspector {
         let summarize = |(node, membership): (NodeId, &Membership)| {
             (node, (membership.voters.len() as u16, membership.is_joint()))
         };
-        let look = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             now,
             last_disturbed: &self.disturbed,
             quorum_since: quorum_since(cluster, &calm_since),
@@ -168,7 +168,7 @@ impl Inspector {
             },
             file_defects: files,
         };
-        cluster.world.watcher_mut().checkers.on_cluster_snapshot(&look);
+        cluster.world.watcher_mut().checkers.on_cluster_snapshot(&snapshot);
     }
 
     /// Records which processes are down, or were affected by a fault since the last call.
@@ -191,8 +191,8 @@ impl Inspector {
             };
             state.target_until.is_some_and(|(_, until)| until + after >= since)
         };
-        let both = cluster.setup.plan.faults.iter().zip(&faults.states);
-        let active: Vec<_> = both.filter(is_active).collect();
+        let plan = cluster.setup.plan.faults.iter().zip(&faults.states);
+        let active: Vec<_> = plan.filter(is_active).collect();
         let mut nodes = Vec::new();
         if self.turnover != turnover || now >= self.next_inspection {
             for node in std::mem::take(&mut self.down) {
@@ -255,14 +255,14 @@ fn table_nodes(cluster: &SimulatedCluster) -> Vec<(NodeId, LatestRows)> {
 }
 
 fn uploads(cluster: &SimulatedCluster, stores: &[NodeId]) -> Vec<UploadStatus> {
-    let mut all = Vec::new();
+    let mut uploads = Vec::new();
     for &node in stores {
         let Some(Node::Store(store)) = cluster.world.process(node) else { continue };
-        all.extend(
+        uploads.extend(
             store.uploads().map(|((file, number), parts, at)| (node, file, number, parts, at)),
         );
     }
-    all
+    uploads
 }
 
 fn ackers(cluster: &SimulatedCluster) -> Vec<AckerStatus> {
@@ -270,8 +270,8 @@ fn ackers(cluster: &SimulatedCluster) -> Vec<AckerStatus> {
     // The reads of older generations are not counted, so their trees are not either.
     for (node, worker) in cluster.current_workers() {
         all.extend(worker.pending_trees().filter(|(_, trees)| *trees > 0).map(|(task, trees)| {
-            let read = cluster.world.watcher().metrics.useful.executions(task);
-            AckerStatus { task, node, trees, records_read: read }
+            let records_read = cluster.world.watcher().metrics.useful.executions(task);
+            AckerStatus { task, node, trees, records_read }
         }));
     }
     all
@@ -305,12 +305,13 @@ fn runnable_tasks(
     let coordinators_calm = role_calm_since(Role::Coordinator);
     // Records arrive by the clock of a broker or of the reader's machine, which may be slow.
     let arrived_for = |reader: NodeId| {
-        let machines = brokers.iter().chain([&reader]).filter_map(|at| world.machine(at.machine));
+        let machines =
+            brokers.iter().chain([&reader]).filter_map(|node| world.machine(node.machine));
         let slowest_ppm = machines.map(|machine| machine.clock_ppm).fold(0, i32::min);
         let rate_ppm = 1_000_000 - u64::from(slowest_ppm.unsigned_abs());
         Instant::ZERO + now.since(Instant::ZERO).scale(rate_ppm, 1_000_000)
     };
-    let mut all = Vec::new();
+    let mut runnable = Vec::new();
     for (node, worker) in cluster.current_workers() {
         let idle = worker.runnable_tasks().filter(|(_, lane)| !world.is_lane_busy(node, *lane));
         for (task, _) in idle {
@@ -348,10 +349,10 @@ fn runnable_tasks(
                 None => calm_since_of(&node),
             };
             let executed = metrics.useful.executions(task);
-            all.push(RunnableTask { task, node, executed, healthy_since });
+            runnable.push(RunnableTask { task, node, executed, healthy_since });
         }
     }
-    all
+    runnable
 }
 
 /// Returns a worker in the current assignment whose supervisor is not a cluster member.
@@ -397,13 +398,13 @@ fn in_sync_replicas(cluster: &SimulatedCluster, faults: &FaultInjector) -> Vec<R
     let nodes =
         cluster.layout.iter_nodes(Role::Broker).chain(cluster.layout.iter_nodes(Role::Service));
     let leaders = nodes.filter_map(process);
-    let look = |(partition, epoch, broker)| {
-        let kept = process(broker)?
+    let status = |(partition, epoch, broker)| {
+        let records = process(broker)?
             .durable_end(partition)
             .filter(|_| !faults.may_have_lost_data(cluster, broker))?;
-        Some(ReplicaStatus { partition, epoch, broker, records: kept })
+        Some(ReplicaStatus { partition, epoch, broker, records })
     };
-    leaders.flat_map(|leader| leader.in_sync()).filter_map(look).collect()
+    leaders.flat_map(|leader| leader.in_sync()).filter_map(status).collect()
 }
 
 /// Passes the final rows of each service that a sink writes to, or the reason why there are none to
@@ -453,15 +454,15 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
     };
     let log = &cluster.setup.log;
     let workers = cluster.current_workers();
-    let mut all = Vec::from_iter(workers.flat_map(|(_, worker)| worker.aligned_partitions()));
+    let mut times = Vec::from_iter(workers.flat_map(|(_, worker)| worker.aligned_partitions()));
     // A standby replica of a source is behind the task that reads.
-    all.cold_sort_by_key(|time| std::cmp::Reverse((time.next, time.watermark)));
-    all.dedup_by_key(|time| time.next.partition());
-    all.reverse();
-    let slowest = all.iter().min_by_key(|time| time.watermark)?;
+    times.cold_sort_by_key(|time| std::cmp::Reverse((time.next, time.watermark)));
+    times.dedup_by_key(|time| time.next.partition());
+    times.reverse();
+    let slowest = times.iter().min_by_key(|time| time.watermark)?;
     let by = slowest.next.partition();
     let is_drained = slowest.next.offset() == log.partitions[usize::from(by.0)].len();
-    let waits = all.iter().any(|time| {
+    let waits = times.iter().any(|time| {
         time.next.partition() == partition
             && time.watermark > slowest.watermark.saturating_add(time.drift.as_millis())
     });

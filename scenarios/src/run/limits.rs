@@ -105,8 +105,9 @@ fn allowance(setup: &Setup) -> Work {
     let Setup { scenario, topology, log, plan, submitted, upstream, .. } = setup;
     let bytes: u64 = log.partitions.iter().map(|partition| partition.bytes()).sum();
     let last_fault = plan.faults.iter().filter_map(injection_time).max().unwrap_or(Instant::ZERO);
-    let busy = records::duration(log).as_nanos().max(last_fault.nanos());
-    let seconds = busy / 1_000_000_000 + scenario.drain_timeout().as_nanos() / 500_000_000;
+    let busy_nanos = records::duration(log).as_nanos().max(last_fault.nanos());
+    // The drain timeout counts twice.
+    let seconds = busy_nanos / 1_000_000_000 + scenario.drain_timeout().as_nanos() / 500_000_000;
     let size = ClusterLayout::new(scenario).machines().len() as u64 + u64::from(topology.tasks());
     let idle = seconds.saturating_mul(size * IDLE_EVENTS).min(MAX_IDLE_EVENTS);
     let own = Work {

@@ -152,7 +152,7 @@ impl Setup {
             Some(script) => scenario.initial_topology(registry, Some(script))?,
             None => topology,
         };
-        let (from, predecessor) = match scenario.rescaled_from.is_empty() {
+        let (savepoint, predecessor) = match scenario.rescaled_from.is_empty() {
             true => (None, None),
             false => predecessor(&scenario, registry, &log, seed)?.unzip(),
         };
@@ -176,7 +176,7 @@ impl Setup {
             focus: Default::default(),
             expected: Arc::default(),
             fail_fast: false,
-            savepoint: from,
+            savepoint,
             predecessor,
             upgrade,
             submitted: Vec::new(),
@@ -254,7 +254,7 @@ fn predecessor(
         let plan = faults::plan(calm, seed, records::duration(log))?;
         Ok((Input::from(log.clone()), plan))
     })?;
-    let savepoint = Run::new(setup.clone()).finish_with_savepoint().1;
+    let (_, savepoint) = Run::new(setup.clone()).finish_with_savepoint();
     Ok(savepoint.map(|savepoint| (savepoint, Arc::new(setup))))
 }
 
@@ -280,6 +280,6 @@ fn delayed(log: &InputLog, by: Span) -> InputLog {
         log.partitions.iter().map(|partition| partition.records().map(record).collect());
     let repeat = |retry: &ProducerRetry| ProducerRetry { at: retry.at + by, offset: retry.offset };
     let repeats = log.repeats.iter().map(|retries| retries.iter().map(repeat).collect());
-    let all = InputLog::new(partitions.collect()).with_repeats(repeats.collect());
-    InputLog { is_unbounded: log.is_unbounded, ..all }
+    let shifted = InputLog::new(partitions.collect()).with_repeats(repeats.collect());
+    InputLog { is_unbounded: log.is_unbounded, ..shifted }
 }

@@ -68,6 +68,7 @@ impl Damage {
             damage.lost += u64::saturating_sub(missing, changed);
             damage.changed += changed;
             damage.repeated += repeated;
+            // The examples are a missing and a surplus row of the group with the most damage.
             if (missing + changed, repeated) > worst {
                 worst = (missing + changed, repeated);
                 damage.example = [-1, 1].map(|sign| {
@@ -81,12 +82,12 @@ impl Damage {
     }
 
     fn exceeds(&self, tolerated: &[RowDamage]) -> bool {
-        let all = [
+        let counts = [
             (RowDamage::Lost, self.lost),
             (RowDamage::Changed, self.changed),
             (RowDamage::Repeated, self.repeated),
         ];
-        all.iter().any(|(kind, rows)| *rows > 0 && !tolerated.contains(kind))
+        counts.iter().any(|(kind, rows)| *rows > 0 && !tolerated.contains(kind))
     }
 }
 

@@ -110,10 +110,8 @@ impl Savepoint {
 
     /// Returns the name and parallelism of each component at the time of the savepoint.
     pub fn tasks(&self) -> impl Iterator<Item = (&str, usize)> {
-        self.topology
-            .components()
-            .iter()
-            .map(|component| (component.name.as_str(), component.parallelism.into()))
+        let components = self.topology.components().iter();
+        components.map(|component| (component.name.as_str(), component.parallelism.into()))
     }
 
     /// Checks that `topology` has the same maximum parallelism and components as the savepoint.
@@ -165,6 +163,7 @@ impl Savepoint {
 
     /// Converts the savepoint to the engine's representation.
     pub(crate) fn origin(&self, topology: &Topology) -> Arc<InitialSavepoint> {
+        // Tasks are numbered from 1, and their snapshots from 0.
         let tasks = |component: &Component| {
             component.first_task.0 - 1..component.first_task.0 - 1 + component.parallelism
         };

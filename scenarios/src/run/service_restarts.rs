@@ -61,14 +61,15 @@ impl ServiceRestarter {
         for node in SERVICES.iter().flat_map(|role| cluster.layout.nodes(*role)) {
             all_up &= cluster.world.is_up(node);
             let pending = self.pending_restarts.iter().position(|(_, ended)| *ended == node);
-            let is_up = cluster.world.is_up(node) || !cluster.world.is_machine_up(node.machine);
+            let has_exited =
+                !cluster.world.is_up(node) && cluster.world.is_machine_up(node.machine);
             match pending {
-                Some(at) if is_up => drop(self.pending_restarts.remove(at)),
-                Some(at) if self.pending_restarts[at].0 <= now => {
-                    self.pending_restarts.remove(at);
+                Some(index) if !has_exited => drop(self.pending_restarts.remove(index)),
+                Some(index) if self.pending_restarts[index].0 <= now => {
+                    self.pending_restarts.remove(index);
                     let _ = cluster.world.inject(&Fault::Start { node });
                 }
-                None if !is_up && !faults.is_held_down(cluster, node, now) => {
+                None if has_exited && !faults.is_held_down(cluster, node, now) => {
                     self.pending_restarts.push((now + delay, node));
                     count_exit(&mut self.service_exits, node, now, faults.healed_at);
                 }
@@ -94,22 +95,22 @@ impl ServiceRestarter {
         roles
             .into_iter()
             .chain(named)
-            .find_map(|(role, all)| self.failing_among(faults, role, &all))
+            .find_map(|(role, nodes)| self.failing_among(faults, role, &nodes))
     }
 
     fn failing_among(
         &self,
         faults: &FaultInjector,
         role: Role,
-        all: &[NodeId],
+        nodes: &[NodeId],
     ) -> Option<CrashLoop> {
         let keeps_exiting = |exits: &&ServiceExits| {
-            all.contains(&exits.node)
+            nodes.contains(&exits.node)
                 && exits.count >= CRASH_LOOP_EXITS
                 && exits.last >= faults.healed_at
         };
         let failing = Vec::from_iter(self.service_exits.iter().filter(keeps_exiting));
-        let (processes, total) = (failing.len(), all.len());
+        let (processes, total) = (failing.len(), nodes.len());
         let node = (processes == 1).then(|| failing[0].node);
         let exits = failing.iter().map(|exits| exits.count).sum();
         (2 * processes > total).then_some(CrashLoop { role, processes, total, node, exits })

@@ -159,9 +159,9 @@ pub(super) fn table_input<'a>(
 ) -> Option<(&'a InputSource, impl Iterator<Item = (Record, Root)> + use<'a>)> {
     let spout = topology.find(table)?;
     let logs = log.partitions.get(spout.partitions.start.into()..spout.partitions.end.into())?;
-    let records = spout.partitions.clone().zip(logs).flat_map(move |(at, log)| {
+    let records = spout.partitions.clone().zip(logs).flat_map(move |(number, log)| {
         log.records()
-            .zip((0..).map(move |offset| spout.position_of(Root::new(Partition(at), offset))))
+            .zip((0..).map(move |offset| spout.position_of(Root::new(Partition(number), offset))))
     });
     Some((&scenario.place_of(Partition(spout.partitions.start)).settings.source, records))
 }
@@ -262,7 +262,7 @@ impl Setup {
     pub(super) fn has_all_rows(&self, sink: &str) -> bool {
         let inherited = self.savepoint.as_ref().filter(|_| self.predecessor.is_none());
         self.keeps_all_rows(sink)
-            && inherited.is_none_or(|setup| setup.check_has_rows(sink).is_ok())
+            && inherited.is_none_or(|savepoint| savepoint.check_has_rows(sink).is_ok())
     }
 
     /// Whether visible rows are compared with the whole input, because no oracle has all of them.

@@ -23,15 +23,17 @@ use crate::outcome::rows::SinkRows;
 
 /// Compares the tables of the sinks with those that the topology computes from the whole input.
 pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster) {
-    let Setup { topology, plan, savepoint: from, .. } = &*cluster.setup;
+    let Setup { topology, plan, savepoint, .. } = &*cluster.setup;
     let visible = cluster.setup.compares_visible_rows().then(|| cluster.rows());
     let outputs = |sink: &Component| visible_outputs(topology, sink, visible.as_ref()?);
     let observer = cluster.world.watcher_mut();
     let generations = u64::from(observer.protocols.generations.generation.0);
+    let (kernel_events, late) = (0, 0); // Neither affects `replayed`.
     observer.checkers.compare_tables(&RunEnd {
         seed: plan.seed,
-        restarts: generations.saturating_sub(1).max(from.is_some().into()),
-        replayed: observer.metrics.flow_facts(0, 0).replayed,
+        // A start from a savepoint counts as a restart.
+        restarts: generations.saturating_sub(1).max(savepoint.is_some().into()),
+        replayed: observer.metrics.flow_facts(kernel_events, late).replayed,
         outputs: &outputs,
     });
 }
@@ -114,9 +116,9 @@ fn row_difference(
 fn visible_outputs(
     topology: &Topology,
     sink: &Component,
-    all: &[SinkRows],
+    sinks: &[SinkRows],
 ) -> Option<Vec<Vec<Value>>> {
-    let rows = all.iter().find(|rows| rows.sink == sink.name)?;
+    let rows = sinks.iter().find(|rows| rows.sink == sink.name)?;
     let has_kinds = sink.inputs.iter().all(|input| RowField::has_changes(topology, input));
     let outputs = rows.changes.iter().map(|change| {
         let is_plain = change.row.fields.first().is_some_and(|field| field.name == RowKind::FIELD);
@@ -151,9 +153,10 @@ pub(super) fn compare_with_topic(
     let dataflow = &cluster.world.watcher().checkers.dataflow;
     let has_timers = dataflow.upstream(sink).any(|bolt| bolt.timing.has_processing_timers);
     let may_lack = topic.limit.is_some() || topic.is_endless || has_timers;
-    let is_wrong =
-        |by: &&i64| if **by < 0 { !may_lack } else { topic.isolation == Isolation::ReadCommitted };
-    let records = surplus.values().filter(is_wrong).map(|by| by.unsigned_abs()).sum();
+    let is_wrong = |extra: &&i64| {
+        if **extra < 0 { !may_lack } else { topic.isolation == Isolation::ReadCommitted }
+    };
+    let records = surplus.values().filter(is_wrong).map(|extra| extra.unsigned_abs()).sum();
     if records > 0 {
         let finding =
             ClusterFinding::TopicDiffers { sink: topic.sink, records }.for_process(broker);

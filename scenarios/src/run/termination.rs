@@ -52,7 +52,7 @@ impl Progress {
         let acking = !cluster.setup.scenario.recovery.takes_checkpoints();
         if now >= self.committed_at + COMMIT_SAMPLES {
             let commits = if acking {
-                observer.metrics.progress(true) + observer.children.progress()
+                observer.metrics.progress(acking) + observer.children.progress()
             } else {
                 observer.metrics.completed_checkpoints()
             };
@@ -94,18 +94,18 @@ impl Progress {
         let no_faults_left = faults.next_due().is_none();
         if let Some(complete) = self.complete_at {
             let grace_end = complete.max(faults.healed_at) + grace_period(cluster);
-            return no_faults_left
+            let has_settled = no_faults_left
                 && now >= grace_end
                 && !observer.metrics.restarts.is_recovering()
-// A later checkpoint can hold outputs of timers, which need time to be published.
-&& !matches!(observer.checkers.pending(), Some(Pending::Outputs { .. }))
-                || now >= self.deadline(faults);
+                // A later checkpoint can hold outputs of timers, which need time to be published.
+                && !matches!(observer.checkers.pending(), Some(Pending::Outputs { .. }));
+            return has_settled || now >= self.deadline(faults);
         }
         // A job that makes progress gets more time, unless it is overloaded.
-        no_faults_left
+        let is_out_of_time = no_faults_left
             && now >= self.deadline(faults)
-            && (now >= self.advanced_at + self.lull || is_overloaded())
-            || self.standstill(cluster, faults) >= self.lull && !is_overloaded()
+            && (now >= self.advanced_at + self.lull || is_overloaded());
+        is_out_of_time || self.standstill(cluster, faults) >= self.lull && !is_overloaded()
     }
 
     /// Returns how long the job has left its work undone without faults, while more are to come.

@@ -77,7 +77,8 @@ impl TopologyRun {
             return;
         }
         progress.sample(cluster, now);
-        cluster.sample_gauges(false);
+        let is_last = false;
+        cluster.sample_gauges(is_last);
         load::sample(&mut self.load, cluster, faults, progress, now);
         inspector.inspect(cluster, faults, &mut self.event_times);
         let suspects = cluster.world.watcher().metrics.detection.suspects();

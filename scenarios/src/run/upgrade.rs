@@ -126,7 +126,7 @@ pub(super) fn merge(OldRun { outcome: old, facts, spent_faults }: &OldRun, new: 
         (&mut new.rare_events, &old.rare_events),
         (&mut new.reached, &old.reached),
     ] {
-        sums.iter_mut().zip(earlier).for_each(|(sum, earlier)| sum.1 += earlier.1);
+        sums.iter_mut().zip(earlier).for_each(|((_, sum), (_, count))| *sum += *count);
     }
     new.duplicates.updates += old.duplicates.updates;
     new.duplicates.outputs += old.duplicates.outputs;

@@ -254,6 +254,12 @@ fn silent_sinks(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Vec<Warning
     silent.map(|sink| Warning::NothingPublished { sink: component_name(sink), records }).collect()
 }
 
+/// The extent of a watermark stall: the number of records that still wait, or its duration.
+enum Stall {
+    Current { waiting: u64 },
+    Past(Span),
+}
+
 /// Returns one warning per source partition that holds back a watermark at the end of the run,
 /// or did so for at least [`STALL_THRESHOLD`].
 fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> Vec<Warning> {
@@ -266,15 +272,14 @@ fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> V
             let times =
                 spouts.flat_map(|spout| order_free::event_times(dataflow, log, spout)).flatten();
             let waiting = times.filter(|later| Some(*later) > time.highest).count() as u64;
-            (waiting > 0).then_some((source, time.highest, Ok(waiting)))
+            (waiting > 0).then_some((source, time.highest, Stall::Current { waiting }))
         });
-        let past_stall = event_times
-            .longest_stalls
-            .get(&component.id)
-            .filter(|stall| stall.0 >= STALL_THRESHOLD);
-        let stood = past_stall.map(|&(time, source, highest)| (source, highest, Err(time)));
-        let found = current_stall.or(stood).filter(|(source, ..)| !reported.contains(source));
-        let Some((source @ (spout, partition), highest, extent)) = found else { continue };
+        let longest = event_times.longest_stalls.get(&component.id);
+        let past_stall = longest
+            .filter(|(time, ..)| *time >= STALL_THRESHOLD)
+            .map(|&(time, source, highest)| (source, highest, Stall::Past(time)));
+        let stall = current_stall.or(past_stall).filter(|(source, ..)| !reported.contains(source));
+        let Some((source @ (spout, partition), highest, extent)) = stall else { continue };
         reported.push(source);
         let (topic, partition) = dataflow.topology.topic_of(partition);
         let (bolt, topic) = (component_name(component), Name(topic.to_string()));
@@ -283,10 +288,10 @@ fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> V
         let (strategy, spout) = (spout.timing.source, component_name(spout));
         let idles = strategy.is_some_and(|(.., strategy)| strategy.idle.is_some());
         warnings.push(match extent {
-            Ok(waiting) => {
+            Stall::Current { waiting } => {
                 Warning::WatermarkStands { bolt, waiting, spout, topic, partition, newest, idles }
             }
-            Err(time) => {
+            Stall::Past(time) => {
                 Warning::WatermarkStood { bolt, time, spout, topic, partition, newest, idles }
             }
         });

@@ -79,13 +79,13 @@ impl Concern {
             | O::StateLost { .. } => Concern::Job,
             O::Acking(A::RowUsed { .. } | A::Unanchored { .. }) => return None,
             O::Queue(_) | O::Acking(_) | O::Table(_) | O::Aggregated { .. } | O::RowKept { .. } => {
-                let mut found = None;
+                let mut concern = None;
                 observation.facts(&mut |name, fact| match (name, fact) {
-                    (_, Fact::Record(root)) => found = Some(Concern::Record(root)),
-                    ("key", Fact::Hex(key)) => found = Some(Concern::Key(key)),
+                    (_, Fact::Record(root)) => concern = Some(Concern::Record(root)),
+                    ("key", Fact::Hex(key)) => concern = Some(Concern::Key(key)),
                     _ => {}
                 });
-                return found;
+                return concern;
             }
             _ => return None,
         })

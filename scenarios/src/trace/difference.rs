@@ -24,11 +24,8 @@ pub struct StepDivergence {
 /// Returns a tuple of a component with its values formatted as in the rows of sinks.
 pub fn shown_values(topology: &Topology, component: &Component, values: &[Value]) -> Vec<Value> {
     let shown = |at, value| Some(topology.whole_input()?.label(&component.name, at, value)?.1);
-    values
-        .iter()
-        .enumerate()
-        .map(|(at, value)| shown(at, value).unwrap_or_else(|| value.clone()))
-        .collect()
+    let fields = values.iter().enumerate();
+    fields.map(|(at, value)| shown(at, value).unwrap_or_else(|| value.clone())).collect()
 }
 
 /// Returns the first key in which two snapshots differ, with its expected and its actual state.
@@ -103,36 +100,37 @@ pub(super) fn first_divergence(
             queues.entry((step.task, step.generation)).or_default().push((*index, step));
         }
     }
-    for (at, step) in expected.steps.iter().enumerate() {
+    for (nth, step) in expected.steps.iter().enumerate() {
         let queue = queues.entry((step.task, step.generation)).or_default();
         let next = queue.last().map_or(usize::MAX, |(index, _)| *index);
         let differs = |index, expected: Option<&TaskStep>| {
-            let previous = found.iter().rfind(|(at, other)| {
-                *at < next && (other.task, other.generation) == (step.task, step.generation)
+            let previous = found.iter().rfind(|(earlier, other)| {
+                *earlier < next && (other.task, other.generation) == (step.task, step.generation)
             });
             let previous = previous.map(|(index, _)| *index);
             Some(StepDivergence { found: index, previous, expected: expected.cloned() })
         };
         match queue.pop() {
             None if !is_whole => return None,
-            Some((_, own)) if agrees(own, step) => {}
+            Some((_, actual)) if agrees(actual, step) => {}
             // The step is missing if the task has gone on to another input.
-            own => {
+            actual => {
                 let expects_follow_up = is_follow_up(step);
-                let own = own.filter(|(_, own)| {
-                    !expects_follow_up || own.input == step.input && checkpoint_of(own).is_none()
+                let actual = actual.filter(|(_, actual)| {
+                    !expects_follow_up
+                        || actual.input == step.input && checkpoint_of(actual).is_none()
                 });
                 let is_surplus =
-                    !expects_follow_up && own.is_some_and(|(_, own)| is_follow_up(own));
-                return differs(own.map(|(index, _)| index), Some(step).filter(|_| !is_surplus));
+                    !expects_follow_up && actual.is_some_and(|(_, actual)| is_follow_up(actual));
+                return differs(actual.map(|(index, _)| index), Some(step).filter(|_| !is_surplus));
             }
         }
         let is_last =
-            expected.steps.get(at + 1).map_or(expected.has_room(), |next| next.task != step.task);
-        if let Some((index, own)) =
+            expected.steps.get(nth + 1).map_or(expected.has_room(), |next| next.task != step.task);
+        if let Some((index, actual)) =
             queue.last().filter(|_| is_last && checkpoint_of(step).is_none())
-            && is_follow_up(own)
-            && own.input == step.input
+            && is_follow_up(actual)
+            && actual.input == step.input
         {
             return differs(Some(*index), None);
         }
@@ -152,6 +150,7 @@ pub(super) fn compare_stages(
     expected: &Expectations,
 ) -> Vec<TableDifference> {
     let compare = |component: &Component| {
+        // By row: the expected and the actual number of copies.
         let mut copies = BTreeMap::<Vec<Value>, [i64; 2]>::new();
         for row in expected.stages.get(&component.id)? {
             copies.entry(row.clone()).or_default()[0] += 1;
@@ -160,8 +159,8 @@ pub(super) fn compare_stages(
         let emitted = own.flat_map(|step| &step.emitted);
         for (_, values) in emitted.filter(|(stream, _)| Some(*stream) == component.default_stream) {
             let values = shown_values(topology, component, values);
-            let (by, row) = RowKind::count(&values);
-            copies.entry(row.to_vec()).or_default()[1] += by;
+            let (delta, row) = RowKind::count(&values);
+            copies.entry(row.to_vec()).or_default()[1] += delta;
         }
         Some(TableDifference::new(component.id, copies))
     };

@@ -37,11 +37,11 @@ struct Emissions {
 impl Emissions {
     /// Returns the step that emitted the subscriber's next tuple; the last one if it has had all.
     fn take(&mut self, subscriber: ComponentId) -> Option<(usize, bool)> {
-        let at = self.taken.iter().position(|(id, _)| *id == subscriber).unwrap_or_else(|| {
+        let index = self.taken.iter().position(|(id, _)| *id == subscriber).unwrap_or_else(|| {
             self.taken.push((subscriber, 0));
             self.taken.len() - 1
         });
-        let (_, count) = &mut self.taken[at];
+        let (_, count) = &mut self.taken[index];
         let next = self.steps.get(*count as usize);
         *count += u32::from(next.is_some());
         next.or(self.steps.last()).copied()
@@ -157,16 +157,16 @@ impl TraceRecorder {
         else {
             return;
         };
-        let place = |timer| (component.id, key, timer);
+        let recent_key = |timer| (component.id, key, timer);
         if is_in_focus {
-            let first = self.recent.range(place(i64::MIN)..=place(i64::MAX)).next();
+            let first = self.recent.range(recent_key(i64::MIN)..=recent_key(i64::MAX)).next();
             self.trace.missed.extend(first.into_iter().flat_map(|(_, records)| records));
         }
         if let StepKind::Timer { at, .. } = step.kind {
-            self.recent.remove(&place(at));
+            self.recent.remove(&recent_key(at));
         } else if is_tuple {
             let last_timer = step.feeds.as_ref().map_or(i64::MAX, |times| *times.end());
-            let records = self.recent.entry(place(last_timer)).or_default();
+            let records = self.recent.entry(recent_key(last_timer)).or_default();
             records.drain(..records.len().saturating_sub(RECENT_RECORDS - 1));
             records.push(step.root());
         }

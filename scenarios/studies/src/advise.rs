@@ -33,6 +33,8 @@ const INTERVALS: [f64; 17] = [
 ];
 /// The factors by which tasks and workers can grow.
 const GROWTH: [f64; 7] = [1.0, 1.25, 1.5, 2.0, 3.0, 4.0, 8.0];
+/// Limit on the tasks of a vertex, if the job states none.
+const MAX_TASKS: u16 = 128;
 /// A change is kept if it brings a time down to this share.
 const WORTHWHILE: f64 = 0.9;
 /// Least time for which a checkpoint is taken to stop processing.
@@ -41,6 +43,7 @@ const MIN_STANDSTILL: f64 = 0.01;
 const LARGE_STATE: u64 = 1_000_000_000;
 /// Heartbeat interval of fast failure detection.
 const HEARTBEAT: Span = Span::secs(1);
+/// Number of pauses with which the advised failure detection is tested.
 pub const PAUSES: u64 = 20;
 
 /// The goals and the environment of a job.
@@ -213,9 +216,9 @@ impl Lever {
             Lever::Machines(factor, has_spare) if !has_spare || cluster.spares == 0 => {
                 let grown = |count: u16| libm::ceil(f64::from(count) * factor) as u16;
                 let added = u16::from(has_spare) * cluster.slots;
-                let idle = cluster.spares / cluster.slots;
-                let workers =
-                    grown(cluster.workers - idle).checked_add(idle + u16::from(has_spare))?;
+                let spare_workers = cluster.spares / cluster.slots;
+                let workers = grown(cluster.workers - spare_workers)
+                    .checked_add(spare_workers + u16::from(has_spare))?;
                 let mut settings = vec![
                     Override::new("cluster.spares", u64::from(cluster.spares + added)),
                     Override::new("cluster.workers", u64::from(workers)),
@@ -227,8 +230,8 @@ impl Lever {
                 }
                 for (name, flow) in scenario.vertex_flows().into_iter().filter(|_| factor > 1.0) {
                     let limit = topology.vertices[name].max_tasks.or(topology.max_parallelism);
-                    let tasks =
-                        u64::from(grown(flow.tasks).min(limit.unwrap_or(128)).max(flow.tasks));
+                    let limited = grown(flow.tasks).min(limit.unwrap_or(MAX_TASKS));
+                    let tasks = u64::from(limited.max(flow.tasks));
                     settings.push(Override::at(&["topology", "parallelism", name], tasks));
                     if topology.vertices[name].inputs.is_empty() {
                         settings.push(match scenario.topics.contains_key(name) {
@@ -348,19 +351,19 @@ impl Adviser<'_> {
 
     /// Returns the changes of machines that leave time to catch up, fewest machines first.
     fn clusters(&self, scenario: &Scenario) -> Result<Vec<(Lever, Scenario)>, Diagnostic> {
-        let mut all = Vec::new();
+        let mut clusters = Vec::new();
         for factor in GROWTH {
             for has_spare in [false, true] {
                 let lever = Lever::Machines(factor, has_spare);
                 if let Some(settings) = lever.settings(scenario, &self.goals) {
-                    all.push((lever, scenario.set_all(&settings)?));
+                    clusters.push((lever, scenario.set_all(&settings)?));
                 }
             }
         }
-        all.retain(|(_, changed)| peak_load(changed) <= MAX_LOAD);
-        all.sort_by_key(|(_, changed)| changed.cluster.workers);
-        all.dedup_by(|(_, a), (_, b)| a == b);
-        Ok(all)
+        clusters.retain(|(_, changed)| peak_load(changed) <= MAX_LOAD);
+        clusters.sort_by_key(|(_, changed)| changed.cluster.workers);
+        clusters.dedup_by(|(_, a), (_, b)| a == b);
+        Ok(clusters)
     }
 
     /// Runs the search.
@@ -475,6 +478,7 @@ impl Adviser<'_> {
             let Lever::Machines(factor @ ..=4.0, has_spare) = lever else { break };
             let mut result = self.probe(scenario.clone())?;
             let miss = self.goals.miss(&result);
+            // Another interval can make up for a narrow miss.
             if miss <= 1.2 {
                 let start = if miss <= 1.0 { longest } else { nearest.interval() };
                 result = self.best_interval(&scenario, start)?;
@@ -498,6 +502,7 @@ impl Adviser<'_> {
 
     fn false_suspicions(&self, scenario: &Scenario) -> Result<u64, Diagnostic> {
         let (pause, cluster) = (self.goals.pause, &scenario.cluster);
+        // The fraction of a heartbeat interval moves each pause to another phase of the heartbeats.
         let every = pause * 3 + cluster.heartbeat_interval.scale(2 * PAUSES + 1, PAUSES);
         let mut fault = TreeNode::default();
         fault.set("at", every);
@@ -521,13 +526,14 @@ impl Adviser<'_> {
         let from = (advised.interval() / 4.0).min(today.interval());
         let to = (advised.interval() * 3.0).max(today.interval());
         let to = to.min(self.goals.transaction_timeout.as_secs_f64() * 0.9).max(from);
+        // Five intervals on a logarithmic scale, except those close to the advised one.
         let intervals = (0..5).map(|step| from * libm::pow(to / from, f64::from(step) / 4.0));
         let others =
             intervals.filter(|interval| !(0.75..1.33).contains(&(interval / advised.interval())));
         let others = others
             .map(|interval| self.study.complete(self.at_interval(&advised.scenario, interval)?));
-        let mut all = others.chain([Ok(advised.clone())]).collect::<Result<Vec<_>, _>>()?;
-        all.sort_by_key(|settings| settings.scenario.checkpoint.interval);
-        Ok(all)
+        let mut points = others.chain([Ok(advised.clone())]).collect::<Result<Vec<_>, _>>()?;
+        points.sort_by_key(|settings| settings.scenario.checkpoint.interval);
+        Ok(points)
     }
 }

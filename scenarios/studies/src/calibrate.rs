@@ -79,12 +79,12 @@ impl MeasuredFailures {
     pub fn parse(text: &str, source: &str, scenario: &Scenario) -> Result<Self, Diagnostic> {
         let mut file = CsvFile::new(source, text)?;
         let names = file.header().values();
-        let deployments = names
+        let deploy_column = names
             .iter()
             .position(|name| name == DEPLOY_COLUMN)
             .filter(|_| names.iter().all(|name| name != RECOVERY_COLUMN));
         for required in [AGE_COLUMN, RECOVERY_COLUMN] {
-            if deployments.is_none() && !names.iter().any(|name| name == required) {
+            if deploy_column.is_none() && !names.iter().any(|name| name == required) {
                 let message = format!("there is no column `{required}`");
                 return Err(file.error_at(file.header(), names.len(), message).help(format!(
                     "a table of failures has the columns {AGE_COLUMN} and {RECOVERY_COLUMN}, \
@@ -94,7 +94,7 @@ impl MeasuredFailures {
         }
         let mut columns: Vec<ColumnKind<'_>> =
             names.iter().map(|name| column_kind(name, scenario)).collect();
-        deployments.into_iter().for_each(|at| columns[at] = ColumnKind::Recovery);
+        deploy_column.into_iter().for_each(|at| columns[at] = ColumnKind::Recovery);
         let (mut failures, mut skipped_lines) = (Vec::new(), Vec::new());
         while let Some(row) = file.next() {
             let values = row.values();
@@ -102,12 +102,12 @@ impl MeasuredFailures {
                 continue;
             }
             file.check_width(row, names.len())?;
-            if deployments.is_some_and(|at| values[at].is_empty()) {
+            if deploy_column.is_some_and(|at| values[at].is_empty()) {
                 skipped_lines.push(row.line);
                 continue;
             }
             let mut failure = MeasuredFailure {
-                is_deployment: deployments.is_some(),
+                is_deployment: deploy_column.is_some(),
                 line: row.line,
                 checkpoint_age: Span::ZERO,
                 recovery: Span::ZERO,
@@ -216,9 +216,10 @@ impl CalibratedCosts {
     pub fn differs_significantly(&self) -> bool {
         let residuals =
             self.training_set().map(|failure| residual_secs(failure.after, &failure.measured));
-        let apart: Vec<f64> = residuals.collect();
-        let (mean, error) = mean(&apart);
-        let limit = apart.len().checked_sub(2).map(|at| T_95.get(at).copied().unwrap_or(2.0));
+        let residuals: Vec<f64> = residuals.collect();
+        let (mean, error) = mean(&residuals);
+        // A sample of n has n - 1 degrees of freedom, so its quantile is at index n - 2.
+        let limit = residuals.len().checked_sub(2).map(|at| T_95.get(at).copied().unwrap_or(2.0));
         limit.is_none_or(|limit| mean.abs() > limit * error)
     }
 
@@ -232,7 +233,8 @@ impl CalibratedCosts {
     pub fn mean_error(&self) -> f64 {
         let error =
             |failure: &ReplayedFailure| (ratio(failure.after, &failure.measured) - 1.0).abs();
-        mean(&self.validation_set().map(error).collect::<Vec<f64>>()).0
+        let (mean_error, _) = mean(&self.validation_set().map(error).collect::<Vec<f64>>());
+        mean_error
     }
 }
 
@@ -275,11 +277,11 @@ impl Calibration<'_> {
     ) -> Result<CalibratedCosts, Diagnostic> {
         let ClusterSettings { deploy_time, load_time, init_time, .. } = self.scenario.cluster;
         let costs = CalibratedCosts { deploy_time, load_time, init_time, failures: Vec::new() };
-        let all = &measured.failures;
-        let times = self.recovery_times(all, &costs, on_run)?;
-        let failures = all.iter().cloned().zip(times).enumerate().map(|(at, (measured, time))| {
+        let rows = &measured.failures;
+        let times = self.recovery_times(rows, &costs, on_run)?;
+        let failures = rows.iter().cloned().zip(times).enumerate().map(|(at, (measured, time))| {
             // Spread the training set evenly over the table.
-            let is_training = (at + 1) * fitted / all.len() > at * fitted / all.len();
+            let is_training = (at + 1) * fitted / rows.len() > at * fitted / rows.len();
             ReplayedFailure { measured, is_training, before: time, after: time }
         });
         Ok(CalibratedCosts { failures: failures.collect(), ..costs })
@@ -299,8 +301,9 @@ impl Calibration<'_> {
             costs.training_set().map(|failure| failure.measured.clone()).collect();
         let excess = |times: &[Span]| {
             let both = times.iter().zip(&training);
-            mean(&both.map(|(time, measured)| residual_secs(*time, measured)).collect::<Vec<f64>>())
-                .0
+            let residuals = both.map(|(time, measured)| residual_secs(*time, measured));
+            let (mean_residual, _) = mean(&residuals.collect::<Vec<f64>>());
+            mean_residual
         };
         let mut total = (costs.deploy_time + costs.load_time + costs.init_time).as_secs_f64();
         let mut last =

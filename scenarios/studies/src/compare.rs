@@ -146,14 +146,14 @@ impl ScenarioComparison {
         let setup = Setup::new(&self.reference, registry, &|file| load(0, file), seed)?;
         // The reference run is reused for the variant that has the same scenario.
         let is_variant = self.variants.iter().any(|variant| *variant.scenario == *self.reference);
-        let first = self.run_setup(setup, is_variant);
-        let plan = first.outcome.plan.pinned();
-        let mut first = Some(first);
+        let reference_run = self.run_setup(setup, is_variant);
+        let plan = reference_run.outcome.plan.pinned();
+        let mut reference_run = Some(reference_run);
         let run = |(number, variant): (usize, &Variant)| {
             if *variant.scenario == *self.reference
-                && let Some(first) = first.take()
+                && let Some(reference_run) = reference_run.take()
             {
-                return Ok(first);
+                return Ok(reference_run);
             }
             let (scenario, load) = (&variant.scenario, |file: &str| load(number, file));
             let setup = match variant.shares_faults {

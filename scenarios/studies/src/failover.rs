@@ -28,6 +28,8 @@ pub const MOMENTS: usize = 7;
 pub const MAX_LOAD: f64 = 0.97;
 /// Number of times that a run is tried, each with a longer input.
 const ATTEMPTS: usize = 3;
+/// Fewest checkpoints from which the steady state is measured.
+const MIN_CHECKPOINTS: usize = 5;
 /// Longest input.
 const MAX_SECS: f64 = 12.0 * 3_600.0;
 
@@ -203,18 +205,20 @@ impl SteadyState {
         let restart = cluster.heartbeat_timeout + cluster.restart_delay + cluster.init_time;
         let downtime = restart.as_secs_f64() + restore.max(self.first_checkpoint);
         let cycle = self.period + self.checkpoint;
+        // The backlog drains at the spare capacity. The 30 % and the two cycles are a margin.
         1.3 * (downtime + load * cycle) / (1.0 - load) + 2.0 * cycle
     }
 }
 
 impl Outages {
     /// `latest` is the failure just before a checkpoint completes. It is no part of the means.
-    fn summarize(all: &[Outage], latest: Outage, load: f64) -> Outages {
-        let mean = |time: fn(&Outage) -> f64| all.iter().map(time).sum::<f64>() / MOMENTS as f64;
-        let median = median(all.iter().map(|outage| outage.recovery));
+    fn summarize(outages: &[Outage], latest: Outage, load: f64) -> Outages {
+        let mean =
+            |time: fn(&Outage) -> f64| outages.iter().map(time).sum::<f64>() / MOMENTS as f64;
+        let median = median(outages.iter().map(|outage| outage.recovery));
         let lowest = |cost: &dyn Fn(&Outage) -> f64| {
             let lower = |best, next: &Outage| if cost(next) < cost(&best) { *next } else { best };
-            all.iter().fold(latest, lower)
+            outages.iter().fold(latest, lower)
         };
         // The oldest checkpoint can coincide with the slowest detection.
         let worst = lowest(&|outage| -outage.recovery);
@@ -289,7 +293,7 @@ impl FailoverStudy<'_> {
             }
             let Some(first) = completed.first().cloned() else { break };
             completed.retain(|checkpoint| checkpoint.start < seconds);
-            if completed.len() < 5 {
+            if completed.len() < MIN_CHECKPOINTS {
                 seconds = (2.0 * seconds).max(seconds + 5.0 * (first.end - first.start));
                 continue;
             }
@@ -299,8 +303,9 @@ impl FailoverStudy<'_> {
             let period = median(pairs().map(|(last, next)| next.start - last.start));
             let commit = pairs().map(|(last, next)| next.end - last.start).fold(0.0, f64::max);
             // Outputs count as on time if those near them were as late without the failure.
+            // So failures keep a checkpoint and 10 s of distance from the slow first checkpoint.
             let next = (3..completed.len())
-                .find(|at| completed[at - 2].start > first.end + 10.0)
+                .find(|index| completed[index - 2].start > first.end + 10.0)
                 .unwrap_or(completed.len() - 1);
             let Range { start: trigger, end } = completed[next];
             return Ok(Ok(SteadyState {
@@ -366,13 +371,13 @@ impl FailoverStudy<'_> {
         let run = |moment: u64| {
             self.outage(steady, steady.settled_at + window * (moment as f64 + 0.5) / MOMENTS as f64)
         };
-        let mut all = Vec::new();
+        let mut outages = Vec::new();
         campaign::run(&run, self.jobs, 0..MOMENTS as u64, &|_| true, |outage| {
-            all.push(outage);
+            outages.push(outage);
             Next::Continue
         })?;
-        let all: Measurement<Vec<Outage>> = all.into_iter().collect();
-        Ok(all.map(|all| Outages::summarize(&all, latest, peak_load(&steady.scenario))))
+        let outages: Measurement<Vec<Outage>> = outages.into_iter().collect();
+        Ok(outages.map(|outages| Outages::summarize(&outages, latest, peak_load(&steady.scenario))))
     }
 
     /// Simulates the loss of a worker at a time, with an input that outlasts the recovery.

@@ -65,20 +65,21 @@ fn after(list: &[usize], index: usize) -> &[usize] {
 impl<'a> Lineage<'a> {
     pub fn new(trace: &'a Trace) -> Lineage<'a> {
         let (by_record, children, by_key, by_task, holding, observed, outputs) = Default::default();
-        let mut all =
+        let mut lineage =
             Lineage { trace, by_record, children, by_key, by_task, holding, observed, outputs };
         for (index, entry) in trace.entries.iter().enumerate() {
             match &entry.event {
-                TraceEvent::Step(step, parent) => all.add_step(index, step, *parent),
-                TraceEvent::Error(_) => all.children.entry(index - 1).or_default().push(index),
+                TraceEvent::Step(step, parent) => lineage.add_step(index, step, *parent),
+                // An error directly follows the step that reported it.
+                TraceEvent::Error(_) => lineage.children.entry(index - 1).or_default().push(index),
                 TraceEvent::Observed(observation) => {
                     if let Some(concern) = Concern::of(observation) {
-                        all.observed.entry(concern).or_default().push(index);
+                        lineage.observed.entry(concern).or_default().push(index);
                     }
                 }
             }
         }
-        all
+        lineage
     }
 
     fn add_step(&mut self, index: usize, step: &'a TaskStep, parent: Option<usize>) {
@@ -213,12 +214,12 @@ impl<'a> Lineage<'a> {
 
     /// Returns these steps, and those that their tuples go through before and after them.
     pub fn tuples_around(&self, mut open: BTreeSet<usize>) -> BTreeSet<usize> {
-        let mut found = BTreeSet::from_iter(open.iter().flat_map(|at| self.path_to(*at)));
+        let mut visited = BTreeSet::from_iter(open.iter().flat_map(|at| self.path_to(*at)));
         while let Some(index) = open.pop_first() {
-            found.insert(index);
+            visited.insert(index);
             open.extend(listed(&self.children, &index));
         }
-        found
+        visited
     }
 
     /// Returns the steps in which a sink wrote a row.
@@ -294,12 +295,12 @@ impl<'a> Lineage<'a> {
 
     /// Returns these steps and those that follow from them.
     pub fn consequences(&self, mut open: BTreeSet<usize>) -> BTreeSet<usize> {
-        let mut found = BTreeSet::new();
-        while let Some(index) = open.pop_first().filter(|_| found.len() < MAX_VISITS) {
-            found.insert(index);
+        let mut visited = BTreeSet::new();
+        while let Some(index) = open.pop_first().filter(|_| visited.len() < MAX_VISITS) {
+            visited.insert(index);
             let Some(step) = self.trace.step(index) else { continue };
             // A step that releases held tuples emits those of other records, too.
-            let is_followed = |root| self.readings(root).any(|at| found.contains(&at));
+            let is_followed = |root| self.readings(root).any(|at| visited.contains(&at));
             let is_own = |at: &&usize| {
                 self.trace.step(**at).is_none_or(|child| {
                     step.held_roots().all(|root| root != child.root()) || is_followed(child.root())
@@ -312,34 +313,35 @@ impl<'a> Lineage<'a> {
                 let includes_tuple = |at: &&usize| history.is_in(self.trace, index, later, **at);
                 let own = Vec::from_iter(results.iter().take(MAX_RESULTS).filter(includes_tuple));
                 if results.is_empty() || !own.is_empty() {
-                    found.insert(later);
+                    visited.insert(later);
                 }
                 open.extend(own);
             }
         }
-        found
+        visited
     }
 
     /// Returns the steps that lead to `results` from their latest records, at most `max_records`.
     /// Also returns whether there are more.
     pub fn ancestors(&self, results: &[usize], max_records: usize) -> (BTreeSet<usize>, bool) {
-        let (mut found, mut records) = (BTreeSet::new(), BTreeSet::new());
-        // Results come first. The others are tuples in state, whose key has been searched.
+        let (mut visited, mut records) = (BTreeSet::new(), BTreeSet::new());
+        // Pairs of `is_result` and a step, so results are popped first. The other steps stored a
+        // tuple in state, and their key has been searched already.
         let mut open = BinaryHeap::from_iter(results.iter().map(|at| (true, *at)));
         while let Some((is_result, start)) = open.pop() {
             let path = Vec::from_iter(self.path_to(start));
             let first = path.last().and_then(|at| self.trace.step(*at));
             let record = first.filter(|step| step.kind == StepKind::Read).map(TaskStep::root);
             let is_known = record.is_some_and(|root| records.contains(&root));
-            if !is_known && (records.len() >= max_records || found.len() >= MAX_VISITS) {
-                return (found, true);
+            if !is_known && (records.len() >= max_records || visited.len() >= MAX_VISITS) {
+                return (visited, true);
             }
             records.extend(record);
             let mut result = None;
             for index in path {
                 let mut stored = self.held_before(index, start);
-                stored.retain(|at| !found.contains(at));
-                if found.insert(index)
+                stored.retain(|at| !visited.contains(at));
+                if visited.insert(index)
                     && (is_result || index != start)
                     && let Some(history) = self.history(index)
                 {
@@ -351,7 +353,7 @@ impl<'a> Lineage<'a> {
                 result = Some(index);
             }
         }
-        (found, false)
+        (visited, false)
     }
 
     /// Returns the steps whose held tuples a step uses; only the anchor of `result`, if it has one.

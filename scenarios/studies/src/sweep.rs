@@ -180,9 +180,9 @@ impl SweepResults {
         let numbers = numbers.filter_map(|(at, point)| point.number.map(|number| (at, number)));
         let cell = |at: usize| {
             let mut others = others.iter();
-            axes.iter().enumerate().fold(0, |cell, (number, grid_axis)| {
-                let at = if number == axis { at } else { *others.next().unwrap_or(&0) };
-                cell * grid_axis.points.len() + at
+            axes.iter().enumerate().fold(0, |cell, (index, grid_axis)| {
+                let point = if index == axis { at } else { *others.next().unwrap_or(&0) };
+                cell * grid_axis.points.len() + point
             })
         };
         numbers.map(|(at, number)| (number, &self.points[cell(at)])).collect()

@@ -38,7 +38,8 @@ pub fn event(seed: u64, at: Root) -> Option<String> {
         1..=3 => {
             let (id, seller) = (auction(3 * round + slot - 1), person(draw(round + 1)));
             let (opened, ends) = (format_time(ms), format_time(ms + 5_000 + draw(25_000)));
-            format!("auction,{id},{},{opened},{ends},{seller},{}", 100 + draw(900), 10 + draw(5))
+            let (reserve, category) = (100 + draw(900), 10 + draw(5));
+            format!("auction,{id},{reserve},{opened},{ends},{seller},{category}")
         }
         _ => {
             // Half of the bids are for one of the newest auctions.

@@ -207,9 +207,9 @@ impl Bolt for BatchSums {
         // After a restore with fewer tasks, the buffer can hold more than one batch.
         let boards = waiting.len();
         if boards >= BATCH_SIZE {
-            let sums = waiting.map(pair).fold((0, 0), |(a, b), (c, d)| (a + c, b + d));
+            let (recent, means) = waiting.map(pair).fold((0, 0), |(a, b), (c, d)| (a + c, b + d));
             WAITING.clear(cx);
-            cx.emit(&[(boards as i64).into(), sums.0.into(), sums.1.into()]);
+            cx.emit(&[(boards as i64).into(), recent.into(), means.into()]);
         }
         Ok(())
     }

@@ -205,6 +205,7 @@ macro_rules! operators {
     };
 }
 
+/// Each row: name, inputs, properties, the bolt, and optionally one of the [`DrawHints`].
 pub const OPERATORS: &[BoltKind] = operators! {
     vertex;
     "filter", Any, PURE, Transform::filter(&FIELDS, |tuple| event(tuple)[1] % 3 != 0);

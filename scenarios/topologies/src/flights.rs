@@ -114,10 +114,8 @@ fn is_timestamp(text: &[u8]) -> bool {
         return false;
     }
     let two_digits = |at: usize| (text[at] - b'0') * 10 + (text[at + 1] - b'0');
-    (1..=12).contains(&two_digits(5))
-        && (1..=31).contains(&two_digits(8))
-        && two_digits(11) < 24
-        && two_digits(14) < 60
+    let (month, day, hour, minute) = (two_digits(5), two_digits(8), two_digits(11), two_digits(14));
+    (1..=12).contains(&month) && (1..=31).contains(&day) && hour < 24 && minute < 60
 }
 
 fn is_airport(text: &[u8]) -> bool {

@@ -151,7 +151,7 @@ impl Default for Registry {
         };
         GENERATORS
             .iter()
-            .fold(empty, |all, (name, make)| all.with_generator(name, *make))
+            .fold(empty, |registry, (name, make)| registry.with_generator(name, *make))
             .with_settings("generated", configurable::build)
             .with("word-count", words::topology)
             .with("accounts", accounts::topology)

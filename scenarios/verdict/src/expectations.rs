@@ -9,7 +9,8 @@ use stormglass_cluster::observation::step::{StepKind, TaskStep};
 /// Approximate bytes of memory for the steps of the engine, and again for those of the oracle.
 pub const STEP_BUDGET: u64 = 160 << 20;
 
-/// Returns the approximate bytes of memory that a step takes in a trace.
+/// Returns the approximate bytes of memory that a step takes in a trace. The numbers are rough
+/// sizes of a value (24), and of the fixed parts of a list, a row, a tuple and a step.
 pub fn step_bytes(step: &TaskStep) -> u64 {
     fn bytes(values: &[Value]) -> u64 {
         let inner = |value: &Value| match value {
@@ -25,7 +26,7 @@ pub fn step_bytes(step: &TaskStep) -> u64 {
         }
         _ => 0,
     };
-    let emitted: u64 = step.emitted.iter().map(|tuple| 100 + bytes(&tuple.1)).sum();
+    let emitted: u64 = step.emitted.iter().map(|(_, values)| 100 + bytes(values)).sum();
     400 + input + emitted + bytes(&step.before) + bytes(&step.after)
 }
 
@@ -75,10 +76,10 @@ impl TableDifference {
         let (mut missing, mut surplus) = (Vec::new(), Vec::new());
         let mut miscounted = BTreeSet::new();
         for (row, [expected, found]) in rows {
-            let by = found - expected;
-            miscounted.extend((by != 0 && expected > 0 && found > 0).then(|| row.clone()));
-            let side = if by < 0 { &mut missing } else { &mut surplus };
-            side.extend(std::iter::repeat_n(row, by.unsigned_abs() as usize));
+            let excess = found - expected;
+            miscounted.extend((excess != 0 && expected > 0 && found > 0).then(|| row.clone()));
+            let side = if excess < 0 { &mut missing } else { &mut surplus };
+            side.extend(std::iter::repeat_n(row, excess.unsigned_abs() as usize));
         }
         TableDifference { component, missing, surplus, miscounted }
     }

@@ -11,6 +11,7 @@ use stormglass_sim::time::Span;
 
 /// Port of every process that its machine's init system starts. Workers use the following ports.
 const SERVICE_PORT: u16 = 1;
+const RECEIVERS: u16 = 1;
 
 /// Addresses of a scenario's processes. Machines are numbered in this order: coordinators, brokers,
 /// stores, the receiver, worker machines, clients, the operator, query clients, table nodes,
@@ -97,14 +98,15 @@ impl ClusterLayout {
     }
 
     pub fn of_jobs(jobs: &[(&Scenario, &Topology)]) -> Vec<ClusterLayout> {
-        let mut all = vec![ClusterLayout::new(jobs[0].0)];
+        let mut layouts = vec![ClusterLayout::new(jobs[0].0)];
         for (scenario, topology) in &jobs[1..] {
-            let earlier: Vec<_> = all.iter().zip(jobs.iter().map(|job| job.1)).collect();
-            let machines = all[all.len() - 1].own_machines().end;
+            let earlier: Vec<_> =
+                layouts.iter().zip(jobs.iter().map(|&(_, topology)| topology)).collect();
+            let machines = layouts[layouts.len() - 1].own_machines().end;
             let layout = ClusterLayout::joining(scenario, topology, &earlier, machines);
-            all.push(layout);
+            layouts.push(layout);
         }
-        all
+        layouts
     }
 
     /// Makes the job read its first topic from the brokers of another job.
@@ -131,7 +133,7 @@ impl ClusterLayout {
         machines: u16,
     ) -> Self {
         let mut layout = ClusterLayout::new(scenario).with_offset(machines);
-        let first = earlier[0].0;
+        let (first, _) = earlier[0];
         if layout.workers <= first.workers && scenario.topic_in(Medium::LocalFiles).is_none() {
             let machine = first.first_supervisor().machine;
             let ends = earlier
@@ -143,8 +145,8 @@ impl ClusterLayout {
         for service in topology.services() {
             let own = layout.service_nodes(&service.name);
             let equal = earlier.iter().filter(|(_, topology)| {
-                let mut all = topology.services().iter();
-                all.any(|other| other.name == service.name && other.kind == service.kind)
+                let mut services = topology.services().iter();
+                services.any(|other| other.name == service.name && other.kind == service.kind)
             });
             let mut places = equal.map(|(other, _)| other.service_nodes(&service.name));
             let shared = places.find(|nodes| nodes.len() == own.len()).unwrap_or_default();
@@ -235,8 +237,8 @@ impl ClusterLayout {
         if let Some(role) = Role::ALL.iter().find(|role| role.name() == name) {
             return self.nodes(*role);
         }
-        let machines =
-            self.service_machines().filter(|(service, _)| *service == name).flat_map(|(_, at)| at);
+        let services = self.service_machines().filter(|(service, _)| *service == name);
+        let machines = services.flat_map(|(_, range)| range);
         machines.map(|at| placed(self.guest.as_deref(), NodeId::new(at, SERVICE_PORT))).collect()
     }
 
@@ -252,7 +254,7 @@ impl ClusterLayout {
     /// Returns the first machine after the services. It runs the first supervisor, unless worker
     /// machines are shared.
     const fn first_worker(&self) -> u16 {
-        self.first_machine + self.coordinators + self.brokers + 1 + self.stores
+        self.first_machine + self.coordinators + self.brokers + self.stores + RECEIVERS
     }
 
     const fn first_client(&self) -> u16 {
@@ -274,8 +276,8 @@ impl ClusterLayout {
         let (first, members) = match role {
             Role::Coordinator => (self.first_machine, self.coordinators),
             Role::Broker => (self.first_machine + self.coordinators, self.brokers),
-            Role::Store => (worker - 1 - self.stores, self.stores),
-            Role::Receiver => (worker - 1, 1),
+            Role::Store => (worker - RECEIVERS - self.stores, self.stores),
+            Role::Receiver => (worker - RECEIVERS, RECEIVERS),
             Role::Supervisor => return (self.first_supervisor(), self.workers, 1),
             Role::Client => (client, self.clients),
             Role::Operator => (operator, self.operators),
@@ -312,8 +314,8 @@ impl ClusterLayout {
             return None;
         }
         // Find the first machine of the same service or role.
-        let service = self.service_machines().find(|(_, at)| at.contains(&machine.0));
-        let role_starts = [table, worker, worker - 1, broker + self.brokers, broker];
+        let service = self.service_machines().find(|(_, range)| range.contains(&machine.0));
+        let role_starts = [table, worker, worker - RECEIVERS, broker + self.brokers, broker];
         let first = match service {
             _ if self.worker_machines().contains(&machine.0) => self.first_supervisor().machine.0,
             Some((_, machines)) => machines.start,
@@ -352,9 +354,11 @@ impl ClusterLayout {
     /// Returns the display name of a process, such as `worker-2` or `store`.
     pub fn name(&self, node: NodeId) -> String {
         let machine = self.numbered(node.machine).0;
-        if let Some((name, at)) = self.service_machines().find(|(_, at)| at.contains(&machine)) {
-            let number = u32::from(machine - at.start + 1);
-            return Target::Service(name.into(), (at.len() > 1).then_some(number)).to_string();
+        if let Some((name, range)) =
+            self.service_machines().find(|(_, range)| range.contains(&machine))
+        {
+            let number = u32::from(machine - range.start + 1);
+            return Target::Service(name.into(), (range.len() > 1).then_some(number)).to_string();
         }
         match self.role_of(node) {
             Some((Role::Store, _)) if self.stores == 1 => Role::Store.name().to_string(),

@@ -1,11 +1,10 @@
 //! Derive macros of Stormglass. Each is re-exported beside the trait that it implements.
 //!
 //! * `codec`: [`Encode`](macro@Encode) and [`Decode`](macro@Decode), for bytes and digests.
-//! * `facts`: [`Facts`](macro@Facts) and [`IsFact`](macro@IsFact), for reflection for observations.
+//! * `facts`: [`Facts`](macro@Facts) and [`IsFact`](macro@IsFact), for reflection on observations.
 //! * `names`: [`Names`](macro@Names), for the names of an enum's variants.
 //! * `settings`: [`settings`](macro@settings), for the keys and defaults of settings.
-//! * `handled`: [`Handled`](macro@Handled), for exhaustive patterns for the engine's message
-//!   handlers.
+//! * `handled`: [`Handled`](macro@Handled), for exhaustive patterns in message handlers.
 //! * `input`: helpers that read the annotated type.
 //!
 //! Generated code refers to `stormglass_sim`, `stormglass_api` and `stormglass_cluster`. A crate

@@ -36,7 +36,8 @@ impl CaseHeader {
         let keys = keys.into_iter().chain(invariant.iter().map(|name| ("law", name)));
         let lines: String =
             keys.map(|(key, text)| format!("\n  \"{key}\": {},", Value::from(&**text))).collect();
-        format!("{{\n  \"version\": {VERSION},{lines}{}\n", &input.trim_end()[1..])
+        let after_brace = &input.trim_end()[1..];
+        format!("{{\n  \"version\": {VERSION},{lines}{after_brace}\n")
     }
 
     /// Reads a case file, and returns its header and the keys of its input.

@@ -1,6 +1,6 @@
 //! Further runs after a failure: shrinking, and branches by replay.
 //!
-//! The [`story`] selects its causes, and a [`repeat`] finds hidden randomness.
+//! [`story`] selects the causes of a failure, and [`repeat`] finds hidden randomness.
 
 use stormglass_sim::time::{Instant, Span};
 
@@ -21,7 +21,10 @@ pub mod story;
 /// failure can depend on a fault that is not its cause.
 const FORKS: u64 = 40;
 
-struct SameReason<'a>(&'a Runner, &'a ProtocolOutcome);
+struct SameReason<'a> {
+    runner: &'a Runner,
+    failed: &'a ProtocolOutcome,
+}
 
 impl Failure for SameReason<'_> {
     type Input = ProtocolCase;
@@ -45,9 +48,9 @@ impl Failure for SameReason<'_> {
                     )
                 })
         };
-        self.0.run(case).is_ok_and(|outcome| {
-            outcome.signature() == self.1.signature()
-                && never_works(&outcome) == never_works(self.1)
+        self.runner.run(case).is_ok_and(|outcome| {
+            outcome.signature() == self.failed.signature()
+                && never_works(&outcome) == never_works(self.failed)
         })
     }
 }
@@ -79,21 +82,21 @@ pub fn shrink(
         progress(ShrinkProgress { runs, pass: "faults", faults: best.plan().len() })
     };
     let original = failed.case.clone();
-    let mut search = Search::new(SameReason(runner, failed), original, budget, &mut report);
+    let mut search = Search::new(SameReason { runner, failed }, original, budget, &mut report);
     search.shrink_list(
         |case| case.plan().to_vec(),
         |case, kept| ProtocolCase { faults: Some(kept.to_vec()), ..case.clone() },
     );
     let smaller = |case: &ProtocolCase| {
-        let mut all = Vec::from_iter((0..case.plan().len()).map(|at| case.replacing(at, None)));
+        let mut cases = Vec::from_iter((0..case.plan().len()).map(|at| case.replacing(at, None)));
         for (name, default) in
-            failed.defaults.iter().filter(|default| case.settings[default.0] != *default.1)
+            failed.defaults.iter().filter(|&(name, default)| case.settings[name] != *default)
         {
             let mut reset = case.clone();
             reset.settings.insert(name.clone(), default.clone());
-            all.push(reset);
+            cases.push(reset);
         }
-        all
+        cases
     };
     loop {
         let candidates = smaller(&search.best);
@@ -119,16 +122,16 @@ pub fn shrink(
 /// Returns variants of a fault that are milder or easier to read.
 fn simplified(fault: &ProtocolFault) -> impl Iterator<Item = ProtocolFault> {
     fn rounded(nanos: &mut u64, digits: u32) {
-        *nanos -=
-            *nanos % 10u64.pow((nanos.checked_ilog10().unwrap_or(0) + 1).saturating_sub(digits));
+        let length = nanos.checked_ilog10().unwrap_or(0) + 1;
+        *nanos -= *nanos % 10u64.pow(length.saturating_sub(digits));
     }
     let changes: [fn(&mut ProtocolFault); 10] = [
         |fault| fault.kind = if fault.kind.kills() { FaultKind::Crash } else { fault.kind },
         |fault| (fault.point, fault.nth) = (None, 1),
         |fault| fault.nth = 1,
         |fault| {
-            fault.duration =
-                fault.duration.min(Span::millis(fault.duration.as_millis().max(2) as u64 / 2))
+            let half = Span::millis(fault.duration.as_millis().max(2) as u64 / 2);
+            fault.duration = fault.duration.min(half);
         },
         |fault| rounded(&mut fault.at.0, 1),
         |fault| rounded(&mut fault.at.0, 2),

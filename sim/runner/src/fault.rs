@@ -1,7 +1,6 @@
 //! Faults of a user's protocol, as data and as one line of text.
 //!
-//! A seed draws a `plan` of faults. A run finds their targets in the `roster`, and has to `inject`
-//! them.
+//! `plan` draws the faults of a seed, `roster` finds their targets, and `inject` applies them.
 
 use std::fmt;
 

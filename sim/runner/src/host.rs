@@ -141,8 +141,8 @@ impl<M: UserMessage> Host<'_, M> {
 
     /// Returns the position of this process in its group, from 0.
     pub fn index(&self) -> usize {
-        let (members, own) =
-            (&self.shared.recorder.borrow().roster.members, usize::from(self.me().machine.0));
+        let members = &self.shared.recorder.borrow().roster.members;
+        let own = usize::from(self.me().machine.0);
         members[..own].iter().filter(|member| member.group == members[own].group).count()
     }
 
@@ -234,11 +234,9 @@ impl<M: UserMessage> Host<'_, M> {
 
     /// Closes a stream. Earlier writes still arrive; this end gets no more events.
     pub fn close(&mut self, stream: ConnId) {
-        self.state
-            .unread
-            .remove(&stream)
-            .into_iter()
-            .for_each(|unread| self.cancel_timer(unread.2));
+        if let Some((_, _, timer)) = self.state.unread.remove(&stream) {
+            self.cancel_timer(timer);
+        }
         self.state.closing.take_if(|closing| *closing == stream);
         self.act(|host| host.cx.close(stream));
     }
@@ -256,7 +254,9 @@ impl<M: UserMessage> Host<'_, M> {
             host.log(EntryKind::Disk, format_args!("start of {operation:?}"));
             let is_sync = matches!(operation, DiskOp::Sync { .. } | DiskOp::SyncDir);
             let ticket = host.cx.disk(MAIN, operation);
-            is_sync.then(|| host.pass(SYNC));
+            if is_sync {
+                host.pass(SYNC);
+            }
             ticket
         })
     }
@@ -276,6 +276,7 @@ impl<M: UserMessage> Host<'_, M> {
             recorder.last_exits.insert(by.process, why);
             recorder.schedule(by.at, Action::Exit(by.process));
         });
+        // Later effects of the handler then fall after the exit.
         self.spend(Span(1));
     }
 
@@ -379,6 +380,7 @@ impl<M: UserMessage> Host<'_, M> {
                 self.shared.recorder.borrow_mut().last_disk_error = Some(by);
             }
             if let Some(point) = step.point {
+                // A sync passes its point 1 ns early, so that a fault can still prevent it.
                 self.pass_at(Reporter { at: by.at - Span(u64::from(point == SYNC)), ..by }, point);
             }
         }
@@ -451,8 +453,8 @@ impl<M: UserMessage> Host<'_, M> {
             if delay.is_zero() {
                 return host.run_report(report, by);
             }
-            let (mut lane, last_delay) =
-                host.state.reports.back().map_or((MAIN, Span::ZERO), |report| (report.0, report.1));
+            let last = host.state.reports.back().map(|&(lane, delay, ..)| (lane, delay));
+            let (mut lane, last_delay) = last.unwrap_or((MAIN, Span::ZERO));
             if delay > last_delay {
                 // A pause delays a busy lane as much as the work that it waits for.
                 lane.0 = lane.0.saturating_add(1);

@@ -7,11 +7,10 @@
 //! - Ready parts: clients and a history that are checked for [`linearizability`], and a
 //!   [`record_log`].
 //! - One [`run`] injects each [`fault`] of a [`case`], and gives an [`outcome`] and a [`trace`].
-//! - After a [`failure`]: shrinking and branching; the story of its causes; a repeat that
-//!   finds hidden randomness.
-//! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the [`shrink`]
-//!   for a smaller input, the [`likelihood`] of a failure over time, its
-//!   [`signature`], the [`case_header`] of a saved run, and quiet [`panics`].
+//! - [`failure`] shrinks and forks a failed run, selects its causes, and finds hidden randomness.
+//! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the search for a
+//!   smaller input ([`shrink`]), the [`likelihood`] of a failure over time, its [`signature`], the
+//!   [`case_header`] of a saved run, and quiet [`panics`].
 
 // The lint cannot be allowed for a smaller scope than the crate.
 #![expect(clippy::disallowed_macros, reason = "`panics` keeps a message per thread, and prints")]

@@ -28,18 +28,18 @@ pub fn points(
     violation_time: Instant,
     points: u64,
 ) -> Vec<Instant> {
-    let mut at: Vec<Instant> =
+    let mut times: Vec<Instant> =
         (0..points).map(|n| Instant(violation_time.nanos() / points.max(1) * n)).collect();
-    let mut fault_times: Vec<Instant> = faults.filter(|at| *at < violation_time).collect();
+    let mut fault_times: Vec<Instant> = faults.filter(|time| *time < violation_time).collect();
     fault_times.sort_unstable();
     for fault in fault_times.iter().rev().take(MAX_FAULTS) {
-        at.push(Instant(fault.nanos().saturating_sub(1)));
-        at.push(*fault + Span::millis(1));
+        times.push(Instant(fault.nanos().saturating_sub(1)));
+        times.push(*fault + Span::millis(1));
     }
-    at.push(Instant(violation_time.nanos().saturating_sub(1)));
-    at.sort_unstable();
-    at.dedup();
-    at
+    times.push(Instant(violation_time.nanos().saturating_sub(1)));
+    times.sort_unstable();
+    times.dedup();
+    times
 }
 
 /// Maximum number of faults around which the run is forked.

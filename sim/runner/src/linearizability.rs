@@ -131,13 +131,14 @@ impl<S: Model> Orders<S> {
 /// Checks the operations on one object that starts as `model`.
 pub fn check<S: Model>(model: &S, history: &[Invocation<S>]) -> Linearizability<S::Reply> {
     let replies = || history.iter().filter_map(|invocation| invocation.reply.as_ref());
+    // Time, whether it is a reply, and operation. At equal times, invocations sort first.
     let mut events = Vec::new();
     for (index, Invocation { call, invoked, reply }) in history.iter().enumerate() {
         if reply.is_some()
-            || !S::is_read(call) && replies().any(|reply| S::can_show(&reply.1, call))
+            || !S::is_read(call) && replies().any(|(_, reply)| S::can_show(reply, call))
         {
             events.push((*invoked, false, index));
-            events.extend(reply.iter().map(|reply| (reply.0, true, index)));
+            events.extend(reply.iter().map(|(time, _)| (*time, true, index)));
         }
     }
     events.sort_unstable();
@@ -154,7 +155,8 @@ pub fn check<S: Model>(model: &S, history: &[Invocation<S>]) -> Linearizability<
         }
         open.remove(&index);
         // An operation that all orders have used is settled. Dropping it keeps the sets small.
-        for index in orders[0].2.clone() {
+        let (_, _, used_by_first) = &orders[0];
+        for index in used_by_first.clone() {
             if orders.iter().all(|(_, _, used)| used.contains(&index)) {
                 orders.iter_mut().for_each(|(_, _, used)| _ = used.remove(&index));
                 open.remove(&index);
@@ -175,7 +177,7 @@ fn extend<S: Model>(
     let (mut possible, mut steps_left) = (Vec::new(), S::MAX_STEPS);
     let mut apply = |state: &mut S, index: usize| {
         let reply = state.apply(&history[index].call);
-        let fits = history[index].reply.as_ref().is_none_or(|seen| seen.1 == reply);
+        let fits = history[index].reply.as_ref().is_none_or(|(_, seen)| *seen == reply);
         if index == wanted && !possible.contains(&reply) {
             possible.push(reply);
         }
@@ -205,8 +207,8 @@ fn extend<S: Model>(
             {
                 let (mut state, mut done, mut used) = (state.clone(), done.clone(), used.clone());
                 let fits = sequence.into_iter().all(|index| {
-                    if history[index].reply.is_some() { &mut done } else { &mut used }
-                        .insert(index);
+                    let set = if history[index].reply.is_some() { &mut done } else { &mut used };
+                    set.insert(index);
                     apply(&mut state, index)
                 });
                 orders.extend(fits.then_some((state, done, used)));

@@ -104,32 +104,26 @@ struct Driver<M: UserMessage> {
 
 impl<M: UserMessage> Driver<M> {
     fn new(mut system: System<M>, mode: RunMode) -> Self {
-        let (mut recorder, is_traced) =
-            (std::mem::take(&mut system.recorder), !mode.traced.is_empty());
+        let mut recorder = std::mem::take(&mut system.recorder);
+        let is_traced = !mode.traced.is_empty();
         recorder.traced = mode.traced;
         mode.branch.into_iter().for_each(|(at, fork)| recorder.schedule(at, Action::Reseed(fork)));
         let shared = Rc::new(Shared { is_traced, recorder: recorder.into(), ..Shared::default() });
-        let mut world = World::new(
-            system.case.seed,
-            NetworkSpec { copies_pass_cuts: true, ..system.network.clone() },
-            HostWatcher,
-        );
+        let network = NetworkSpec { copies_pass_cuts: true, ..system.network.clone() };
+        let mut world = World::new(system.case.seed, network, HostWatcher);
         world.reseed(system.case.fork);
         world.limit_work(Work { events: system.max_events, bytes: u64::MAX });
-        is_traced.then(|| world.record_causality());
+        if is_traced {
+            world.record_causality();
+        }
         for (process, (machine, start)) in system.processes.drain(..).enumerate() {
             world.add_machine(machine);
-            world.boot_with(
-                address(process),
-                Hosted::new(start, shared.clone()),
-                Hosted::incarnate,
-            );
+            let hosted = Hosted::new(start, shared.clone());
+            world.boot_with(address(process), hosted, Hosted::incarnate);
         }
         let faults = system.case.faults.clone().unwrap_or_default();
-        let (effects, paused_until) = (
-            vec![FaultEffect::default(); faults.len()],
-            vec![Instant::ZERO; world.machine_count()],
-        );
+        let effects = vec![FaultEffect::default(); faults.len()];
+        let paused_until = vec![Instant::ZERO; world.machine_count()];
         Driver { world, system, shared, faults, effects, counters: Vec::new(), paused_until }
     }
 
@@ -154,6 +148,7 @@ impl<M: UserMessage> Driver<M> {
         }
         let mut recorder = self.shared.recorder.take();
         let check_histories = || {
+            // Unlike `all`, `min` also runs the checks after an undecided one.
             self.system.histories.drain(..).map(|check| check(&mut recorder)).min() != Some(false)
         };
         let is_decided = panics::catch(check_histories)
@@ -231,11 +226,12 @@ impl<M: UserMessage> Driver<M> {
         let recorder = self.recorder();
         let mut actions = recorder.agenda.iter();
         actions
-            .find(|entry| matches!(entry.1, Action::Inject(..) | Action::End(_)))
-            .map(|entry| entry.0.0)
+            .find(|(_, action)| matches!(action, Action::Inject(..) | Action::End(_)))
+            .map(|(&(at, _), _)| at)
     }
 
     /// Continues until `obstacle` finds none. Returns the one that outlasts the patience.
+    /// The outer `None` means that the run has failed.
     fn poll<T>(&mut self, obstacle: impl Fn(&mut Self) -> Option<T>) -> Option<Option<T>> {
         for remaining in (0..POLLS).rev() {
             self.advance(self.world.now() + self.system.patience.scale(1, POLLS))?;
@@ -268,8 +264,8 @@ impl<M: UserMessage> Driver<M> {
     /// Handles the events and actions up to `until`. Returns `None` if the run has failed.
     fn advance(&mut self, until: Instant) -> Option<()> {
         while !self.recorder().is_over() {
-            let next = self.recorder().agenda.keys().next().copied().filter(|key| key.0 <= until);
-            if self.world.run_until(next.map_or(until, |key| key.0)) != Ended::Yielded {
+            let next = self.recorder().agenda.keys().next().copied().filter(|&(at, _)| at <= until);
+            if self.world.run_until(next.map_or(until, |(at, _)| at)) != Ended::Yielded {
                 let Some(action) = next.and_then(|key| self.recorder().agenda.remove(&key)) else {
                     return Some(());
                 };
@@ -286,8 +282,9 @@ impl<M: UserMessage> Driver<M> {
                 let fault = &self.faults[index];
                 let targets = self.targets(fault);
                 let Some(point) = fault.point.clone() else { return self.inject(index, targets) };
-                let (remaining, kills) =
-                    (fault.nth, fault.kind.kills() && self.system.budget.down == usize::MAX);
+                let remaining = fault.nth;
+                // With a limit on processes that are down, the death is not certain.
+                let kills = fault.kind.kills() && self.system.budget.down == usize::MAX;
                 self.recorder().armed.push(ArmedFault { index, targets, point, remaining, kills });
                 self.shared.is_armed.set(true);
             }
@@ -374,12 +371,9 @@ impl<M: UserMessage> Driver<M> {
                         self.world.post(address(process), Wire::Command((*fault.command).into()))
                 }
                 FaultKind::Pause if self.world.is_up(address(process)) => {
-                    recorder.on_pause(
-                        process,
-                        now,
-                        (now + fault.duration).since(now.max(*paused_until)),
-                    );
-                    *paused_until = (now + fault.duration).max(*paused_until);
+                    let end = now + fault.duration;
+                    recorder.on_pause(process, now, end.since(now.max(*paused_until)));
+                    *paused_until = end.max(*paused_until);
                 }
                 kind if kind.kills() => {
                     recorder.on_death(process, now);

@@ -72,12 +72,12 @@ impl<'a, F: Failure> Search<'a, F> {
     /// Makes the first candidate that reproduces the failure the best one, and returns its index.
     pub fn accept_first(&mut self, candidates: Vec<F::Input>) -> Option<usize> {
         let mut untested: Vec<(usize, String, F::Input)> = Vec::new();
-        for (at, candidate) in candidates.into_iter().enumerate() {
+        for (index, candidate) in candidates.into_iter().enumerate() {
             let key = self.failure.key(&candidate);
             let known =
                 self.rejected.contains(&key) || untested.iter().any(|(_, other, _)| *other == key);
             if !known && candidate != self.best && self.failure.is_valid(&candidate) {
-                untested.push((at, key, candidate));
+                untested.push((index, key, candidate));
             }
         }
         let jobs = self.budget.jobs.max(1);
@@ -85,16 +85,18 @@ impl<'a, F: Failure> Search<'a, F> {
         while !rest.is_empty() && !self.is_exhausted() {
             let left = usize::try_from(self.budget.runs - self.runs).unwrap_or(usize::MAX);
             let (batch, later) = rest.split_at(jobs.min(rest.len()).min(left));
-            let found =
-                find_first(batch.len(), jobs, &|at| self.failure.is_reproduced(&batch[at].2));
+            let found = find_first(batch.len(), jobs, &|position| {
+                let (_, _, candidate) = &batch[position];
+                self.failure.is_reproduced(candidate)
+            });
             let rejected = found.unwrap_or(batch.len());
             self.runs += (rejected + usize::from(found.is_some())) as u64;
             self.rejected.extend(batch[..rejected].iter().map(|(_, key, _)| key.clone()));
-            if let Some((at, _, candidate)) = found.map(|found| &batch[found]) {
+            if let Some((index, _, candidate)) = found.map(|found| &batch[found]) {
                 self.best = candidate.clone();
                 self.accepted += 1;
                 self.report();
-                return Some(*at);
+                return Some(*index);
             }
             self.report();
             rest = later;

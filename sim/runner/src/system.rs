@@ -140,10 +140,8 @@ impl<M: UserMessage> System<M> {
         for number in 1..=count.unwrap_or(1) {
             let name = count.map_or(group.to_string(), |_| format!("{group}-{number}"));
             self.recorder.roster.members.push(Member { name, group, is_client });
-            self.processes.push((
-                MachineSpec { wall_offset: WALL_CLOCK_START, ..MachineSpec::default() },
-                start.clone(),
-            ));
+            let machine = MachineSpec { wall_offset: WALL_CLOCK_START, ..MachineSpec::default() };
+            self.processes.push((machine, start.clone()));
         }
         (first..self.processes.len()).map(address).collect()
     }
@@ -189,11 +187,11 @@ impl<M: UserMessage> System<M> {
         let value =
             self.case.settings.entry(name.to_string()).or_insert(choices[drawn as usize].clone());
         choices.iter().position(|choice| choice == value).unwrap_or_else(|| {
-            let mut all = choices.to_vec();
-            all.dedup();
+            let mut values = choices.to_vec();
+            values.dedup();
             self.recorder.refuse(format!(
                 "the setting `{name}` cannot be `{value}`; its values are {}",
-                all.join(", ")
+                values.join(", ")
             ));
             0
         })

@@ -36,19 +36,19 @@ impl DamageLog {
 
     /// Forgets the lost writes that a successful write covers completely.
     pub(crate) fn on_write(&mut self, inode: u32, from: u64, to: u64) {
-        self.lost_writes.retain(|h| h.inode != inode || h.from < from || h.to > to);
+        self.lost_writes.retain(|lost| lost.inode != inode || lost.from < from || lost.to > to);
     }
 
     pub(crate) fn record_false_sync(&mut self, inode: u32, content: Content) {
-        self.false_syncs.retain(|claim| claim.0 != inode);
+        self.false_syncs.retain(|(synced, _)| *synced != inode);
         self.false_syncs.push((inode, content));
     }
 
     /// Records a successful sync. Returns false if the file contains a lost write.
     pub(crate) fn on_sync(&mut self, inode: u32) -> bool {
-        self.false_syncs.retain(|claim| claim.0 != inode);
+        self.false_syncs.retain(|(synced, _)| *synced != inode);
         let before = self.lost_writes.len();
-        self.lost_writes.retain(|h| h.inode != inode);
+        self.lost_writes.retain(|lost| lost.inode != inode);
         self.lost_writes.len() == before
     }
 
@@ -65,8 +65,10 @@ impl DamageLog {
         kind: DamageKind,
         at: Instant,
     ) {
-        let is_same =
-            |d: &&mut (u32, Damage)| d.0 == inode && d.1.kind == kind && d.1.file == *file;
+        let is_same = |entry: &&mut (u32, Damage)| {
+            let (damaged, known) = &**entry;
+            *damaged == inode && known.kind == kind && known.file == *file
+        };
         if let Some((_, damage)) = self.damage.iter_mut().find(is_same) {
             damage.at = at;
         } else if self.damage.len() < MAX_DAMAGE_RECORDS {
@@ -75,7 +77,7 @@ impl DamageLog {
     }
 
     pub(crate) fn on_rename(&mut self, inode: u32, to: &FileName) {
-        for (_, damage) in self.damage.iter_mut().filter(|d| d.0 == inode) {
+        for (_, damage) in self.damage.iter_mut().filter(|(damaged, _)| *damaged == inode) {
             damage.file = to.clone();
         }
     }
@@ -86,7 +88,7 @@ impl DamageLog {
     }
 
     pub(crate) fn damage(&self) -> Vec<Damage> {
-        let mut damage: Vec<_> = self.damage.iter().map(|d| d.1.clone()).collect();
+        let mut damage: Vec<_> = self.damage.iter().map(|(_, damage)| damage.clone()).collect();
         damage.cold_sort_by_key(|d| d.at);
         damage
     }

@@ -127,12 +127,8 @@ impl Files {
             DiskFailure::PhantomWrites => self.lose_write(action, None, capacity, at),
             DiskFailure::MisdirectedWrites => {
                 let file = action.file().expect("writes are about one");
-                let location = self.wrong_location(
-                    failure,
-                    file,
-                    self.write_offset(action),
-                    Content::durable_len,
-                )?;
+                let offset = self.write_offset(action);
+                let location = self.wrong_location(failure, file, offset, Content::durable_len)?;
                 self.lose_write(action, Some(location), capacity, at)
             }
         }
@@ -169,9 +165,10 @@ impl Files {
         len: impl Fn(&Content) -> u64,
     ) -> Option<Location> {
         let sector = SECTOR as u64;
+        // Number of sectors that can be hit, which excludes the right one.
         let sectors = |name: &str, content: &Content| {
-            let all = len(content).div_ceil(sector);
-            if name == file { all - u64::from(offset / sector < all) } else { all }
+            let total = len(content).div_ceil(sector);
+            if name == file { total - u64::from(offset / sector < total) } else { total }
         };
         let candidates: Vec<_> = self
             .with_prefix(&failure.prefix)
@@ -229,7 +226,7 @@ impl Files {
         let mut stale = old;
         stale.resize(len as usize, 0);
         let left = Payload::with_size(stale, data.size());
-        let outcome = self.perform(&with_data(action, left), None, capacity, at).0;
+        let (outcome, _) = self.perform(&with_data(action, left), None, capacity, at);
         if outcome.is_ok() {
             self.record_lost_write(file, from, from + len);
         }

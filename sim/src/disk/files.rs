@@ -228,7 +228,8 @@ impl Files {
     /// Flips a bit of one of the files whose names start with `prefix`. Returns whether a bit
     /// flipped.
     pub(crate) fn rot(&mut self, prefix: &str, file: u64, bit: u64, at: Instant) -> bool {
-        let names: Vec<FileName> = self.with_prefix(prefix).map(|file| file.0.clone()).collect();
+        let names: Vec<FileName> =
+            self.with_prefix(prefix).map(|(name, ..)| name.clone()).collect();
         let Some(number) = file.checked_rem(names.len() as u64) else { return false };
         self.rot_file(&names[number as usize], bit, at)
     }
@@ -264,7 +265,7 @@ impl Files {
     /// Records damage to durable contents, provided that the file has a durable name.
     fn record_damage(&mut self, inode: u32, kind: DamageKind, at: Instant) {
         let has_name = |(name, other): (&FileName, &u32)| (*other == inode).then(|| name.clone());
-        if self.durable_names.iter().any(|n| *n.1 == inode)
+        if self.durable_names.values().any(|other| *other == inode)
             && let Some(name) = self.names.iter().chain(&self.durable_names).find_map(has_name)
         {
             self.damage_log.record_damage(inode, &name, kind, at);
@@ -321,9 +322,9 @@ impl Files {
         self.edit_file(file, Content::discard_dirty);
         let after = self.inode(inode).read();
         let differs = |at: &usize| before.bytes()[*at] != after.bytes()[*at];
-        let mut all = 0..after.bytes().len();
-        if let Some(first) = all.find(differs) {
-            let last = all.rfind(differs).unwrap_or(first);
+        let mut offsets = 0..after.bytes().len();
+        if let Some(first) = offsets.find(differs) {
+            let last = offsets.rfind(differs).unwrap_or(first);
             self.damage_log.record_lost_write(inode, first as u64, last as u64 + 1);
         }
         true
@@ -437,13 +438,13 @@ impl Files {
             if content.is_clean() {
                 continue;
             }
-            let claim = claims.iter().find(|claim| claim.0 == *inode);
+            let claim = claims.iter().find(|(synced, _)| *synced == *inode);
             let key = file_draws.get(inode).copied().unwrap_or(dir_draws);
             let before = claim.map(|_| content.read());
             losses.bytes += content.lose_power(mode, key);
             if let (Some((_, claimed)), Some(new)) = (claim, before)
                 && !claim_survived(content.read().bytes(), claimed.read().bytes(), new.bytes())
-                && let Some((name, _)) = self.names.iter().find(|n| n.1 == inode)
+                && let Some((name, _)) = self.names.iter().find(|(_, other)| *other == inode)
             {
                 self.damage_log.record_damage(*inode, name, DamageKind::NeverSynced, at);
             }

@@ -103,10 +103,12 @@ impl Clock {
         match &self.drift {
             None if self.base_ppm == 0 => now,
             None => Instant::ZERO + to_clock_time(now.since(Instant::ZERO), rate(self.base_ppm)),
-            Some(drift) if now <= drift.end.0 => {
-                drift.start.1 + to_clock_time(now.since(drift.start.0), drift.rate)
+            Some(Drift { start: (start, reading), end: (end, _), rate }) if now <= *end => {
+                *reading + to_clock_time(now.since(*start), *rate)
             }
-            Some(drift) => drift.end.1 + to_clock_time(now.since(drift.end.0), rate(self.base_ppm)),
+            Some(Drift { end: (end, reading), .. }) => {
+                *reading + to_clock_time(now.since(*end), rate(self.base_ppm))
+            }
         }
     }
 

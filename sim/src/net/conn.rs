@@ -199,6 +199,7 @@ pub(crate) struct Conns<M> {
 }
 
 const INDEX_BITS: u32 = 24;
+const INDEX_MASK: u64 = (1 << INDEX_BITS) - 1;
 
 impl<M> Conns<M> {
     pub(crate) fn new() -> Self {
@@ -214,29 +215,29 @@ impl<M> Conns<M> {
                 self.slots.len() as u32 - 1
             }
         };
-        let slot = &mut self.slots[index as usize];
-        slot.1 = Some(conn);
-        (slot.0 << INDEX_BITS) | u64::from(index)
+        let (generation, slot) = &mut self.slots[index as usize];
+        *slot = Some(conn);
+        (*generation << INDEX_BITS) | u64::from(index)
     }
 
     #[inline]
     pub(crate) fn get(&mut self, id: u64) -> Option<&mut Conn<M>> {
-        let slot = self.slots.get_mut((id & ((1 << INDEX_BITS) - 1)) as usize)?;
-        if slot.0 == id >> INDEX_BITS { slot.1.as_mut() } else { None }
+        let (generation, conn) = self.slots.get_mut((id & INDEX_MASK) as usize)?;
+        if *generation == id >> INDEX_BITS { conn.as_mut() } else { None }
     }
 
     pub(crate) fn peek(&self, id: u64) -> Option<&Conn<M>> {
-        let slot = self.slots.get((id & ((1 << INDEX_BITS) - 1)) as usize)?;
-        if slot.0 == id >> INDEX_BITS { slot.1.as_ref() } else { None }
+        let (generation, conn) = self.slots.get((id & INDEX_MASK) as usize)?;
+        if *generation == id >> INDEX_BITS { conn.as_ref() } else { None }
     }
 
     pub(crate) fn remove(&mut self, id: u64) -> Option<Conn<M>> {
         self.get(id)?;
-        let index = (id & ((1 << INDEX_BITS) - 1)) as usize;
-        let slot = &mut self.slots[index];
-        slot.0 += 1;
+        let index = (id & INDEX_MASK) as usize;
+        let (generation, conn) = &mut self.slots[index];
+        *generation += 1;
         self.free.push(index as u32);
-        slot.1.take()
+        conn.take()
     }
 
     /// Returns the ids of all connections that match `filter`, in slot order.

@@ -101,6 +101,7 @@ impl Net {
         let (draws, number) = (link.draws, link.sent - 1);
         let wheel = |aspect| Roulette::new(draws, number, aspect);
         let [mut loss, mut duplicate, mut flip] = [LOSS, DUPLICATE, CORRUPT].map(wheel);
+        // Skip the ranges of the base model, which `arrivals` includes already.
         loss.hits(spec.loss_ppm);
         duplicate.hits(spec.duplicate_ppm);
         let mut flips = flip.hits(spec.corrupt_ppm);
@@ -194,7 +195,7 @@ impl Net {
     /// Returns the fixed latency that the active impairments add to a link.
     pub(super) fn extra_latency(&self, link: &Link, departs: Instant) -> Span {
         let active = self.impairments.iter().filter(|s| s.applies_to(link, departs));
-        active.fold(Span::ZERO, |all, s| all + s.spec.extra_latency)
+        active.fold(Span::ZERO, |sum, impairment| sum + impairment.spec.extra_latency)
     }
 
     /// Queues `bytes` on a link under its bandwidth limits, and returns the resulting delay.
@@ -206,8 +207,8 @@ impl Net {
         let end = transfer_end(start, bytes, |at| {
             let active = impairments.iter().filter(|s| s.applies_to(link, at));
             let limits = active.filter_map(|s| Some((s.spec.speed?, s.until)));
-            limits.fold((None, Instant::FAR), |(speed, until): (Option<u64>, _), limit| {
-                (Some(speed.map_or(limit.0, |s| s.min(limit.0))), until.min(limit.1))
+            limits.fold((None, Instant::FAR), |(speed, until): (Option<u64>, _), (limit, end)| {
+                (Some(speed.map_or(limit, |s| s.min(limit))), until.min(end))
             })
         });
         if end > departs {
@@ -224,24 +225,24 @@ impl Net {
         links: &[(MachineId, MachineId)],
         machines: u16,
     ) -> bool {
-        let mut any = false;
+        let mut has_cleared = false;
         for active in self.impairments.iter_mut().filter(|s| s.until > now) {
             let mut remaining = active.links.pairs(machines);
             let before = remaining.len();
             remaining.retain(|pair| links.binary_search(pair).is_err());
             if remaining.len() < before {
                 active.links = Links::Pairs(remaining);
-                any = true;
+                has_cleared = true;
             }
         }
         // New packets do not queue behind those that are already delayed.
-        let all = &self.links;
+        let by_id = &self.links;
         self.queue_ends.retain(|id, _| {
-            let link = &all[*id as usize];
+            let link = &by_id[*id as usize];
             links.binary_search(&(link.from, link.to)).is_err()
         });
         self.impairments.retain(|s| s.until > now && s.links != Links::Pairs(alloc::vec![]));
-        any
+        has_cleared
     }
 }
 

@@ -464,7 +464,8 @@ impl<'de, 'a, 'p> de::EnumAccess<'de> for VariantReader<'a, 'p> {
         self,
         seed: T,
     ) -> Result<(T::Value, Self::Variant), Error> {
-        Ok((seed.deserialize(StrDeserializer::<Error>::new(&self.0.key))?, self.1))
+        let VariantReader(entry, fields) = self;
+        Ok((seed.deserialize(StrDeserializer::<Error>::new(&entry.key))?, fields))
     }
 }
 

@@ -41,6 +41,7 @@ pub(crate) struct HandlerContext<'w, P: Process, W> {
 
 /// Placeholder id that is returned to a stopped handler.
 const INVALID_ID: u64 = u64::MAX;
+const OBSERVATION_TAG: u64 = 0x0b5e_0000_0000_0000;
 
 impl<P: Process, W> HandlerContext<'_, P, W> {
     /// Updates the process's latest departure time if the next effect is delayed.
@@ -65,7 +66,7 @@ impl<P: Process, W> HandlerContext<'_, P, W> {
     }
 
     fn digest(&mut self, observation: &ObservationOf<P>) {
-        self.kernel.trace.mixer.word(0x0b5e_0000_0000_0000 | self.me.word());
+        self.kernel.trace.mixer.word(OBSERVATION_TAG | self.me.word());
         observation.digest(&mut self.kernel.trace.mixer);
     }
 

@@ -44,7 +44,7 @@ impl<P: Process> Kernel<P> {
         let Some(Envelope::Datagram {
             to,
             link,
-            delayed_sender: born,
+            delayed_sender,
             departs,
             event: Event::Datagram { from, message },
         }) = self.queue.get(handle)
@@ -55,7 +55,7 @@ impl<P: Process> Kernel<P> {
             self.net.count_blocked(*link, &mut self.armed_hits);
             return None;
         }
-        if *born != 0 && self.died_before_send(*from, *born, *departs) {
+        if *delayed_sender != 0 && self.died_before_send(*from, *delayed_sender, *departs) {
             return None;
         }
         let slot = self.slot(*to)?;
@@ -100,6 +100,7 @@ impl<P: Process> Kernel<P> {
         let Some(changes) = self.datagram_changes(from, to) else { return };
         let impaired = self.net.may_be_impaired(departs);
         let delayed_sender = if departs > self.now { incarnation } else { 0 };
+        // `arrives` stays zero if the original is lost.
         let (mut link, mut departs, mut arrives) = (LOOPBACK, departs, Instant::ZERO);
         let mut copy = None;
         let DatagramChanges { extra_latency: mut extra, flip_bit: mut bit, .. } = changes;
@@ -138,6 +139,7 @@ impl<P: Process> Kernel<P> {
         if let Some(at) = copy {
             let passes =
                 self.net.spec.copies_pass_cuts && link != LOOPBACK && !self.net.is_cut(link);
+            // The loopback is never checked for cuts on arrival.
             let link = if passes { LOOPBACK } else { link };
             let event = Event::Datagram { from, message: message.clone() };
             self.queue.push(at, Envelope::Datagram { to, link, delayed_sender, departs, event });

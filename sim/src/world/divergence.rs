@@ -37,15 +37,15 @@ pub fn first_divergence<P: Process, W: Watcher<P>>(
     left.describe_events(true);
     right.describe_events(true);
     loop {
-        let steps = (left.step(), right.step());
-        if left.digest() != right.digest()
-            || (steps.0 == WorldStep::Idle) != (steps.1 == WorldStep::Idle)
-        {
+        let (left_step, right_step) = (left.step(), right.step());
+        let is_idle = left_step == WorldStep::Idle;
+        if left.digest() != right.digest() || is_idle != (right_step == WorldStep::Idle) {
             let event = left.events().max(right.events());
-            let (left, right) = (describe_step(&left, steps.0), describe_step(&right, steps.1));
+            let left = describe_step(&left, left_step);
+            let right = describe_step(&right, right_step);
             return Some(Divergence { event, left, right });
         }
-        if steps == (WorldStep::Idle, WorldStep::Idle) || left.now() > until {
+        if is_idle || left.now() > until {
             return None;
         }
     }

@@ -103,6 +103,7 @@ impl<P: Process> Kernel<P> {
             | Fault::RotFile { .. }
             | Fault::NextPowerLoss { .. } => self.inject_disk(fault),
         }?;
+        // The constant tags a fault in the digest.
         self.trace.mixer.pair(self.now.0, 0xfa17 | (u64::from(effect.took_effect) << 32));
         Ok(effect)
     }

@@ -232,11 +232,12 @@ impl<P: Process> Kernel<P> {
     /// timers or posting to itself.
     #[cold]
     pub(crate) fn check_livelock(&mut self) {
-        if self.last_advance.0 != self.now {
+        let (last_time, events_then) = self.last_advance;
+        if last_time != self.now {
             self.last_advance = (self.now, self.events);
             return;
         }
-        let (events, now) = (self.events - self.last_advance.1, self.now);
+        let (events, now) = (self.events - events_then, self.now);
         if events < MAX_EVENTS_PER_INSTANT {
             return;
         }
@@ -267,7 +268,7 @@ impl<P: Process> Kernel<P> {
         }
         let slot = self.nodes.len() as u32;
         let machine = &mut self.machines[usize::from(node.machine.0)];
-        let at = machine.ports.partition_point(|p| p.0 < node.port);
+        let at = machine.ports.partition_point(|&(port, _)| port < node.port);
         machine.ports.insert(at, (node.port, slot));
         machine.first_port = Some(machine.ports[0]);
         self.nodes.push(Node {

@@ -139,7 +139,7 @@ impl RareEventState {
     /// in one process do not affect another.
     #[cold]
     fn draw(&mut self, node: NodeId) -> bool {
-        let at = match self.occasions.binary_search_by_key(&node, |asked| asked.0) {
+        let at = match self.occasions.binary_search_by_key(&node, |&(process, _)| process) {
             Ok(at) => at,
             Err(at) => {
                 self.occasions.insert(at, (node, 0));

@@ -46,9 +46,9 @@ const LAST_SLOT: u64 = u64::MAX >> NEAR_SHIFT;
 /// Maximum capacity, in keys, that an emptied slot retains.
 const RETAINED_CAPACITY: usize = 64;
 
-const SLOT_BITS: u32 = 24;
+const CELL_BITS: u32 = 24;
 const SEQ_BITS: u32 = 40;
-const SLOT_MASK: u64 = (1 << SLOT_BITS) - 1;
+const CELL_MASK: u64 = (1 << CELL_BITS) - 1;
 const SEQ_MASK: u64 = (1 << SEQ_BITS) - 1;
 const NIL: u32 = u32::MAX;
 /// Special values of [`Cell::wheel`]. Otherwise 0 is the near ring or the open list, and `w + 1` is
@@ -64,13 +64,13 @@ pub(crate) struct Handle(pub(crate) u64);
 
 impl Handle {
     const fn cell(self) -> usize {
-        (self.0 & SLOT_MASK) as usize
+        (self.0 & CELL_MASK) as usize
     }
 }
 
 #[derive(Clone, Debug)]
 struct Cell<T> {
-    /// time:64 | sequence:40 | slot:24, as in the calendar.
+    /// time:64 | sequence:40 | cell:24, as in the calendar.
     key: u128,
     generation: u64,
     /// Position in the calendar slot (not maintained in the open list), or the next free cell if
@@ -97,6 +97,7 @@ pub(crate) struct Queue<T> {
     /// Keys of the open slots in descending order, so that the next one is last.
     open: Vec<u128>,
     near: Vec<Vec<u128>>,
+    /// One bit per slot, set if it has keys; `far_map` is the same for each wheel.
     near_map: [u64; NEAR_SLOTS as usize / 64],
     near_count: usize,
     far: Vec<Vec<u128>>,
@@ -118,8 +119,8 @@ struct Causes {
 const fn time_of(key: u128) -> u64 {
     (key >> 64) as u64
 }
-const fn slot_of(key: u128) -> usize {
-    (key as u64 & SLOT_MASK) as usize
+const fn cell_of(key: u128) -> usize {
+    (key as u64 & CELL_MASK) as usize
 }
 /// The number of time bits below a slot of far wheel `w`.
 const fn far_shift(w: usize) -> u32 {
@@ -216,7 +217,7 @@ impl<T> Queue<T> {
         let mut found: Vec<&Cell<T>> =
             queued.filter(|c| c.item.as_ref().is_some_and(&filter)).collect();
         found.sort_unstable_by_key(|c| c.key);
-        let handle_of = |c: &Cell<T>| Handle((c.generation << SLOT_BITS) | slot_of(c.key) as u64);
+        let handle_of = |c: &Cell<T>| Handle((c.generation << CELL_BITS) | cell_of(c.key) as u64);
         found.into_iter().map(|c| (Instant(time_of(c.key)), handle_of(c))).collect()
     }
 
@@ -268,7 +269,7 @@ impl<T> Queue<T> {
         assert!(self.sequence < SEQ_MASK, "a run has at most 2^40 events");
         self.sequence += 1;
         self.queued += 1;
-        let sort_key = (u128::from(time.0) << 64) | u128::from(sequence << SLOT_BITS);
+        let sort_key = (u128::from(time.0) << 64) | u128::from(sequence << CELL_BITS);
         let handle = self.allocate(sort_key);
         self.place(sort_key | handle.cell() as u128);
         handle
@@ -287,20 +288,20 @@ impl<T> Queue<T> {
         if self.free == NIL {
             self.grow();
         }
-        let slot = self.free;
-        let cell = &mut self.cells[slot as usize];
+        let cell_id = self.free;
+        let cell = &mut self.cells[cell_id as usize];
         self.free = cell.index;
-        cell.key = sort_key | u128::from(slot);
+        cell.key = sort_key | u128::from(cell_id);
         if let Some(causes) = &mut self.causes {
-            causes.record(slot as usize);
+            causes.record(cell_id as usize);
         }
-        Handle((cell.generation << SLOT_BITS) | u64::from(slot))
+        Handle((cell.generation << CELL_BITS) | u64::from(cell_id))
     }
 
     #[cold]
     fn grow(&mut self) {
         self.free = self.cells.len() as u32;
-        assert!(u64::from(self.free) < SLOT_MASK, "at most 2^24 events at a time");
+        assert!(u64::from(self.free) < CELL_MASK, "at most 2^24 events at a time");
         self.cells.push(Cell { key: 0, generation: 0, index: NIL, wheel: FREE, item: None });
     }
 
@@ -308,7 +309,7 @@ impl<T> Queue<T> {
     #[inline(always)]
     fn place(&mut self, key: u128) {
         let slot = time_of(key) >> NEAR_SHIFT;
-        let cell = &mut self.cells[slot_of(key)];
+        let cell = &mut self.cells[cell_of(key)];
         if slot <= self.cursor {
             cell.wheel = 0;
             self.place_open(key);
@@ -368,7 +369,7 @@ impl<T> Queue<T> {
             if number - ((self.cursor << NEAR_SHIFT) >> shift) <= FAR_SLOTS {
                 let s = (number % FAR_SLOTS) as usize;
                 let list = &mut self.far[w * FAR_SLOTS as usize + s];
-                let cell = &mut self.cells[slot_of(key)];
+                let cell = &mut self.cells[cell_of(key)];
                 cell.wheel = w as u8 + 1;
                 cell.index = list.len() as u32;
                 list.push(key);
@@ -392,9 +393,9 @@ impl<T> Queue<T> {
         }
         self.open.pop();
         self.queued -= 1;
-        let cell = &mut self.cells[slot_of(key)];
+        let cell = &mut self.cells[cell_of(key)];
         cell.wheel = PARKED;
-        let handle = Handle((cell.generation << SLOT_BITS) | slot_of(key) as u64);
+        let handle = Handle((cell.generation << CELL_BITS) | cell_of(key) as u64);
         Some((Instant(time_of(key)), handle))
     }
 
@@ -446,7 +447,7 @@ impl<T> Queue<T> {
             }
         }
         for &key in &self.open {
-            self.cells[slot_of(key)].wheel = 0;
+            self.cells[cell_of(key)].wheel = 0;
         }
         self.open.sort_unstable_by(|a, b| b.cmp(a));
         (self.cursor, self.near_count, self.far_next) = (LAST_SLOT, 0, u64::MAX);
@@ -540,8 +541,8 @@ impl<T> Queue<T> {
     /// Returns the item of a handle, whether queued or parked.
     #[inline]
     pub(crate) fn get(&self, handle: Handle) -> Option<&T> {
-        let cell = self.cells.get((handle.0 & SLOT_MASK) as usize)?;
-        if cell.generation != handle.0 >> SLOT_BITS {
+        let cell = self.cells.get((handle.0 & CELL_MASK) as usize)?;
+        if cell.generation != handle.0 >> CELL_BITS {
             return None;
         }
         cell.item.as_ref()
@@ -550,12 +551,12 @@ impl<T> Queue<T> {
     /// Removes a parked item. Returns `None` if it was cancelled or is still queued.
     #[inline(always)]
     pub(crate) fn take(&mut self, handle: Handle) -> Option<T> {
-        let slot = (handle.0 & SLOT_MASK) as usize;
-        let cell = self.cells.get_mut(slot)?;
-        if cell.generation != handle.0 >> SLOT_BITS || cell.wheel != PARKED {
+        let cell_id = (handle.0 & CELL_MASK) as usize;
+        let cell = self.cells.get_mut(cell_id)?;
+        if cell.generation != handle.0 >> CELL_BITS || cell.wheel != PARKED {
             return None;
         }
-        self.release(slot)
+        self.release(cell_id)
     }
 
     /// Removes a parked item and returns the result of `extract`, which saves one move. The rest of
@@ -565,13 +566,13 @@ impl<T> Queue<T> {
     /// If the handle is stale.
     #[inline(always)]
     pub(crate) fn take_with<R>(&mut self, handle: Handle, extract: impl FnOnce(&mut T) -> R) -> R {
-        let slot = (handle.0 & SLOT_MASK) as usize;
-        let cell = &mut self.cells[slot];
-        assert!(cell.generation == handle.0 >> SLOT_BITS && cell.wheel == PARKED, "it is parked");
+        let cell_id = (handle.0 & CELL_MASK) as usize;
+        let cell = &mut self.cells[cell_id];
+        assert!(cell.generation == handle.0 >> CELL_BITS && cell.wheel == PARKED, "it is parked");
         cell.generation += 1;
         cell.wheel = FREE;
         cell.index = self.free;
-        self.free = slot as u32;
+        self.free = cell_id as u32;
         let part = extract(cell.item.as_mut().expect("a parked cell has an item"));
         mem::forget(cell.item.take());
         part
@@ -584,7 +585,7 @@ impl<T> Queue<T> {
 
     /// Removes a queued item. Returns `None` if it has already been popped.
     pub(crate) fn remove_queued(&mut self, handle: Handle) -> Option<T> {
-        self.remove_key(handle).and_then(|key| self.release(slot_of(key)))
+        self.remove_key(handle).and_then(|key| self.release(cell_of(key)))
     }
 
     /// Moves a queued item to another time, keeping its handle and sequence number. Returns false
@@ -592,7 +593,7 @@ impl<T> Queue<T> {
     pub(crate) fn reschedule(&mut self, handle: Handle, time: Instant) -> bool {
         let Some(key) = self.remove_key(handle) else { return false };
         let key = (u128::from(time.0) << 64) | u128::from(key as u64);
-        self.cells[slot_of(key)].key = key;
+        self.cells[cell_of(key)].key = key;
         self.queued += 1;
         self.place(key);
         true
@@ -600,9 +601,9 @@ impl<T> Queue<T> {
 
     /// Removes the key of a queued item from the calendar.
     fn remove_key(&mut self, handle: Handle) -> Option<u128> {
-        let slot = (handle.0 & SLOT_MASK) as usize;
-        let cell = self.cells.get(slot)?;
-        if cell.generation != handle.0 >> SLOT_BITS || cell.wheel == PARKED {
+        let cell_id = (handle.0 & CELL_MASK) as usize;
+        let cell = self.cells.get(cell_id)?;
+        if cell.generation != handle.0 >> CELL_BITS || cell.wheel == PARKED {
             return None;
         }
         let (key, wheel, index) = (cell.key, cell.wheel as usize, cell.index as usize);
@@ -625,7 +626,7 @@ impl<T> Queue<T> {
         assert!(list[index] == key, "a cell knows where its key is");
         list.swap_remove(index);
         if let Some(&moved) = list.get(index) {
-            self.cells[slot_of(moved)].index = index as u32;
+            self.cells[cell_of(moved)].index = index as u32;
         }
         if list.is_empty() {
             *map &= !(1 << (s % 64));
@@ -637,12 +638,12 @@ impl<T> Queue<T> {
     }
 
     #[inline(always)]
-    fn release(&mut self, slot: usize) -> Option<T> {
-        let cell = &mut self.cells[slot];
+    fn release(&mut self, cell_id: usize) -> Option<T> {
+        let cell = &mut self.cells[cell_id];
         cell.generation += 1;
         cell.wheel = FREE;
         cell.index = self.free;
-        self.free = slot as u32;
+        self.free = cell_id as u32;
         cell.item.take()
     }
 }

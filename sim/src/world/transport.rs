@@ -1,4 +1,6 @@
 //! Transport of messages over connections: transmission, flow control, timeouts and resets.
+//!
+//! End 0 has opened the connection. End `pipe` writes into that pipe, and end `1 - pipe` reads it.
 
 use crate::disk::ProcessId;
 use crate::fault::{MessageAction, Tampering};
@@ -103,14 +105,9 @@ impl<P: Process> Kernel<P> {
             state.acknowledge(now, Instant::ZERO, ack_latency);
             if state.unacked_bytes == 0 || state.unacked_bytes + size <= buffer {
                 state.unacked_bytes += size;
-                let (body, extra) = (SegmentBody::Data(message), Span::ZERO);
-                let held = HeldSegment {
-                    body,
-                    bytes: size,
-                    departs,
-                    extra_latency: extra,
-                    cause: self.queue.current_cause(),
-                };
+                let (body, extra_latency) = (SegmentBody::Data(message), Span::ZERO);
+                let cause = self.queue.current_cause();
+                let held = HeldSegment { body, bytes: size, departs, extra_latency, cause };
                 self.send_segment(id.0, pipe, held, from, to);
                 return Ok(());
             }
@@ -143,6 +140,7 @@ impl<P: Process> Kernel<P> {
                         Tampering::Flip => message.corrupt(at),
                         Tampering::Truncate => message.truncate(at),
                         Tampering::Replay => {
+                            // `truncate` only tests whether the message is a byte string.
                             copy = message.truncate(at).map(|_| message.clone());
                             None
                         }
@@ -176,15 +174,10 @@ impl<P: Process> Kernel<P> {
         body: SegmentBody<MessageOf<P>>,
         bytes: u64,
         departs: Instant,
-        extra: Span,
+        extra_latency: Span,
     ) {
-        let held = HeldSegment {
-            body,
-            bytes,
-            departs,
-            extra_latency: extra,
-            cause: self.queue.current_cause(),
-        };
+        let cause = self.queue.current_cause();
+        let held = HeldSegment { body, bytes, departs, extra_latency, cause };
         let (from, to) = self.route(id, pipe);
         let reachable = self.is_reachable(from, to);
         let conn = self.conn(id);
@@ -380,6 +373,7 @@ impl<P: Process> Kernel<P> {
         };
         let due = due.filter(|_| waits);
         let alarm = conn.pipes[pipe].timeout;
+        // An earlier timeout stays scheduled, unless none is due at all.
         let Some(at) = due.filter(|at| alarm.is_none_or(|alarm| *at < alarm.at)) else {
             if let Some(alarm) = alarm.filter(|_| due.is_none()) {
                 conn.pipes[pipe].timeout = None;
@@ -401,8 +395,7 @@ impl<P: Process> Kernel<P> {
         let (now, timeout) = (self.now, self.net.spec.ack_timeout);
         let conn = self.conn(id);
         let oldest = conn.pipes[pipe].oldest_departure();
-        let expired = oldest
-            .map_or(alarm.is_keepalive, |oldest| oldest + timeout <= now || alarm.is_keepalive);
+        let expired = alarm.is_keepalive || oldest.is_some_and(|oldest| oldest + timeout <= now);
         if !expired {
             self.update_timeout(id, pipe);
             return None;

@@ -1,7 +1,7 @@
 //! Records of comma-separated values: their fields, and the columns that a spout expects.
 //!
 //! `csv-core` finds the records of a file, but cannot serve here: it builds an automaton for each
-//! reader, which takes longer than a record's whole trip, and it does not tell `""` from no value.
+//! reader, which takes longer than processing a record, and it does not tell `""` from no value.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -59,15 +59,15 @@ impl<'a> CsvFields<'a> {
         let (rest, delimiter) = (self.rest?, self.delimiter);
         let (may_quote, mut is_quoted) = (rest.starts_with('"'), false);
         let mut bytes = rest.bytes();
-        let comma = match may_quote {
+        let field_end = match may_quote {
             false => bytes.position(|byte| byte == delimiter),
             true => bytes.position(|byte| {
                 is_quoted ^= byte == b'"';
                 byte == delimiter && !is_quoted
             }),
         };
-        self.rest = comma.map(|at| &rest[at + 1..]);
-        Some(comma.map_or(rest, |at| &rest[..at]))
+        self.rest = field_end.map(|at| &rest[at + 1..]);
+        Some(field_end.map_or(rest, |at| &rest[..at]))
     }
 }
 

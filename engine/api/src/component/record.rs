@@ -125,9 +125,7 @@ impl Record {
     /// Reverses [`Record::encode_all`]. Returns `None` for other bytes.
     pub fn decode_all(bytes: &[u8], arrivals: &[Instant]) -> Option<Vec<Record>> {
         let mut reader = Reader(bytes);
-        let (length, texts) = (reader.u32()?, reader.0);
-        let (texts, rest) = texts.split_at_checked(length as usize)?;
-        let (texts, mut reader) = (Arc::new(str::from_utf8(texts).ok()?.into()), Reader(rest));
+        let texts = Arc::new(str::from_utf8(reader.bytes()?).ok()?.into());
         let (mut records, mut start) = (Vec::with_capacity(arrivals.len()), 0);
         for &arrival in arrivals {
             let (end, extras) = (start + reader.u32()? as usize, Decode::take(&mut reader)?);

@@ -52,7 +52,8 @@ pub fn bytes(bytes: impl Iterator<Item = u8>) -> i32 {
 /// other text.
 #[inline(always)]
 fn ascii_hash_code(text: &[u8]) -> Option<i32> {
-    // Most words need no loop, whose end is hard to predict. Leading zeros add nothing.
+    // Text of 4 to 8 bytes needs no loop, whose end is hard to predict. Pad it to 8 bytes with
+    // leading zeros, which add nothing. Then combine adjacent bytes, pairs and halves in one word.
     if let (Some(first), Some(last), ..=8) = (text.first_chunk(), text.last_chunk(), text.len()) {
         let [first, last] = [first, last].map(|half| u64::from(u32::from_le_bytes(*half)));
         let bytes = first << (64 - 8 * text.len()) | last << 32;

@@ -79,7 +79,7 @@ impl Ring {
     /// Returns the targets in a scope. A scope includes all narrower scopes.
     fn targets_in(&self, scope: Locality) -> impl Iterator<Item = u16> {
         let targets = (0..).zip(&self.localities);
-        targets.filter(move |(_, near)| **near <= scope).map(|(target, _)| target)
+        targets.filter(move |(_, locality)| **locality <= scope).map(|(target, _)| target)
     }
 
     fn widen_while_empty(&mut self) {
@@ -113,6 +113,7 @@ impl Ring {
     /// Allocates slots by weight, fills the remainder with copies of random earlier slots, and
     /// shuffles.
     fn allocate_slots(&mut self) {
+        // The size of Storm's ring.
         let capacity = match self.localities.len() {
             1 => 1,
             targets => (5 * targets).max(1000),

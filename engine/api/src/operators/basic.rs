@@ -195,7 +195,8 @@ impl Bolt for RunningAggregate {
         declare_stream(declarer, &[request, &self.keys, core::slice::from_ref(&self.field)]);
         declarer.cell(ACCUMULATOR).input_key(.., &self.keys).input_fields(1.., request);
         if self.request_field.is_some() {
-            declarer.input_count = Some((2, usize::MAX, "2: first the tuples, then the requests"));
+            let (min, max) = (2, usize::MAX);
+            declarer.input_count = Some((min, max, "2: first the tuples, then the requests"));
         }
         if self.aggregate.reads_values() {
             let inputs = if self.request_field.is_some() { 1 } else { usize::MAX };
@@ -255,7 +256,8 @@ impl Bolt for Enrich {
         declare_stream(declarer, &[&self.fields, &self.columns]);
         declarer.state(TABLE).input_fields(.., &[&self.key]);
         declarer.input_fields(..1, &self.fields).input_fields(1.., &self.columns);
-        declarer.input_count = Some((2, usize::MAX, "2: first the tuples, then the table"));
+        let (min, max) = (2, usize::MAX);
+        declarer.input_count = Some((min, max, "2: first the tuples, then the table"));
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let key = &tuple.values[field_position(tuple.fields, &self.key)?];

@@ -67,7 +67,7 @@ impl JoinInput {
     /// `keys` are the fields by which the input is grouped, `time` is the event-time field, and
     /// `fields` are copied to the output row.
     pub fn new(keys: &[&str], time: &str, fields: &[&str]) -> JoinInput {
-        let names = |all: &[&str]| all.iter().map(SmolStr::new).collect();
+        let names = |names: &[&str]| names.iter().map(SmolStr::new).collect();
         JoinInput { keys: names(keys), time: SmolStr::new(time), fields: names(fields) }
     }
 }
@@ -148,10 +148,11 @@ impl Join {
     }
 
     fn declare_inputs(&self, declarer: &mut Declarer) {
-        declarer.input_count = Some(match self.is_self_join {
-            true => (1, 1, "1, which it joins with itself"),
-            false => (2, 2, "2: first the left input of the join, then the right one"),
-        });
+        let (count, description) = match self.is_self_join {
+            true => (1, "1, which it joins with itself"),
+            false => (2, "2: first the left input of the join, then the right one"),
+        };
+        declarer.input_count = Some((count, count, description));
         let [left, right] = self.inputs.each_ref().map(|input| input.keys.len());
         if left != right {
             declarer.refuse(format!(
@@ -201,6 +202,7 @@ impl Join {
 struct JoinTuple {
     key: Vec<Value>,
     time: i64,
+    /// A `Value::List` of the fields that are copied to the output row.
     fields: Value,
 }
 
@@ -227,8 +229,9 @@ impl InputReader {
         }
         let values = |places: &[usize]| places.iter().map(|at| tuple.values[*at].clone()).collect();
         let (key, rest) = positions.split_at(keys.len());
-        let time = event_time(&tuple.values[rest[0]], time)?;
-        Ok(JoinTuple { key: values(key), time, fields: Value::List(Arc::new(values(&rest[1..]))) })
+        let (time_position, copied) = (rest[0], &rest[1..]);
+        let time = event_time(&tuple.values[time_position], time)?;
+        Ok(JoinTuple { key: values(key), time, fields: Value::List(Arc::new(values(copied))) })
     }
 
     fn declare(&self, declarer: &mut Declarer) {
@@ -247,13 +250,14 @@ impl JoinTuple {
 }
 
 /// Inserts an entry into a list that is sorted by time and fields, so that results do not depend on
-/// the order of arrival.
+/// the order of arrival. The list is flat: each entry is `N` values, time and fields first.
 fn insert_sorted<const N: usize>(cell: &mut Value, entry: [Value; N]) {
     if *cell == Value::Null {
         *cell = Value::List(Arc::default());
     }
     let Value::List(entries) = cell else { return };
-    let later = entries.chunks(N).rev().take_while(|other| other[..2] > entry[..2]).count();
+    let time_and_fields = &entry[..2];
+    let later = entries.chunks(N).rev().take_while(|other| other[..2] > *time_and_fields).count();
     let at = entries.len() - N * later;
     Arc::make_mut(entries).splice(at..at, entry);
 }

@@ -293,6 +293,11 @@ struct FieldPositions {
 /// Open windows of a key, in the order in which they were opened. Each has its start, its contents,
 /// its end (sessions only) and the trigger state (stateful triggers only).
 const OPEN_WINDOWS: Cell = Cell::new(0, "windows", CellKind::Value);
+// Positions among the values of one open window.
+const START: usize = 0;
+const CONTENTS: usize = 1;
+const SESSION_END: usize = 2;
+const SESSION_TRIGGER: usize = 3;
 
 /// Window logic for the current key, shared by the window bolt and the window join.
 #[derive(Clone, Debug)]
@@ -329,11 +334,11 @@ impl WindowOperator {
     }
     #[inline]
     fn bounds(&self, window: &[Value]) -> (i64, i64) {
-        let start = window[0].as_int().unwrap_or(BEGINNING);
+        let start = window[START].as_int().unwrap_or(BEGINNING);
         let end = match self.window.assigner {
             Assigner::Global => END,
             Assigner::Sliding { size, .. } => start.wrapping_add(size),
-            Assigner::Session(_) => window[2].as_int().unwrap_or(END),
+            Assigner::Session(_) => window[SESSION_END].as_int().unwrap_or(END),
         };
         (start, end)
     }
@@ -348,7 +353,7 @@ impl WindowOperator {
         effects: &mut WindowEffects,
     ) -> bool {
         let max_timestamp = Window::max_timestamp(self.bounds(window).1);
-        let contents = &mut window[1];
+        let contents = &mut window[CONTENTS];
         if self.window.evictor.is_some() {
             let element = Value::List(Arc::new([Value::Int(time), item.clone()].into()));
             match contents {
@@ -406,7 +411,7 @@ impl WindowOperator {
     /// Adds the result of a window to `effects`, unless the window is empty.
     fn fire(&self, window: &mut [Value], effects: &mut WindowEffects) {
         let (start, end) = self.bounds(window);
-        let contents = &mut window[1];
+        let contents = &mut window[CONTENTS];
         if *contents == Value::Null {
             return;
         }
@@ -448,13 +453,14 @@ impl WindowOperator {
                 continue;
             }
             accepted = true;
-            let found = open.chunks(stride).position(|window| self.bounds(window) == (start, end));
-            let at = stride * found.unwrap_or(open.len() / stride);
-            if found.is_none() {
+            let existing =
+                open.chunks(stride).position(|window| self.bounds(window) == (start, end));
+            let offset = stride * existing.unwrap_or(open.len() / stride);
+            if existing.is_none() {
                 open.reserve_exact(stride);
                 open.extend([Value::Int(start), Value::Null]);
                 open.extend(Some(Value::Int(end)).filter(|_| self.is_session()));
-                open.resize(at + stride, Value::Null);
+                open.resize(offset + stride, Value::Null);
                 let max_timestamp = Window::max_timestamp(end);
                 let fires_at_end = !matches!(self.window.trigger, WindowTrigger::Count(_));
                 if fires_at_end && max_timestamp > now {
@@ -465,7 +471,7 @@ impl WindowOperator {
                     effects.timers_to_set.push(deletion);
                 }
             }
-            let window = &mut open[at..at + stride];
+            let window = &mut open[offset..offset + stride];
             if self.add(window, time, item, now, effects) {
                 self.fire(window, effects);
             }
@@ -483,7 +489,11 @@ impl WindowOperator {
         effects: &mut WindowEffects,
     ) -> (i64, i64) {
         let (stride, bounds) = (self.stride(), |window: &[Value]| self.bounds(window));
-        let touches = |window: &&[Value]| bounds(window).0 <= new.1 && bounds(window).1 >= new.0;
+        let (new_start, new_end) = new;
+        let touches = |window: &&[Value]| {
+            let (start, end) = bounds(window);
+            start <= new_end && end >= new_start
+        };
         let mut old: Vec<Vec<Value>> =
             open.chunks(stride).filter(touches).map(<[Value]>::to_vec).collect();
         old.sort_by_key(|window| bounds(window));
@@ -494,21 +504,23 @@ impl WindowOperator {
             return (start, end);
         }
         let mut merged = first.clone();
-        (merged[0], merged[2]) = (Value::Int(start), Value::Int(end));
+        (merged[START], merged[SESSION_END]) = (Value::Int(start), Value::Int(end));
         for other in others {
             if self.has_trigger_state() {
-                merged[3] = match (merged[3].as_int(), other[3].as_int(), self.window.trigger) {
+                let (own, added) = (&merged[SESSION_TRIGGER], &other[SESSION_TRIGGER]);
+                merged[SESSION_TRIGGER] = match (own.as_int(), added.as_int(), self.window.trigger)
+                {
                     (Some(a), Some(b), WindowTrigger::Count(_)) => Value::Int(a + b),
                     (a, b, _) => a.into_iter().chain(b).min().map_or(Value::Null, Value::Int),
                 };
             }
-            match (&self.window.evictor, &mut merged[1], &other[1]) {
-                (Some(_), Value::List(all), Value::List(more)) => {
-                    Arc::make_mut(all).extend(more.iter().cloned());
+            match (&self.window.evictor, &mut merged[CONTENTS], &other[CONTENTS]) {
+                (Some(_), Value::List(contents), Value::List(more)) => {
+                    Arc::make_mut(contents).extend(more.iter().cloned());
                 }
-                (_, Value::Null, more) => merged[1] = more.clone(),
+                (_, Value::Null, more) => merged[CONTENTS] = more.clone(),
                 (_, _, Value::Null) => {}
-                (_, all, more) => self.aggregate.merge(all, more),
+                (_, contents, more) => self.aggregate.merge(contents, more),
             }
         }
         let untouched = open.chunks(stride).filter(|window| !touches(window)).flatten().cloned();
@@ -589,8 +601,9 @@ impl WindowOperator {
             cx.feeds_timers(&|| {
                 let ends =
                     || self.window.assign(time, gap).map(|(_, end)| Window::max_timestamp(end));
-                ends().min().unwrap_or(time)
-                    ..=ends().max().filter(|_| !self.is_session()).unwrap_or(END)
+                // Later tuples can extend a session, so its end is not known yet.
+                let last = if self.is_session() { END } else { ends().max().unwrap_or(END) };
+                ends().min().unwrap_or(time)..=last
             });
         }
         (accepted, effects)
@@ -601,20 +614,20 @@ impl WindowOperator {
         let mut effects = WindowEffects::default();
         cx.update(&OPEN_WINDOWS, &mut |cell| {
             let Value::List(windows) = cell else { return };
-            let all = Arc::make_mut(windows);
+            let open = Arc::make_mut(windows);
             let (mut offset, stride) = (0, self.stride());
-            while offset < all.len() {
-                let window = &mut all[offset..offset + stride];
+            while offset < open.len() {
+                let window = &mut open[offset..offset + stride];
                 if self.trigger_on_timer(window, at, &mut effects) {
                     self.fire(window, &mut effects);
                 }
                 let (_, end) = self.bounds(window);
                 match end != END && self.window.deletion_time(end) <= at {
-                    true => drop(all.drain(offset..offset + stride)),
+                    true => drop(open.drain(offset..offset + stride)),
                     false => offset += stride,
                 }
             }
-            if all.is_empty() {
+            if open.is_empty() {
                 *cell = Value::Null;
             }
         });

@@ -139,7 +139,7 @@ fn clear(cell: &Cell, cx: &mut dyn BoltContext) {
     cx.update(cell, &mut |contents| *contents = Value::Null);
 }
 
-/// Returns the position of the write timestamp within an element.
+/// Returns the position of the write timestamp within an element: just before the value.
 fn timestamp_offset(cell: &Cell) -> usize {
     cell.stride() - 2
 }
@@ -212,14 +212,16 @@ fn binary_search(cell: &Cell, items: &[Value], key: &Value) -> Result<usize, usi
 fn entry<'a>(cell: &Cell, cx: &'a mut dyn BoltContext, key: &Value) -> Option<&'a Value> {
     let (stride, cutoff) = (cell.stride(), expiry_cutoff(cell, cx));
     let at = binary_search(cell, stored_items(cell, cx), key).ok()?;
-    if let Some(horizon) = cutoff {
-        if write_time(&stored_items(cell, cx)[at + 1]) <= horizon {
+    if let Some(cutoff) = cutoff {
+        if write_time(&stored_items(cell, cx)[at + timestamp_offset(cell)]) <= cutoff {
             remove(cell, cx, key);
             return None;
         }
         if renews_on_read(cell) {
             let now = cx.stamp();
-            update_items(cell, cx, &mut |items| items[at + 1] = Value::Int(now));
+            update_items(cell, cx, &mut |items| {
+                items[at + timestamp_offset(cell)] = Value::Int(now)
+            });
         }
     }
     stored_items(cell, cx).get(at + stride - 1)
@@ -243,7 +245,7 @@ fn insert(cell: &Cell, cx: &mut dyn BoltContext, key: Value, value: Value) {
             Ok(at) => {
                 items[at + stride - 1] = value;
                 if let Some(now) = now {
-                    items[at + 1] = Value::Int(now);
+                    items[at + timestamp_offset(cell)] = Value::Int(now);
                 }
             }
             Err(at) => {

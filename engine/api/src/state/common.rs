@@ -8,13 +8,13 @@ use crate::value::Value;
 macro_rules! descriptor {
     (
         $(#[$doc:meta])*
-        $name:ident { $($(#[$more:meta])* $field:ident: $of:ty),* }, ttl: $ttl:tt
+        $name:ident { $($(#[$more:meta])* $field:ident: $ty:ty),* }, ttl: $ttl:tt
     ) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug)]
         pub struct $name {
             cell: $crate::state::cell::Cell,
-            $($(#[$more])* $field: $of,)*
+            $($(#[$more])* $field: $ty,)*
         }
         impl $name {
             /// Sets the version of the contents; 1 by default.

@@ -178,7 +178,7 @@ impl UserState {
     }
 }
 
-/// Returns the value of a cell, unless it has expired.
+/// Returns the value of a cell, unless it has expired. A cell that can expire is `[stamp, value]`.
 fn read_value<'a>(cell: &Cell, cx: &'a mut dyn BoltContext) -> Option<&'a Value> {
     let Some(cutoff) = expiry_cutoff(cell, cx) else { return cx.cell(cell) };
     let Some(Value::List(pair)) = cx.cell(cell) else { return None };

@@ -110,6 +110,7 @@ pub fn for_each_row(data: &Payload, mut visit: impl FnMut(Key, Option<&[u8]>)) -
     bytes.is_empty().then_some(())
 }
 
+/// Returns the keys of a group's entries in a local store.
 pub fn range_of(group: KeyGroup) -> KeyRange {
     let end = u32::from(group.0) + 1;
     // The last group ends at three bytes of `0xff`, which sort after every key.
@@ -159,6 +160,7 @@ impl KeyedState {
         let mut keys = keys.iter().peekable();
         while let Some((group, _)) = keys.peek() {
             let group = *group;
+            // The first four bytes are for the count, which is known only at the end.
             let (mut out, mut count, mut weight) = (alloc::vec![0; 4], 0_u32, 0);
             while let Some((_, key)) = keys.next_if(|(other, _)| *other == group) {
                 count += 1;
@@ -222,12 +224,12 @@ impl KeyedState {
 
     /// Returns all rows as entries of a local store, sorted by their bytes, and their logical size.
     pub fn entries(&self) -> (Vec<StoredEntry>, u64) {
-        let (mut all, mut weight) = (Vec::new(), 0);
+        let (mut stored, mut weight) = (Vec::new(), 0);
         for (group, key, row) in self.all_rows() {
-            all.push((entry_key(group, key), entry_row(row)));
+            stored.push((entry_key(group, key), entry_row(row)));
             weight += self.weight(row);
         }
-        all.sort_unstable();
-        (all, weight)
+        stored.sort_unstable();
+        (stored, weight)
     }
 }

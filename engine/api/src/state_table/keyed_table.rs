@@ -191,6 +191,7 @@ impl Table {
             if link == EMPTY as usize {
                 return None;
             }
+            // True if the high bits, which come from the hash, are equal.
             if link ^ spread <= mask {
                 let position = (link & mask).wrapping_sub(1);
                 // Most keys have one value.
@@ -225,6 +226,7 @@ impl Table {
             let positions = Vec::from_iter(hashes.filter_map(|hash| self.with_hash(hash).next()));
             return prefetch(positions.into_iter().map(|at| self.key_and_row(at)));
         }
+        // Safe Rust has no prefetch instruction: read a little of each entry instead.
         let mut read = 0;
         for hash in hashes {
             let position = (self.index[spread(hash) & mask] as usize & mask).saturating_sub(1);
@@ -254,8 +256,8 @@ impl Table {
         let mask = self.index.len().wrapping_sub(1);
         let buckets =
             (0..self.index.len()).map(move |n| (spread(hash) & mask).wrapping_add(n) & mask);
-        let found = buckets.map(|at| self.index[at]).take_while(|place| *place != EMPTY);
-        let positions = found.map(|place| self.position_in(place));
+        let links = buckets.map(|at| self.index[at]).take_while(|link| *link != EMPTY);
+        let positions = links.map(|link| self.position_in(link));
         positions.filter(move |position| self.entries[*position].hash == hash)
     }
 
@@ -321,11 +323,13 @@ impl Table {
 
     /// Adds the entry for the values just appended, padding them or widening the table as needed.
     fn push(&mut self, entry: Entry) {
-        let (position, end) = (self.len(), usize::from(entry.key_len) + self.cells);
+        let (position, needed) = (self.len(), usize::from(entry.key_len) + self.cells);
         match position {
-            0 => self.width = end,
-            _ if end > self.width => self.widen(end),
-            _ if end < self.width => self.values.resize((position + 1) * self.width, Value::Null),
+            0 => self.width = needed,
+            _ if needed > self.width => self.widen(needed),
+            _ if needed < self.width => {
+                self.values.resize((position + 1) * self.width, Value::Null)
+            }
             _ => {}
         }
         self.reserve(1);
@@ -457,8 +461,8 @@ impl Table {
         self.update_group_lists();
         let GroupEntries { order, sorted, .. } = &mut self.groups[group];
         let (mut order, sorted_len) = (core::mem::take(order), *sorted);
-        let compare = |a: &(u32, u32), b: &(u32, u32)| {
-            a.0.cmp(&b.0).then_with(|| self.compare(a.1 as usize, b.1 as usize))
+        let compare = |&(a_rank, a): &(u32, u32), &(b_rank, b): &(u32, u32)| {
+            a_rank.cmp(&b_rank).then_with(|| self.compare(a as usize, b as usize))
         };
         if order.len() - sorted_len > 32 {
             // Keys are unique, so stability does not matter, but this sort exploits sorted runs.

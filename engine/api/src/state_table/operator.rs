@@ -109,11 +109,11 @@ pub fn repartition(
         if state.kind == CellKind::Broadcast {
             return rows[usize::from(index) % rows.len()][slot].clone();
         }
-        let all = rows.iter().filter_map(|row| match &row[slot] {
+        let lists = rows.iter().filter_map(|row| match &row[slot] {
             Value::List(items) => Some(items.iter()),
             _ => None,
         });
-        let assigned = all.flatten().skip(usize::from(index)).step_by(usize::from(tasks.max(1)));
+        let assigned = lists.flatten().skip(usize::from(index)).step_by(usize::from(tasks.max(1)));
         match assigned.cloned().collect::<Vec<Value>>() {
             none if none.is_empty() => Value::Null,
             items => Value::List(Arc::new(items)),

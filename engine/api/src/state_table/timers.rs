@@ -27,6 +27,7 @@ pub(super) struct Timers {
 /// Time and key hash of each timer, as one number. A deleted timer stays until it is the first.
 type TimerQueue = BinaryHeap<Reverse<i128>>;
 
+/// Flips the sign bit of the hash, so that its unsigned bits sort as the signed hash does.
 fn queue_entry(at: i64, hash: i32) -> Reverse<i128> {
     Reverse(i128::from(at) << 64 | i128::from((hash ^ i32::MIN) as u32))
 }
@@ -59,8 +60,8 @@ fn times(cell: &Value) -> &[Value] {
 fn find_time(cell: &Value, at: &Value) -> Result<usize, usize> {
     match times(cell) {
         [first, ..] if first == at => Ok(0),
-        all @ [.., last] if last < at => Err(all.len()),
-        all => all.binary_search(at),
+        sorted @ [.., last] if last < at => Err(sorted.len()),
+        sorted => sorted.binary_search(at),
     }
 }
 
@@ -77,9 +78,8 @@ fn update_times(cell: &mut Value, at: Value, is_set: bool) -> bool {
         Value::List(sorted) => drop(Arc::make_mut(sorted).remove(place)),
         Value::Null => *cell = at,
         _ if is_set => {
-            let mut sorted = Vec::from([at, cell.clone()]);
-            sorted.swap(0, place);
-            *cell = Value::List(Arc::new(sorted));
+            let sorted = if place == 0 { [at, cell.clone()] } else { [cell.clone(), at] };
+            *cell = Value::List(Arc::new(Vec::from(sorted)));
         }
         _ => *cell = Value::Null,
     }
@@ -177,10 +177,9 @@ impl KeyedState {
             && self.rows.has_many_lists()
         {
             let (queue, last) = (&index[TimeDomain::Event as usize], queue_entry(until, i32::MAX));
-            let due = queue
-                .iter()
-                .take(if queue.peek() >= Some(&last) { 512 } else { 0 })
-                .filter(|timer| **timer >= last);
+            // Entries are reversed, so `>=` means "not later". Early ones are near the heap's top.
+            let limit = if queue.peek() >= Some(&last) { 512 } else { 0 };
+            let due = queue.iter().take(limit).filter(|timer| **timer >= last);
             self.prefetch(due.map(|Reverse(entry)| *entry as i32 ^ i32::MIN));
         }
     }

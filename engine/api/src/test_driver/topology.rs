@@ -146,7 +146,7 @@ impl TopologyHarness {
     pub fn export_state(&self, bolt: ComponentId) -> (i64, Vec<(Key, Vec<Value>)>) {
         let Some(bolt) = &self.bolts[usize::from(bolt.0)] else { return (i64::MIN, Vec::new()) };
         let values: Vec<&[Value]> = bolt.keyed.iter().flat_map(|state| state.values()).collect();
-        let rows = values.chunks_exact(2).map(|pair| (pair[0].to_vec(), pair[1].to_vec()));
+        let rows = values.as_chunks::<2>().0.iter().map(|[key, row]| (key.to_vec(), row.to_vec()));
         (bolt.current_watermark(), rows.collect())
     }
 
@@ -310,6 +310,7 @@ impl TopologyHarness {
             .iter()
             .take_while(|(_, element)| matches!(element, StreamElement::Tuple(_)))
             .count();
+        // Draw a tuple before the first watermark, and deliver the oldest one of its sender.
         let (sender, _) = queue.get((draw(TaskId(0), draws) % tuples.max(1) as u64) as usize)?;
         queue.remove(queue.iter().position(|(other, _)| other == sender)?)
     }

@@ -163,9 +163,9 @@ impl SourceProgress {
         if disorder > 0 && bug(bugs::DISORDER_IGNORED) {
             disorder = 0;
         }
-        let all =
+        let statuses =
             self.partitions.iter().map(|progress| (progress.watermark(disorder), progress.is_idle));
-        let (watermark, is_idle) = (combined_watermark(all.clone()), all_idle(all));
+        let (watermark, is_idle) = (combined_watermark(statuses.clone()), all_idle(statuses));
         let sent = self.last_watermark.unwrap_or(BEGINNING);
         let is_due = watermark > sent
             && (watermark >= sent.saturating_add(strategy.every.as_millis())

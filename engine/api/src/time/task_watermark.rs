@@ -92,9 +92,9 @@ pub(crate) fn combined_watermark(inputs: impl Iterator<Item = (i64, bool)> + Clo
 }
 
 /// Whether at least one input has not ended, and all such inputs are idle.
-pub(crate) fn all_idle(mut inputs: impl Iterator<Item = (i64, bool)> + Clone) -> bool {
-    let is_open = |(watermark, _): &(i64, bool)| *watermark != END;
-    inputs.clone().any(|input| is_open(&input)) && inputs.all(|input| input.1 || !is_open(&input))
+pub(crate) fn all_idle(inputs: impl Iterator<Item = (i64, bool)> + Clone) -> bool {
+    let mut open = inputs.filter(|(watermark, _)| *watermark != END);
+    open.clone().next().is_some() && open.all(|(_, is_idle)| is_idle)
 }
 
 impl Input {
@@ -108,8 +108,8 @@ impl Input {
 
     /// Raises the input's watermark to the minimum of its aligned channels.
     fn advance(&mut self) {
-        let behind = |channel: &&Channel| channel.state == ChannelState::Behind;
-        let combined = match self.channels.iter().any(|channel| behind(&channel)) {
+        let is_behind = |channel: &Channel| channel.state == ChannelState::Behind;
+        let combined = match self.channels.iter().any(is_behind) {
             false => combined_watermark(self.statuses()),
             true => {
                 let aligned = self.channels.iter().filter(|c| c.state == ChannelState::Aligned);

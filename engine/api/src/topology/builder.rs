@@ -185,13 +185,11 @@ impl TopologyBuilder {
     }
     /// Changes the number of tasks of a component. Returns false if it does not exist.
     pub fn set_parallelism(&mut self, component: &str, tasks: u16) -> bool {
-        let found = self.components.iter_mut().find(|c| c.name == component);
-        found.map(|c| c.parallelism = tasks).is_some()
+        self.component_mut(component).map(|c| c.parallelism = tasks).is_some()
     }
     /// Changes the CPU time per tuple of a component. Returns false if it does not exist.
     pub fn set_cpu(&mut self, component: &str, per_tuple: Span) -> bool {
-        let found = self.components.iter_mut().find(|c| c.name == component);
-        found.map(|c| c.cpu = per_tuple).is_some()
+        self.component_mut(component).map(|c| c.cpu = per_tuple).is_some()
     }
     /// Multiplies the CPU time per tuple of each component by the factor for its name. The result
     /// is at most a day.
@@ -205,8 +203,7 @@ impl TopologyBuilder {
     /// Changes the CPU time that each task of a component needs per checkpoint; zero by default.
     /// Returns false if it does not exist.
     pub fn set_snapshot_cpu(&mut self, component: &str, per_snapshot: Span) -> bool {
-        let found = self.components.iter_mut().find(|c| c.name == component);
-        found.map(|c| c.snapshot_cpu = per_snapshot).is_some()
+        self.component_mut(component).map(|c| c.snapshot_cpu = per_snapshot).is_some()
     }
     /// Describes the states of the components that were added since the last call.
     pub fn describe_states(&mut self, types: impl Fn() -> StateTypes) {
@@ -235,13 +232,11 @@ impl TopologyBuilder {
     /// Names the service of a component, as [`ComponentBuilder::service`] does. Returns false if
     /// there is no such component.
     pub fn set_service(&mut self, component: &str, service: &str) -> bool {
-        let found = self.components.iter_mut().find(|c| c.name == component);
-        found.map(|c| c.service(service)).is_some()
+        self.component_mut(component).map(|c| c.service(service)).is_some()
     }
     /// Changes the topic that a spout reads. Returns false if there is no such component.
     pub fn set_topic(&mut self, spout: &str, topic: &str) -> bool {
-        let found = self.components.iter_mut().find(|c| c.name == spout);
-        found.map(|c| c.reads(topic)).is_some()
+        self.component_mut(spout).map(|c| c.reads(topic)).is_some()
     }
     /// Removes a component, if it exists. Subscriptions to it stay.
     pub fn remove(&mut self, component: &str) {
@@ -249,12 +244,8 @@ impl TopologyBuilder {
     }
     /// Returns the stream of each subscription to a component, and whether its grouping is direct.
     pub fn subscriptions_to(&self, component: &str) -> impl Iterator<Item = (&str, bool)> {
-        let all = self
-            .components
-            .iter()
-            .flat_map(|spec| &spec.inputs)
-            .filter(move |input| input.from == component);
-        all.map(|input| {
+        let inputs = self.components.iter().flat_map(|spec| &spec.inputs);
+        inputs.filter(move |input| input.from == component).map(|input| {
             (&*input.stream, matches!(input.grouping, GroupingSpec::Other(Grouping::Direct)))
         })
     }
@@ -268,6 +259,10 @@ impl TopologyBuilder {
     /// Names of the components, in the order in which they were added.
     pub fn component_names(&self) -> impl Iterator<Item = &str> {
         self.components.iter().map(|c| c.name.as_str())
+    }
+
+    fn component_mut(&mut self, name: &str) -> Option<&mut ComponentBuilder> {
+        self.components.iter_mut().find(|component| component.name == name)
     }
 
     fn add(&mut self, name: &str, kind: ComponentKind, parallelism: u16) -> &mut ComponentBuilder {
@@ -585,24 +580,24 @@ impl ComponentBuilder {
         TopologyError { component: Some(self.name.clone()), message: message.into() }
     }
 
-    /// Validates the component at index `at` of `all`, and resolves its subscriptions.
+    /// Validates the component at index `at` of `components`, and resolves its subscriptions.
     fn validate(
         &self,
         at: usize,
         first_task: u16,
-        all: &[&ComponentBuilder],
+        components: &[&ComponentBuilder],
         ids: &SortedMap<&str, ComponentId>,
         declared: &[Declarer],
         max_parallelism: u16,
     ) -> Result<Component, TopologyError> {
-        if all.iter().filter(|c| c.name == self.name).count() > 1 {
+        if components.iter().filter(|c| c.name == self.name).count() > 1 {
             return Err(self.error("another component has the same name: names must be unique"));
         }
         if self.parallelism == 0 {
             return Err(self.error("it has 0 tasks: a component needs at least 1"));
         }
         let own = declared[at].clone();
-        let reads = self.foreign_reads(all, ids, declared, &own)?;
+        let reads = self.foreign_reads(components, ids, declared, &own)?;
         let Declarer {
             streams, cells, operator_cells, has_partition_state, manual_ack, error, ..
         } = own;

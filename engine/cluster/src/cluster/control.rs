@@ -81,9 +81,8 @@ impl Detector {
 /// Conditions under which uneven load triggers a new assignment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RebalanceSettings {
-    /// Load that the most loaded worker must exceed, in per mille of the mean. Below
-    /// the scheduler's `TRIGGER_PERMILLE` it moves
-    /// nothing.
+    /// Load that the most loaded worker must exceed, in per mille of the mean. The scheduler moves
+    /// nothing below its own `TRIGGER_PERMILLE`.
     pub threshold_permille: u32,
     /// Minimum load of the most loaded worker, in per mille of a core. An idle cluster is not
     /// rebalanced.

@@ -34,10 +34,10 @@ impl FailoverRegions {
             for from in inputs.flat_map(|input| topology.senders(to, input)) {
                 let [first, other] = [from, to].map(|task| lowest[task.index()]);
                 if first != other {
-                    lowest
-                        .iter_mut()
-                        .filter(|region| **region == first.max(other))
-                        .for_each(|region| *region = first.min(other));
+                    let (kept, absorbed) = (first.min(other), first.max(other));
+                    for region in lowest.iter_mut().filter(|region| **region == absorbed) {
+                        *region = kept;
+                    }
                 }
             }
         }

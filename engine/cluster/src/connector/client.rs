@@ -92,7 +92,8 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
             clients.push((self.id, Link::connect(node, self.cx)));
             clients.len() - 1
         });
-        clients[at].1.send(message, self.cx);
+        let (_, link) = &mut clients[at];
+        link.send(message, self.cx);
     }
 
     /// Sends a request that may be lost, duplicated or reordered.

@@ -203,9 +203,11 @@ impl<S: ExternalSystem> DurableService<S> {
         }
         if count > 0 {
             let rows = self.row_reports(|id| id.delivery == Delivery::Idempotent);
+            // The last report is only the number of rows.
             if rows.len() > 1 {
                 rows.into_iter().for_each(|row| cx.observe(row));
             }
+            // Log the restart, so that a later replay repeats it.
             self.enqueue(None, None, cx);
         }
     }

@@ -42,8 +42,8 @@ pub enum LookupOutcome {
     Unreadable(FileId, FileReadError),
 }
 
-fn key_size(name: &GroupedKey) -> u64 {
-    2 + name.1.iter().map(Value::size).sum::<u64>()
+fn key_size((_group, key): &GroupedKey) -> u64 {
+    2 + key.iter().map(Value::size).sum::<u64>()
 }
 
 impl Lookup {

@@ -80,6 +80,7 @@ impl Message {
 }
 
 impl node::Message for Message {
+    /// Estimates the size: bytes for the fixed fields, plus bytes for each element of a list.
     fn wire_size(&self) -> u64 {
         HEADER
             + match self {
@@ -108,7 +109,7 @@ impl node::Message for Message {
                 Message::Acknowledge { part, .. } => 24 + part.wire_size(),
                 Message::Discard(discard) => 16 + 20 * discard.keep.len() as u64,
                 Message::Lookup(lookup) => lookup.wire_size(),
-                Message::LookupReply(looked) => looked.wire_size(),
+                Message::LookupReply(reply) => reply.wire_size(),
                 Message::GetDone(got) => 24 + got.data.as_ref().map_or(0, Payload::size),
                 _ => 24,
             }

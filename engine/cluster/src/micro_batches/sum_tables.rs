@@ -64,6 +64,7 @@ impl SumTables {
         for (task, table) in self.0.iter() {
             let mut batches: BTreeMap<Txid, Vec<(u64, Sum)>> = BTreeMap::new();
             for (key, row) in table.rows() {
+                // Batch 0 precedes all others, so its sum becomes the previous value again.
                 if let Some(previous) = row.previous {
                     batches.entry(Txid(0)).or_default().push((*key, previous));
                 }

@@ -74,13 +74,14 @@ impl SparedTasks {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (TaskId, Generation)> {
-        self.0.iter().flat_map(|all| all.iter()).map(|(task, since)| (*task, *since))
+        self.0.iter().flat_map(|map| map.iter()).map(|(task, since)| (*task, *since))
     }
 }
 
 impl FromIterator<(TaskId, Generation)> for SparedTasks {
     fn from_iter<I: IntoIterator<Item = (TaskId, Generation)>>(tasks: I) -> Self {
-        SparedTasks(Some(SortedMap::from_iter(tasks)).filter(|all| !all.is_empty()).map(Arc::new))
+        let tasks = SortedMap::from_iter(tasks);
+        SparedTasks((!tasks.is_empty()).then(|| Arc::new(tasks)))
     }
 }
 

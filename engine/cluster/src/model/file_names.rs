@@ -36,9 +36,9 @@ pub fn file_name(folder: &str, id: FileId, suffixes: &[(&str, u32)]) -> FileName
             rest /= 10;
         }
         name.push_str(separator);
-        name.extend(
-            digits[first.min(10 - min_digits)..].iter().map(|digit| char::from(digit & 0x7f)),
-        );
+        let padded = &digits[first.min(digits.len() - min_digits)..];
+        // The mask shows the compiler that each character is ASCII.
+        name.extend(padded.iter().map(|digit| char::from(digit & 0x7f)));
     };
     add(folder, checkpoint, 10);
     let fields = [("/g", generation), ("-a", attempt), ("-t", task.into()), ("-", number)];
@@ -56,7 +56,7 @@ pub fn id_of(path: &str) -> Option<FileId> {
         while let [digit @ b'0'..=b'9', after @ ..] = rest
             && digits < 10
         {
-            (number, digits, rest) = (10 * number + u64::from(digit & 15), digits + 1, after);
+            (number, digits, rest) = (10 * number + u64::from(digit - b'0'), digits + 1, after);
         }
         u32::try_from(number).ok().filter(|_| digits > 0)
     };

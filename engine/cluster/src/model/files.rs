@@ -132,17 +132,18 @@ impl FileId {
 
     /// Packs the id into two words for digests.
     pub const fn words(self) -> (u64, u64) {
-        let (a, b, c, d, e) = self.numbers();
-        ((a as u64) << 32 | b as u64, (c as u64) << 32 | (d as u64) << 16 ^ e as u64)
+        let (checkpoint, generation, attempt, task, number) = self.numbers();
+        let first = (checkpoint as u64) << 32 | generation as u64;
+        (first, (attempt as u64) << 32 | (task as u64) << 16 ^ number as u64)
     }
 }
 
 impl Encode for FileId {
     #[inline(always)]
     fn put(&self, to: &mut impl Sink) {
-        let (a, b, c, d, e) = self.numbers();
-        (a, b, c).put(to);
-        (d, e).put(to);
+        let (checkpoint, generation, attempt, task, number) = self.numbers();
+        (checkpoint, generation, attempt).put(to);
+        (task, number).put(to);
     }
 }
 

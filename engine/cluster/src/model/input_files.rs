@@ -45,9 +45,11 @@ impl InputFiles {
                     lines.push('\n');
                 }
                 let data = Payload::new(lines.into_bytes());
-                let first = partition as u32 + number;
-                let holders = (0..replication).map(|n| (first + u32::from(n)) % u32::from(stores));
-                let replicas = holders.fold(Replicas::default(), |all, at| all.with(at as u16));
+                let first_store = partition as u32 + number;
+                let holders =
+                    (0..replication).map(|n| (first_store + u32::from(n)) % u32::from(stores));
+                let replicas =
+                    holders.fold(Replicas::default(), |set, store| set.with(store as u16));
                 let id = FileId::Input { lease: 0, partition: Partition(partition), number };
                 (FileRef { id, bytes: data.size(), checksum: checksum(&data), replicas }, data)
             };

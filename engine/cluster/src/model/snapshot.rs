@@ -48,7 +48,7 @@ pub struct Increment {
     pub base: Vec<FileRef>,
     /// The logical size of all groups in bytes.
     pub size: u64,
-    /// The changes, in the encoding of `state::delta`.
+    /// The changes, in the encoding of `state_table::delta`.
     pub changed: Vec<GroupSnapshot>,
     /// Whether the base files must be read and merged with the changes into a new file. Not encoded
     /// in the file.

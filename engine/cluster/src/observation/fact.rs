@@ -97,8 +97,8 @@ pub enum Fact {
 }
 
 macro_rules! facts {
-    ($($of:ty: $form:literal, |$it:ident| $fact:expr;)*) => {$(
-        impl IsFact for $of {
+    ($($ty:ty: $form:literal, |$it:ident| $fact:expr;)*) => {$(
+        impl IsFact for $ty {
             const FORM: &'static str = $form;
             fn fact(&self) -> Fact {
                 let $it = self;

@@ -107,24 +107,23 @@ impl TaskStep {
 
     /// Creates a step without state and effects.
     pub fn new(task: TaskId, generation: Generation, input: (Root, Child), kind: StepKind) -> Self {
-        let (key, before, after, emitted, feeds, late, looked_up, held) = Default::default();
         TaskStep {
             task,
             generation,
             input,
             kind,
             watermark: BEGINNING,
-            key,
-            before,
-            after,
-            emitted,
-            feeds,
-            late,
-            looked_up,
+            key: None,
+            before: Vec::new(),
+            after: Vec::new(),
+            emitted: Vec::new(),
+            feeds: None,
+            late: None,
+            looked_up: None,
             written: 0,
             is_failed: false,
             is_held: false,
-            held,
+            held: Vec::new(),
         }
     }
 
@@ -135,7 +134,8 @@ impl TaskStep {
             abridged(&self.after[at], &mut budget);
             budget == 0
         };
-        self.before[at] != self.after[at] || self.written >> at.min(63) & 1 == 1 && is_cut_short()
+        let is_written = self.written >> at.min(63) & 1 == 1;
+        self.before[at] != self.after[at] || is_written && is_cut_short()
     }
 
     pub fn changes_state(&self) -> bool {
@@ -194,7 +194,8 @@ pub fn copy_state(component: &Component, row: &[Value], operator: &[Value]) -> V
             .filter(|_| Some(cell.slot) != component.timing.watermark_slot)
     });
     let copy = |value: Option<&Value>| {
-        value.map_or(Value::Null, |value| abridged(value, &mut { MAX_CELL_VALUES }))
+        let mut budget = MAX_CELL_VALUES;
+        value.map_or(Value::Null, |value| abridged(value, &mut budget))
     };
     keyed.chain(others).map(copy).collect()
 }

@@ -41,7 +41,7 @@ impl Raft {
     /// "If a server receives a RequestVote request within the minimum election timeout of hearing
     /// from a current leader, it does not update its term or grant its vote" (4.2.3).
     fn has_recent_leader(&self, now: Instant) -> bool {
-        let min_timeout = self.settings.election_timeout.0;
+        let (min_timeout, _) = self.settings.election_timeout;
         self.role == RaftRole::Leader
             || self.leader_seen_at.is_some_and(|heard| now.since(heard) < min_timeout)
     }
@@ -251,7 +251,8 @@ impl Raft {
             None => Instant::ZERO,
         };
         let quorum_contact = self.quorum_value(&self.membership, last_contact, out);
-        if quorum_contact.is_none_or(|heard| now.since(heard) >= self.settings.election_timeout.1) {
+        let (_, max_timeout) = self.settings.election_timeout;
+        if quorum_contact.is_none_or(|heard| now.since(heard) >= max_timeout) {
             return self.step_down(now, out);
         }
         self.begin_round(now, out);

@@ -91,20 +91,17 @@ struct Inflight {
 
 impl Progress {
     pub(super) fn new(next: Index, now: Instant) -> Self {
-        let state = ProgressState::Probe { waiting: false };
-        let inflight = Inflight::default();
-        let (matched, sent_commit) = (Index(0), Index(0));
         Progress {
-            matched,
+            matched: Index(0),
             next,
-            state,
+            state: ProgressState::Probe { waiting: false },
             last_contact: now,
             acked_round: 0,
             is_stalled: false,
             sent_round: 0,
             retried_at: Instant::ZERO,
-            sent_commit,
-            inflight,
+            sent_commit: Index(0),
+            inflight: Inflight::default(),
         }
     }
     /// Whether the in-flight window is full, so that sending must wait for an acknowledgement.

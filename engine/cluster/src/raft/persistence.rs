@@ -109,8 +109,9 @@ impl Raft {
         if log_persisted {
             out.push(RaftOutput::Point(RaftPoint::Persisted { last: self.disk.durable_index }));
         }
-        let all = core::mem::take(&mut self.disk.deferred);
-        let (released, deferred): (Vec<_>, _) = all.into_iter().partition(|(id, _)| *id <= through);
+        let actions = core::mem::take(&mut self.disk.deferred);
+        let (released, deferred): (Vec<_>, _) =
+            actions.into_iter().partition(|(id, _)| *id <= through);
         let is_current = |(_, action): &(PersistId, Deferred)| match action {
             Deferred::Send(_, message) => message.term == self.term,
             Deferred::OwnVote(term) => *term == self.term,

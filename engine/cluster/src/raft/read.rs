@@ -32,8 +32,8 @@ impl Raft {
         if self.leader_state.is_none() {
             return Err(RaftRefusal::NotLeader(self.leader));
         }
-        let is_unready = !self.is_ready_leader();
-        let can_serve = !is_unready || self.bug(bugs::RAFT_READ_BEFORE_OWN_TERM, true, out);
+        let can_serve =
+            self.is_ready_leader() || self.bug(bugs::RAFT_READ_BEFORE_OWN_TERM, true, out);
         let commit = self.commit;
         let confirmed = can_serve && self.can_read_locally(now, out);
         let Some(leading) = &mut self.leader_state else { return Ok(()) };

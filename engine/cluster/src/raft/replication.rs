@@ -57,8 +57,8 @@ impl Raft {
 
     pub(super) fn replicate_to_all(&mut self, out: &mut Vec<RaftOutput>) {
         let Some(leading) = &self.leader_state else { return };
-        let all: Vec<ReplicaId> = leading.progress.keys().copied().collect();
-        all.into_iter().for_each(|id| self.replicate(id, out));
+        let followers: Vec<ReplicaId> = leading.progress.keys().copied().collect();
+        followers.into_iter().for_each(|id| self.replicate(id, out));
     }
 
     /// Sends a follower its missing entries, as far as the in-flight window allows.
@@ -154,12 +154,8 @@ impl Raft {
         let base = self.log.base();
         if matched < base {
             // A late message: the snapshot already covers its entries.
-            return self.send_when_durable(
-                base,
-                from,
-                MessageKind::AppendReply { matched: base },
-                out,
-            );
+            let reply = MessageKind::AppendReply { matched: base };
+            return self.send_when_durable(base, from, reply, out);
         }
         if prev >= base && self.log.term_at(prev) != Some(prev_term) {
             let (hint, hint_term) = self.log.last_possible_match(prev, prev_term);

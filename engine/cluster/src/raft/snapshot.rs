@@ -103,12 +103,8 @@ impl Raft {
             // log entries following it" (figure 5.3).
             let matched = index.max(self.log.base());
             self.commit_to(matched, now, out);
-            return self.send_when_durable(
-                matched,
-                from,
-                MessageKind::AppendReply { matched },
-                out,
-            );
+            let reply = MessageKind::AppendReply { matched };
+            return self.send_when_durable(matched, from, reply, out);
         }
         if self.incoming_snapshot.as_ref().is_none_or(|receiving| receiving.index < index) {
             self.incoming_snapshot =

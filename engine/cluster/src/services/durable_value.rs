@@ -70,10 +70,10 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         assert!(self.is_ready(), "a value is loaded before it is replaced");
         assert!(!self.is_writing(), "one write is in progress at a time");
         let disk = |op| cx.disk(MAIN, op);
-        let (new, file) = (self.temp_file.clone(), self.file.clone());
-        let file =
-            FileReplacement::begin(new, file, encode(&value), ReplacementCheck::Synced, disk);
-        self.writing = Some((file, value));
+        let (temp, file) = (self.temp_file.clone(), self.file.clone());
+        let replacement =
+            FileReplacement::begin(temp, file, encode(&value), ReplacementCheck::Synced, disk);
+        self.writing = Some((replacement, value));
     }
 
     /// Handles a completed disk operation. Returns the previous value if a new one has become
@@ -105,9 +105,9 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         if let Some((_, found)) = self.loaded.take_if(|(awaited, _)| *awaited == ticket) {
             return Ok(Some(core::mem::replace(&mut self.value, found)));
         }
-        let Some((mut file, value)) = self.writing.take() else { return Ok(None) };
-        match file.on_disk(ticket, result, |op| cx.disk(MAIN, op)) {
-            ReplacementProgress::Pending => self.writing = Some((file, value)),
+        let Some((mut replacement, value)) = self.writing.take() else { return Ok(None) };
+        match replacement.on_disk(ticket, result, |op| cx.disk(MAIN, op)) {
+            ReplacementProgress::Pending => self.writing = Some((replacement, value)),
             ReplacementProgress::Failed => return Err(UnknownDiskState),
             ReplacementProgress::Done => {
                 return Ok(Some(core::mem::replace(&mut self.value, value)));

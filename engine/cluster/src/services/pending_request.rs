@@ -25,6 +25,7 @@ pub struct PendingRequest {
     /// Number of requests of this incarnation so far.
     pub request_count: u32,
     request: Option<Arc<ClientRequest>>,
+    /// Index of the coordinator to contact, modulo their number.
     coordinator_index: usize,
     /// Number of consecutive redirects without a reply.
     redirects: usize,
@@ -44,15 +45,14 @@ pub enum TimerOutcome {
 
 impl PendingRequest {
     pub fn new(cluster: Arc<Cluster>) -> Self {
-        let (request_count, request, timer) = (0, None, None);
         PendingRequest {
             cluster,
-            request_count,
-            request,
+            request_count: 0,
+            request: None,
             coordinator_index: 0,
             redirects: 0,
             deadline: Instant::FAR,
-            timer,
+            timer: None,
         }
     }
 
@@ -142,6 +142,7 @@ impl PendingRequest {
         }
         let leader_index = leader.and_then(|to| coordinators.iter().position(|node| *node == to));
         self.redirects += 1;
+        // Stale hints can form a cycle, so back off after as many redirects as coordinators.
         match leader_index.filter(|_| !self.redirects.is_multiple_of(coordinators.len())) {
             Some(at) => {
                 self.coordinator_index = at;

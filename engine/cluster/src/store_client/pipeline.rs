@@ -49,17 +49,16 @@ impl Upload {
             checksum: checksum(&data),
             replicas: Replicas::default(),
         };
-        let (route, failed) = (Vec::new(), Replicas::default());
         Upload {
             file,
             generation,
             data,
             packet_bytes,
             pipeline: 0,
-            route,
+            route: Vec::new(),
             sent: 0,
             acked: 0,
-            failed,
+            failed: Replicas::default(),
             failed_rounds: 0,
         }
     }
@@ -152,33 +151,33 @@ const LARGE_FILE_PACKETS: u64 = 1_024;
 const _: () = assert!(LARGE_FILE_PACKETS <= MAX_PACKETS, "larger packets make fewer packets");
 
 /// Returns the packet size and the number of packets (at least one) of a file.
-fn packet_layout(bytes: u64, packet: u64) -> (u64, u32) {
-    let packet = match bytes.div_ceil(packet) > MAX_PACKETS {
+fn packet_layout(bytes: u64, packet_bytes: u64) -> (u64, u32) {
+    let packet_bytes = match bytes.div_ceil(packet_bytes) > MAX_PACKETS {
         true => bytes.div_ceil(LARGE_FILE_PACKETS),
-        false => packet,
+        false => packet_bytes,
     };
-    (packet, bytes.div_ceil(packet).max(1) as u32)
+    (packet_bytes, bytes.div_ceil(packet_bytes).max(1) as u32)
 }
 
 /// Returns the number of packets of a file; at least one.
-pub fn packet_count(bytes: u64, packet: u64) -> u32 {
-    packet_layout(bytes, packet).1
+pub fn packet_count(bytes: u64, packet_bytes: u64) -> u32 {
+    packet_layout(bytes, packet_bytes).1
 }
 
 /// Returns one packet of a file. The real bytes come first; the rest has only a simulated size.
-pub fn slice_packet(data: &Payload, packet: u64, number: u32) -> Payload {
-    let (packet, packets) = packet_layout(data.size(), packet);
+pub fn slice_packet(data: &Payload, packet_bytes: u64, number: u32) -> Payload {
+    let (packet_bytes, packets) = packet_layout(data.size(), packet_bytes);
     assert!(number < packets, "a packet is part of its file");
     if packets == 1 {
         return data.clone();
     }
     let len = data.bytes().len();
-    let at = |offset: u64| offset.min(len as u64) as usize;
-    let from = packet * u64::from(number);
-    let to = (from + packet).min(data.size());
+    let clamp = |offset: u64| offset.min(len as u64) as usize;
+    let from = packet_bytes * u64::from(number);
+    let to = (from + packet_bytes).min(data.size());
     // A file may have more real bytes than its simulated size.
-    let end = if number + 1 == packets { len } else { at(to) };
-    data.slice(at(from)..end).with_logical_size(to - from)
+    let end = if number + 1 == packets { len } else { clamp(to) };
+    data.slice(clamp(from)..end).with_logical_size(to - from)
 }
 
 /// Returns the stores in order of preference for a file. The order is the same on every node,
@@ -187,8 +186,8 @@ pub fn slice_packet(data: &Payload, packet: u64, number: u32) -> Payload {
 pub fn preferred_stores(id: FileId, stores: impl Iterator<Item = u16>) -> Vec<u16> {
     let (first, second) = id.words();
     let weight = |store: &u16| mix(mix(first ^ mix(second)) ^ u64::from(*store));
-    let all = ascending(stores.map(|store| (weight(&store), store)));
-    all.into_iter().map(|(_, store)| store).collect()
+    let by_weight = ascending(stores.map(|store| (weight(&store), store)));
+    by_weight.into_iter().map(|(_, store)| store).collect()
 }
 
 /// Finalizer of SplitMix64.

@@ -118,6 +118,7 @@ impl AsyncLookup for RowLookup {
         let answer = match call.operation {
             TableRequest::Add(_, number, _) => {
                 observe(TableEvent::IncrementAcknowledged { table, key, number }, cx);
+                // Step 1 reads the counter: that is the meaning of adding 0.
                 self.begin(&lookup, 1, Some(&TableUpdate::Add(0)), cx);
                 return self.send_call(&lookup, cx);
             }

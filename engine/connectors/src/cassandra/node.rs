@@ -153,9 +153,9 @@ impl TableNode {
             let is_lost = cx.incarnation() > 1 && self.durable_rows().is_empty();
             let others =
                 self.table.all_nodes().without(self.table.index_of(cx.me()).unwrap_or_default());
-            let lost = is_lost && !cx.bug(bugs::EMPTY_REPLICA_ANSWERS);
-            self.bootstrap_from = Some(if lost { others } else { Replicas::default() });
-            self.is_bootstrapped = !lost;
+            let must_fetch = is_lost && !cx.bug(bugs::EMPTY_REPLICA_ANSWERS);
+            self.bootstrap_from = Some(if must_fetch { others } else { Replicas::default() });
+            self.is_bootstrapped = !must_fetch;
         }
     }
 
@@ -173,8 +173,9 @@ impl TableNode {
                 self.send_to_replicas(ReplicaRequest { read_key: Some(*key), ..read }, cx);
             }
             TableRequest::Replicate(rows) => {
-                self.queued.0.merge(rows);
-                self.queued.1.push((reply_to, None));
+                let (queued_rows, waiters) = &mut self.queued;
+                queued_rows.merge(rows);
+                waiters.push((reply_to, None));
                 self.flush(cx);
             }
             TableRequest::Fetch(key) if self.is_bootstrapped => {
@@ -244,19 +245,22 @@ impl TableNode {
 
     fn on_reply(&mut self, from: NodeId, reply: &TableReply, cx: &mut Cx) {
         let TableRequestId { epoch, number } = reply.request;
-        let Some(at) = self.table.index_of(from).filter(|_| epoch == cx.incarnation()) else {
+        let Some(replica) = self.table.index_of(from).filter(|_| epoch == cx.incarnation()) else {
             return;
         };
         if number == BOOTSTRAP {
-            self.queued.0.merge(&reply.rows);
-            self.bootstrap_from = self.bootstrap_from.map(|lacks| lacks.without(at));
+            let (queued_rows, _) = &mut self.queued;
+            queued_rows.merge(&reply.rows);
+            self.bootstrap_from = self.bootstrap_from.map(|lacks| lacks.without(replica));
             return self.flush(cx);
         }
         if self.conditional.get(&number).is_some() {
-            return self.on_vote(at, number, &reply.rows, cx);
+            return self.on_vote(replica, number, &reply.rows, cx);
         }
         let pending = self.requests.get_mut(&number);
-        let Some(pending) = pending.filter(|pending| !pending.replied.contains(at)) else { return };
+        let Some(pending) = pending.filter(|pending| !pending.replied.contains(replica)) else {
+            return;
+        };
         if pending.read_key.is_some() {
             pending.merge_reply(&reply.rows, cx);
         }
@@ -265,7 +269,7 @@ impl TableNode {
             let everywhere = ReplicaRequest::new(local.client, local.rows, local.level);
             return self.send_to_replicas(everywhere, cx);
         }
-        pending.replied = pending.replied.with(at);
+        pending.replied = pending.replied.with(replica);
         if pending.client.is_some()
             && self.table.meets_consistency(pending.level, pending.replied, cx.me())
         {
@@ -346,8 +350,9 @@ impl TableNode {
 
     /// Writes the queued rows to disk, unless a write or the bootstrap is in progress.
     fn flush(&mut self, cx: &mut Cx) {
+        let (_, waiters) = &self.queued;
         let has_all = self.bootstrap_from == Some(Replicas::default());
-        if self.rows.is_writing() || !has_all || self.is_bootstrapped && self.queued.1.is_empty() {
+        if self.rows.is_writing() || !has_all || self.is_bootstrapped && waiters.is_empty() {
             return;
         }
         let (updates, waiters) = core::mem::take(&mut self.queued);

@@ -71,6 +71,7 @@ impl RowWriter {
         let Some(rows) = write.and_then(|write| write.rows.take()) else { return };
         driver::observe_acknowledged(&rows, cx);
         while let Some(write) = self.pending.pop_front_if(|write| write.rows.is_none()) {
+            // Any commit number will do: only transactional outputs use it.
             output::visible(&write.outputs, 1, cx.host());
             cx.report(SinkProgress::Accepted(write.outputs.len() as u32));
             write.flush.into_iter().for_each(|flush| cx.report(SinkProgress::Flushed(flush)));

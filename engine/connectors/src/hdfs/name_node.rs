@@ -183,7 +183,8 @@ impl NameNode {
             return self.queued_replies.push((conn, DurableReply::Reader(client, query)));
         }
         // Commits of an older generation count, even if they are still being written.
-        let committed = self.namespace.offsets.iter().filter(|(key, _)| key.0 == query.component);
+        let committed =
+            self.namespace.offsets.iter().filter(|((reader, _), _)| *reader == query.component);
         let positions = committed.map(|(&(_, folder), &next)| match query.request {
             OffsetsRequest::Before(window) => {
                 (folder, self.log.partitions[usize::from(folder.0)].window_start(next, window))
@@ -260,7 +261,7 @@ impl NameNode {
             }
             FileAnswer::LeaseHeld { .. } => None,
         };
-        event.into_iter().for_each(|told| cx.observe(Observation::GrowingFile(told)));
+        event.into_iter().for_each(|event| cx.observe(Observation::GrowingFile(event)));
         self.replies.write(conn, Message::FileDone(answer), cx);
     }
 
@@ -273,6 +274,7 @@ impl NameNode {
             }
         }
         let answers = core::mem::take(&mut self.writing_replies);
+        // Every write has a reply, so without one the namespace was just loaded.
         if answers.is_empty() {
             self.namespace = self.durable.get().clone();
             for folder in (0..self.log.partitions.len() as u16).map(Partition) {

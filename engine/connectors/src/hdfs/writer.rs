@@ -149,7 +149,7 @@ impl FileWriter {
     /// Renews the leases, sends new records to the stores, and requests the leases that this writer
     /// lacks.
     fn flush(&mut self, cx: &mut Cx) {
-        if !self.links.as_ref().is_some_and(|(names, _)| names.is_open) {
+        if !self.links.as_ref().is_some_and(|(name_node, _)| name_node.is_open) {
             return;
         }
         self.send_request(FileRequest::Renew, cx);
@@ -157,7 +157,8 @@ impl FileWriter {
         let may_take_over = cx.elapsed().nanos() >= self.settings.lease.as_nanos();
         for partition in self.partitions.clone() {
             let folder = &mut self.folders[usize::from(partition.0)];
-            let is_assigned = partition.0 % self.index_and_count.1 == self.index_and_count.0;
+            let (writer, writers) = self.index_and_count;
+            let is_assigned = partition.0 % writers == writer;
             match folder.lease {
                 Some(lease) if folder.pending_block.is_none() && !folder.request_pending => {
                     self.write_block(partition, lease, cx);

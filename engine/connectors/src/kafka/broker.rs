@@ -99,6 +99,7 @@ impl Broker {
             input,
             partitions: partitions.map(Partition).collect(),
             retention: cluster.retention,
+            // The request log of each service is numbered after the partitions of the input.
             requests: has_requests.then_some(Partition(count + service.0)),
             snapshot_after: cluster.sink.rewrite_after,
             is_replicated,
@@ -237,8 +238,9 @@ impl ServiceProcess for Broker {
 
 impl Broker {
     fn leads_requests(&self) -> bool {
-        let leads =
-            |log: &RequestLog| self.replicas.as_ref().is_none_or(|all| all.is_leader(log.log));
+        let leads = |log: &RequestLog| {
+            self.replicas.as_ref().is_none_or(|manager| manager.is_leader(log.log))
+        };
         self.requests.as_deref().is_some_and(leads)
     }
 
@@ -282,7 +284,7 @@ impl Broker {
 
     fn clean_up_if_due(&mut self, cx: &mut Cx) {
         if self.logs.is_ready() && self.logs.is_cleanup_due(cx.elapsed()) {
-            (0..self.drained.len()).for_each(|at| self.receive_input(at, cx));
+            (0..self.logs.input_count()).for_each(|at| self.receive_input(at, cx));
             self.logs.clean_up(cx);
         }
     }
@@ -316,6 +318,7 @@ impl Broker {
         }
     }
 
+    /// Answers a fetch. Without records, holds it back first, unless it has `waited` already.
     fn on_fetch(&mut self, request: &Arc<Envelope>, waited: bool, conn: ConnId, cx: &mut Cx) {
         // The fence does not apply to the generations of another job.
         if let Some(JoinedFetch(fetch)) = request.body() {
@@ -384,8 +387,8 @@ impl Broker {
         let ConsoleMessage { number: request, request: command } = console;
         let now = cx.elapsed();
         match command {
-            ConsoleRequest::Rewind { records, duration: lasting } => {
-                let (records, until) = (records.into(), now + lasting);
+            ConsoleRequest::Rewind { records, duration } => {
+                let (records, until) = (records.into(), now + duration);
                 self.rewind_fault =
                     Some(RewindFault { request, records, until, is_reported: false });
             }
@@ -395,7 +398,7 @@ impl Broker {
             }
             ConsoleRequest::Seal | ConsoleRequest::LoseChanges(_) => {}
             ConsoleRequest::Trim { keep } => {
-                for at in 0..self.drained.len() {
+                for at in 0..self.logs.input_count() {
                     self.receive_input(at, cx);
                     let (readable, name) = (self.logs.readable(at), self.logs.name(at).clone());
                     let start = readable.end.saturating_sub(keep.into());

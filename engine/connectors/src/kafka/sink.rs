@@ -126,7 +126,7 @@ impl TopicWriter {
     fn send(&mut self, request: SinkRequest, cx: &mut SinkContext) {
         let broker = *self.broker.get_or_insert_with(|| match cx.nodes() {
             [sole] => *sole,
-            all => all[cx.host().below(all.len() as u64) as usize],
+            brokers => brokers[cx.host().below(brokers.len() as u64) as usize],
         });
         cx.send_to(broker, request);
     }

@@ -145,16 +145,15 @@ impl BrokerState {
     }
 
     fn offsets(&self) -> Vec<(ComponentId, Partition, u64)> {
-        let mut all = Vec::new();
+        let mut committed = Vec::new();
         for spout in self.cluster.topology.spouts() {
             let group = self.topics.group(&spout_group(spout.id).group).into_iter();
             let offsets = group.flat_map(|group| group.offsets());
-            all.extend(
-                offsets
-                    .map(|(partition, at)| (spout.id, Partition(partition.partition as u16), at)),
-            );
+            for (name, offset) in offsets {
+                committed.push((spout.id, Partition(name.partition as u16), offset));
+            }
         }
-        all
+        committed
     }
 
     /// Commits an offset, and returns whether it is new. Offsets never decrease, because every
@@ -283,7 +282,8 @@ impl BrokerState {
             self.next_cleanup_at = *now + CLEANUP_INTERVAL_MS;
             topics.forget_expired(*now);
             topics.apply_retention(*now);
-            if !self.sinks.partitions(topics, true).is_empty()
+            let compacted = self.sinks.partitions(topics, true);
+            if !compacted.is_empty()
                 || self.sinks.read.as_ref().is_some_and(|read| read.awaits_readers())
             {
                 let bug = Some(bugs::NEWEST_RECORD_COMPACTED).filter(|bug| reporter.cx.bug(*bug));
@@ -339,7 +339,8 @@ impl BrokerState {
 
     /// Takes a snapshot, and deletes the records that it leaves out.
     pub(super) fn snapshot(&mut self, cx: &mut Cx) -> StateSnapshot {
-        for partition in self.sinks.partitions(&self.topics, false) {
+        let uncompacted = self.sinks.partitions(&self.topics, false);
+        for partition in uncompacted {
             let log = self.topics.log(&partition).expect("no topic is deleted");
             let stable = log.range(Isolation::ReadCommitted).end;
             self.topics.delete_records(&partition, Some(stable)).expect("the offset is readable");

@@ -102,8 +102,8 @@ impl ExternalSystem for FileSystem {
             }
             FileOperation::Recover { parts, task, generation } => {
                 parts.into_iter().for_each(|part| self.rename(part, cx));
-                self.hidden.retain(|name, file| {
-                    let is_abandoned = name.0 == task && name.1 < generation;
+                self.hidden.retain(|&(writer, written_in, _), file| {
+                    let is_abandoned = writer == task && written_in < generation;
                     if is_abandoned {
                         cx.abort(&file.records[..file.synced]);
                     }

@@ -86,7 +86,8 @@ impl SinkWriter for PartWriter {
     }
 
     fn flush(&mut self, checkpoint: CheckpointId, cx: &mut SinkContext) -> bool {
-        self.roll_and_sync(checkpoint, cx).1
+        let (_, awaits_sync) = self.roll_and_sync(checkpoint, cx);
+        awaits_sync
     }
 
     fn committer(&mut self) -> Option<&mut dyn SinkCommitter> {

@@ -146,7 +146,8 @@ impl Debezium {
             _ => (confirmed, 0),
         };
         let snapshot = if takes_snapshot { snapshot(&config, database) } else { Vec::new() };
-        let reader = ChangeReader::new(&[PUBLICATION], false, position);
+        let is_two_phase = false;
+        let reader = ChangeReader::new(&[PUBLICATION], is_two_phase, position);
         Ok(Debezium { config, reader, messages_read, snapshot })
     }
 
@@ -161,10 +162,9 @@ impl Debezium {
             for (index, message) in messages.into_iter().enumerate() {
                 let offset = DebeziumOffset { is_in_snapshot: false, transaction, messages: index };
                 let new = self.translate(message, database, offset, changes);
-                changes += new
-                    .iter()
-                    .filter(|event| matches!(event.value, EventValue::Change { .. }))
-                    .count();
+                let values = new.iter().map(|event| &event.value);
+                changes +=
+                    values.filter(|value| matches!(value, EventValue::Change { .. })).count();
                 events.extend(new.into_iter().filter(|_| index >= read));
             }
         }

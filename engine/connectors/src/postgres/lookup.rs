@@ -47,6 +47,7 @@ impl AsyncLookup for DatabaseLookup {
             number: request_number(cx.id().task, *id),
             table: *table,
             key: *key,
+            // Rows have no timestamp. Generation and sequence number order their writes.
             timestamp: writer
                 .map(|writer| i64::from(writer.generation.0) << 32 | i64::from(writer.sequence)),
             print: writer.map_or(0, |writer| writer.fingerprint),

@@ -23,7 +23,9 @@ impl SinkWriter for DatabaseWriter {
     }
 
     fn flush(&mut self, checkpoint: CheckpointId, cx: &mut SinkContext) -> bool {
-        self.open.take().map(|_| cx.send(SinkStatement::Flush(checkpoint))).is_some()
+        let Some(_) = self.open.take() else { return false };
+        cx.send(SinkStatement::Flush(checkpoint));
+        true
     }
 
     fn committer(&mut self) -> Option<&mut dyn SinkCommitter> {

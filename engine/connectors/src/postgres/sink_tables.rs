@@ -94,8 +94,8 @@ fn to_columns(SinkRecord { id, values }: &SinkRecord) -> Vec<Value> {
         id.root.0 as i64,
         id.child.0.into(),
     ];
-    let lists = [output.map(Value::Int).into(), values.clone()];
-    [key].into_iter().chain(lists.map(|list| Value::List(Arc::new(list)))).collect()
+    let list = |values: Vec<Value>| Value::List(Arc::new(values));
+    vec![key, list(output.map(Value::Int).into()), list(values.clone())]
 }
 
 fn from_columns(columns: &[Value]) -> SinkRecord {
@@ -218,9 +218,8 @@ impl ExternalSystem for SinkDatabase {
                 let rows: Vec<SinkRecord> = batch.records().collect();
                 if batch.delivery.is_transactional() {
                     let id = (batch.data.to, batch.generation, batch.checkpoint);
-                    let open =
-                        self.open.entry(id).or_insert_with(|| (self.database.begin(), false));
-                    let transaction = open.0;
+                    let (transaction, _) =
+                        *self.open.entry(id).or_insert_with(|| (self.database.begin(), false));
                     self.write(transaction, &rows, &batch);
                 } else {
                     self.write_and_commit(rows, &batch, cx);
@@ -242,7 +241,10 @@ impl ExternalSystem for SinkDatabase {
             }
             SinkStatement::Recover { ids, task, generation } => {
                 ids.into_iter().for_each(|id| self.commit(id, cx));
-                let older = self.open.keys().filter(|id| id.0 == task && id.1 < generation);
+                let older = self
+                    .open
+                    .keys()
+                    .filter(|(writer, begun_in, _)| *writer == task && *begun_in < generation);
                 for id in older.copied().collect::<Vec<_>>() {
                     self.roll_back(id, cx);
                 }

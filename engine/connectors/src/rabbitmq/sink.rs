@@ -54,7 +54,9 @@ impl SinkWriter for Publisher {
     }
 
     fn flush(&mut self, checkpoint: CheckpointId, _: &mut SinkContext) -> bool {
-        self.unconfirmed.back_mut().map(|(_, flush)| *flush = Some(checkpoint)).is_some()
+        let Some((_, flush)) = self.unconfirmed.back_mut() else { return false };
+        *flush = Some(checkpoint);
+        true
     }
 
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SinkContext) {

@@ -164,6 +164,7 @@ impl OrderedQueueReader {
             else {
                 continue;
             };
+            // Serve the consecutive ids from `from` on. If `from` is missing, report the gap.
             let unread = readable.range(readable.partition_point(|id| *id < from)..);
             let wanted = unread.clone().zip(from..from + u64::from(fetch.limit));
             let next = unread.copied().next().or(Some(*oldest).filter(|oldest| *oldest > from));

@@ -88,10 +88,8 @@ impl TableCatalog {
 
     fn metadata(&self, table: ComponentId, writer: TaskId) -> CatalogReply {
         let snapshots = self.snapshots(table);
-        let last_checkpoint = snapshots
-            .iter()
-            .rfind(|snapshot| snapshot.writer == writer)
-            .map(|snapshot| snapshot.checkpoint);
+        let latest = snapshots.iter().rfind(|snapshot| snapshot.writer == writer);
+        let last_checkpoint = latest.map(|snapshot| snapshot.checkpoint);
         CatalogReply::Metadata { snapshots: snapshots.len() as u32, last_checkpoint }
     }
 
@@ -124,15 +122,12 @@ impl ExternalSystem for TableCatalog {
                 self.metadata(table, writer)
             }
             CatalogRequest::RemoveOrphans { table, writer, generation } => {
-                let committed: BTreeSet<DataFile> = self
-                    .snapshots(table)
-                    .iter()
-                    .flat_map(|snapshot| &snapshot.files)
-                    .copied()
-                    .collect();
+                let listed = self.snapshots(table).iter().flat_map(|snapshot| &snapshot.files);
+                let committed: BTreeSet<DataFile> = listed.copied().collect();
                 self.files.retain(|name, rows| {
+                    let (owner, written_in, _) = *name;
                     let is_orphan =
-                        name.0 == writer && name.1 < generation && !committed.contains(name);
+                        owner == writer && written_in < generation && !committed.contains(name);
                     if is_orphan {
                         cx.abort(rows);
                     }

@@ -69,11 +69,11 @@ impl TableWriter {
         let mut attempt = self.attempt.take().expect("only a commit reads metadata");
         let (table, writer, generation) = (self.table, cx.id().task, cx.id().generation);
         let is_committed = |file: &Committable| Some(file.checkpoint) <= last;
-        let is_blind = attempt.up_to.is_none()
+        let skips_check = attempt.up_to.is_none()
             && !attempt.was_sent
             && attempt.files.iter().any(is_committed)
             && cx.host().bug(bugs::LAST_COMMIT_UNCHECKED);
-        attempt.files.retain(|file| is_blind || !is_committed(file));
+        attempt.files.retain(|file| skips_check || !is_committed(file));
         if attempt.was_sent && !attempt.files.is_empty() && cx.host().bug(bugs::LOST_RACE_IGNORED) {
             attempt.files.clear();
         }

@@ -183,14 +183,16 @@ impl CsvFormat {
 /// eight bytes at once, because a field is too short to pay for a call of `memchr`.
 #[inline(always)]
 fn plain_length(text: &[u8], delimiter: u8) -> usize {
-    let each = |byte: u8| u64::from_le_bytes([byte; 8]);
-    let below = |word: u64, limit: u8| word.wrapping_sub(each(limit)) & !word & each(0x80);
+    let repeated = |byte: u8| u64::from_le_bytes([byte; 8]);
+    // Sets the top bit of the first byte that is below `limit`, and of no byte before it.
+    let below = |word: u64, limit: u8| word.wrapping_sub(repeated(limit)) & !word & repeated(0x80);
     let (words, rest) = text.as_chunks();
     for (at, word) in words.iter().copied().map(u64::from_le_bytes).enumerate() {
-        let found =
-            below(word ^ each(delimiter), 1) | below(word ^ each(b'"'), 1) | below(word, b' ');
-        if found != 0 {
-            return 8 * at + found.trailing_zeros() as usize / 8;
+        let marks = below(word ^ repeated(delimiter), 1)
+            | below(word ^ repeated(b'"'), 1)
+            | below(word, b' ');
+        if marks != 0 {
+            return 8 * at + marks.trailing_zeros() as usize / 8;
         }
     }
     let is_plain = |byte: &&u8| **byte != delimiter && !matches!(byte, b'"' | ..b' ');
@@ -224,8 +226,8 @@ fn first_line(text: &str) -> Outcome<&str> {
         matches!(byte, b'\n' | b'\r') && !is_quoted
     });
     // A quote within a field is an ordinary character.
-    let last = text.rsplit_once('"').map_or("", |(before, _)| before);
-    match is_quoted && !last.ends_with(char::is_alphanumeric) {
+    let before_last_quote = text.rsplit_once('"').map_or("", |(before, _)| before);
+    match is_quoted && !before_last_quote.ends_with(char::is_alphanumeric) {
         true => error("a quote is not closed"),
         false => Ok(&text[..end.unwrap_or(text.len())]),
     }
@@ -265,7 +267,7 @@ impl RowFormat for CsvFormat {
                 _ if !is_read => None,
                 SqlType::Timestamp(_) => datetime::scan_timestamp(rest),
                 _ if ty.is_integer() => {
-                    scan_digits(rest).filter(|digits| ty.wrap(digits.0) == digits.0)
+                    scan_digits(rest).filter(|&(number, _)| ty.wrap(number) == number)
                 }
                 _ => None,
             };
@@ -283,6 +285,7 @@ impl RowFormat for CsvFormat {
             }
             start += length + 1;
         }
+        // The last field must end the text.
         (start > text.len()).then_some(())
     }
 

@@ -56,6 +56,7 @@ fn describe(ty: SqlType) -> serde_json::Value {
 
 /// Reads a result. A row is a list of its fields, or its only field.
 fn read(json: &str, ty: SqlType) -> Option<Value> {
+    // Only `null` starts with an `n`.
     match (ty, serde_json::from_str::<Vec<&RawValue>>(json)) {
         (SqlType::Row(row), Ok(items)) if items.len() != row.fields.len() => None,
         (SqlType::Row(_) | SqlType::Array(_), Ok(items)) => {

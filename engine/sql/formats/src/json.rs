@@ -292,7 +292,7 @@ impl JsonFormat {
                 }
                 close(out, ']');
             }
-            (_, SqlType::Map(types)) => {
+            (_, SqlType::Map(&(key_type, value_type))) => {
                 out.push('{');
                 for (key, value) in cast::entries(value) {
                     let name = match (key, &self.null_keys) {
@@ -301,9 +301,9 @@ impl JsonFormat {
                         (Value::Null, NullMapKeys::Fail) => {
                             return error("a map has a null key; set 'json.map-null-key.mode'");
                         }
-                        _ => cast::to_text(key, types.0),
+                        _ => cast::to_text(key, key_type),
                     };
-                    self.write_field(out, &name, value, types.1)?;
+                    self.write_field(out, &name, value, value_type)?;
                 }
                 close(out, '}');
             }

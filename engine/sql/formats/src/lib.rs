@@ -1,9 +1,9 @@
 //! Formats turn the value of a record into rows of typed, named columns, and back.
 //!
 //! [`csv`], [`json`], [`raw`], [`debezium`] and [`binlog`] (Canal and Maxwell) follow Flink's
-//! formats; they share the conversion of `text`, and [`options`] chooses one by its name. A
+//! formats; they share the conversions in `text`, and [`options`] chooses one by its name. A
 //! [`table`] spreads its columns over key, value and metadata of a record, or writes lines with
-//! `print`. [`function_calls`] are JSON, too. A spout can also use a format:
+//! `print`. [`function_calls`] encodes calls of functions as JSON. A spout can also use a format:
 //!
 //! ```
 //! use stormglass_api::operators::changes::RowKind;

@@ -43,6 +43,7 @@ struct FormatOptions {
     csv: CsvFormat,
     json: JsonFormat,
     has_schema: bool,
+    /// Patterns for the names of the database and of the table.
     includes: [Option<regex_lite::Regex>; 2],
     null_key_literal: Option<String>,
 }
@@ -90,6 +91,7 @@ impl FormatOptions {
                 self.includes[usize::from(option == "table.include")] =
                     Some(pattern.map_err(|_| "write a regular expression")?);
             }
+            // Only `ignore-parse-errors` is left.
             _ => (json.ignore_parse_errors, csv.ignore_parse_errors) = (flag()?, flag()?),
         }
         match json.fail_on_missing_field && json.ignore_parse_errors {
@@ -150,7 +152,7 @@ fn has_other_keys(ty: SqlType) -> bool {
     match ty {
         SqlType::Map((key, value)) => !key.is_text() || has_other_keys(*value),
         SqlType::Array(element) => has_other_keys(*element),
-        SqlType::Row(row) => row.fields.iter().any(|field| has_other_keys(field.1)),
+        SqlType::Row(row) => row.fields.iter().any(|(_, ty)| has_other_keys(*ty)),
         _ => false,
     }
 }
@@ -160,7 +162,7 @@ fn is_too_deep(ty: SqlType) -> bool {
     match ty {
         SqlType::Map(_) => true,
         SqlType::Array(element) => element.is_nested(),
-        SqlType::Row(row) => row.fields.iter().any(|field| field.1.is_nested()),
+        SqlType::Row(row) => row.fields.iter().any(|(_, ty)| ty.is_nested()),
         _ => false,
     }
 }

@@ -30,13 +30,14 @@ fn text(value: &Value, ty: SqlType) -> String {
             format!("[{}]", join(bytes.iter().map(|byte| byte.cast_signed().to_string())))
         }
         (_, SqlType::Row(row)) => {
-            line(RowKind::Insert, row.fields.iter().map(|field| field.1), value.items())
+            line(RowKind::Insert, row.fields.iter().map(|(_, ty)| *ty), value.items())
         }
         (_, SqlType::Array(element)) => {
             format!("[{}]", join(value.items().iter().map(|item| text(item, *element))))
         }
-        (_, SqlType::Map(types)) => {
-            let entry = |(key, value)| format!("{}={}", text(key, types.0), text(value, types.1));
+        (_, SqlType::Map(&(key_type, value_type))) => {
+            let entry =
+                |(key, value)| format!("{}={}", text(key, key_type), text(value, value_type));
             format!("{{{}}}", join(cast::entries(value).map(entry)))
         }
         _ => cast::to_text(value, ty),

@@ -1,8 +1,8 @@
 //! A table declared by `CREATE TABLE`, and the conversion between its records and its rows.
 //!
-//! Users see its [`description`]. `record_parts` places its columns in key, value and `metadata`,
-//! and `records` decodes and encodes them. A scan reads a `scan_range`; a look-up starts with
-//! `initial_rows`.
+//! [`description`] is its public view. `record_parts` and `metadata` place its columns in a record,
+//! and `records` decodes and encodes them. `scan_range` limits what a scan reads, and
+//! `initial_rows` fills a look-up table before the job starts.
 
 use std::sync::Arc;
 

@@ -15,7 +15,9 @@ pub(super) fn parse(text: &str, ty: SqlType, is_iso: bool) -> Option<Value> {
             Value::Int(text.trim().parse().ok().filter(|number| ty.wrap(*number) == *number)?)
         }
         ty if ty.is_number() => cast::parse(text, ty)?,
-        SqlType::Date if text.len() == 10 => Value::Int(datetime::parse_date(text)?),
+        SqlType::Date if text.len() == "yyyy-MM-dd".len() => {
+            Value::Int(datetime::parse_date(text)?)
+        }
         SqlType::Time(_) => Value::Int(parse_time(text)?),
         SqlType::Timestamp(_) => Value::Int(parse_timestamp(text, is_iso)?),
         SqlType::TimestampLtz(_) => Value::Int(parse_timestamp(text.strip_suffix('Z')?, is_iso)?),
@@ -26,7 +28,7 @@ pub(super) fn parse(text: &str, ty: SqlType, is_iso: bool) -> Option<Value> {
 
 /// Parses `HH:mm:ss` with an optional fraction.
 fn parse_time(text: &str) -> Option<i64> {
-    let has_all_digits = text.find('.').unwrap_or(text.len()) == 8;
+    let has_all_digits = text.find('.').unwrap_or(text.len()) == "HH:mm:ss".len();
     datetime::parse_time(text).filter(|_| has_all_digits)
 }
 
@@ -37,10 +39,10 @@ fn parse_timestamp(text: &str, is_iso: bool) -> Option<i64> {
     {
         return Some(time);
     }
-    let (date, time) = text.split_at_checked(10)?;
+    let (date, time) = text.split_at_checked("yyyy-MM-dd".len())?;
     let time = time.strip_prefix(if is_iso { 'T' } else { ' ' })?;
     let (days, time) = match (is_iso, time) {
-        (true, time) if time.len() == 5 => {
+        (true, time) if time.len() == "HH:mm".len() => {
             (datetime::parse_date(date)?, parse_time(&format!("{time}:00"))?)
         }
         (true, time) => (datetime::parse_date(date)?, parse_time(time)?),

@@ -145,6 +145,9 @@ impl Aggregate {
 }
 
 /// The aggregate calls of an operator, with the logic that updates their state.
+///
+/// The state of `SUM` and `AVG` is the list `[count, sum]`. That of a `DISTINCT` call is the list
+/// of the function's own state and the counts of the values, as `update_count` keeps them.
 #[derive(Clone, Debug)]
 pub struct Accumulators {
     pub calls: Arc<[AggregateCall]>,
@@ -160,7 +163,7 @@ pub fn list_mut(state: &mut Value) -> &mut Vec<Value> {
         *state = Value::List(Arc::default());
     }
     match state {
-        Value::List(all) => Arc::make_mut(all),
+        Value::List(items) => Arc::make_mut(items),
         _ => unreachable!("it is a list now"),
     }
 }
@@ -247,6 +250,7 @@ impl Accumulators {
         let distinct_state = list_mut(state);
         distinct_state.resize(2, Value::Null);
         let count = update_count(list_mut(&mut distinct_state[1]), value, call.args[0].ty, delta);
+        // Only the first copy of a value is added, and only the last one is retracted.
         if count == i64::from(adds) {
             self.update_call(call, &mut distinct_state[0], value.clone(), delta)?;
         }
@@ -321,8 +325,9 @@ impl Accumulators {
             }
             Aggregate::Minimum | Aggregate::Maximum => {
                 let order = cast::compare(&value, state, arg_type);
-                let wanted = if call.function == Aggregate::Minimum { -1 } else { 1 };
-                if *state == Value::Null || order as i8 == wanted {
+                let wins =
+                    if call.function == Aggregate::Minimum { order.is_lt() } else { order.is_gt() };
+                if *state == Value::Null || wins {
                     *state = value;
                 }
             }
@@ -360,12 +365,18 @@ impl Accumulators {
                 _ if *other == Value::Null => {}
                 _ if *state == Value::Null => *state = other.clone(),
                 _ if call.distinct => {
-                    let both = list_mut(state);
+                    let fields = list_mut(state);
                     for pair in parts[1].items().chunks_exact(2) {
-                        let (counts, added) = (list_mut(&mut both[1]), int(&pair[1]));
+                        let (counts, added) = (list_mut(&mut fields[1]), int(&pair[1]));
                         let count = update_count(counts, &pair[0], call.args[0].ty, added);
-                        if (count > 0) != (count > added) {
-                            self.update_call(call, &mut both[0], pair[0].clone(), added.signum())?;
+                        let (was_present, is_present) = (count > added, count > 0);
+                        if is_present != was_present {
+                            self.update_call(
+                                call,
+                                &mut fields[0],
+                                pair[0].clone(),
+                                added.signum(),
+                            )?;
                         }
                     }
                 }
@@ -423,7 +434,7 @@ impl Accumulators {
         match state {
             // An accumulator that is one integer is its own result.
             Value::Int(_) => state.push_to(row),
-            Value::List(both) if call.distinct => row.push(self.result(call, &both[0])),
+            Value::List(fields) if call.distinct => row.push(self.result(call, &fields[0])),
             _ => row.push(self.result(call, state)),
         }
     }
@@ -476,11 +487,11 @@ impl Accumulators {
             }
             Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
                 let mut present = values.chunks_exact(2).filter(|pair| pair[1] > Value::Int(0));
-                let found = match call.function {
+                let extreme = match call.function {
                     Aggregate::Minimum => present.next(),
                     _ => present.next_back(),
                 };
-                found.map_or(Value::Null, |pair| pair[0].clone())
+                extreme.map_or(Value::Null, |pair| pair[0].clone())
             }
             Aggregate::FirstValue if self.has_retractions => {
                 values.first().cloned().unwrap_or(Value::Null)

@@ -14,12 +14,13 @@ pub fn can_cast(from: SqlType, to: SqlType) -> bool {
     let is_number_or_bool = |ty: SqlType| ty.is_number() || ty == SqlType::Boolean;
     match (from, to) {
         (SqlType::Array(from), SqlType::Array(to)) => return can_cast(*from, *to),
-        (SqlType::Map(from), SqlType::Map(to)) => {
-            return can_cast(from.0, to.0) && can_cast(from.1, to.1);
+        (SqlType::Map(&(from_key, from_value)), SqlType::Map(&(to_key, to_value))) => {
+            return can_cast(from_key, to_key) && can_cast(from_value, to_value);
         }
         (SqlType::Row(from), SqlType::Row(to)) => {
             let mut pairs = from.fields.iter().zip(&to.fields);
-            return from.fields.len() == to.fields.len() && pairs.all(|(a, b)| can_cast(a.1, b.1));
+            return from.fields.len() == to.fields.len()
+                && pairs.all(|((_, from), (_, to))| can_cast(*from, *to));
         }
         _ => {}
     }
@@ -51,8 +52,8 @@ pub fn entries(map: &Value) -> impl Iterator<Item = (&Value, &Value)> {
 pub fn map_of(entries: impl IntoIterator<Item = (Value, Value)>) -> Value {
     let mut distinct: Vec<[Value; 2]> = Vec::new();
     for (key, value) in entries {
-        match distinct.iter_mut().find(|entry| entry[0] == key) {
-            Some(entry) => entry[1] = value,
+        match distinct.iter_mut().find(|[known, _]| *known == key) {
+            Some([_, old]) => *old = value,
             None => distinct.push([key, value]),
         }
     }
@@ -119,8 +120,9 @@ pub fn to_text_or_null(value: &Value, ty: SqlType) -> String {
 fn nested_text(value: &Value, ty: SqlType) -> String {
     let text = to_text_or_null;
     let (parts, open, close): (Vec<String>, _, _) = match ty {
-        SqlType::Map(types) => {
-            let entry = |(key, value)| format!("{}={}", text(key, types.0), text(value, types.1));
+        SqlType::Map(&(key_type, value_type)) => {
+            let entry =
+                |(key, value)| format!("{}={}", text(key, key_type), text(value, value_type));
             (entries(value).map(entry).collect(), '{', '}')
         }
         _ => {
@@ -224,9 +226,11 @@ pub fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
             }
         }
         (value, to) if to.is_text() => return parse(&to_text(value, from), to),
-        (Value::List(_), SqlType::Map(to)) => {
-            let SqlType::Map(from) = from else { return None };
-            let entry = |(key, value)| Some((cast(key, from.0, to.0)?, cast(value, from.1, to.1)?));
+        (Value::List(_), SqlType::Map(&(to_key, to_value))) => {
+            let SqlType::Map(&(from_key, from_value)) = from else { return None };
+            let entry = |(key, value)| {
+                Some((cast(key, from_key, to_key)?, cast(value, from_value, to_value)?))
+            };
             map_of(entries(value).map(entry).collect::<Option<Vec<_>>>()?)
         }
         (Value::List(items), to) => {

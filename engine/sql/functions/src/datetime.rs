@@ -22,6 +22,7 @@ const EPOCH: Date = date(1970, 1, 1);
 /// Number of days in 400 years, after which dates and weekdays repeat. `jiff` ends with the year
 /// 9999, so it gets a date of the first such cycle after 1970.
 const CYCLE_DAYS: i64 = 146_097;
+const CYCLE_MONTHS: i64 = 400 * 12;
 
 /// Converts days since 1970 to the year, and a date that is equal in all other fields.
 fn civil_from_days(days: i64) -> (i64, Date) {
@@ -93,6 +94,7 @@ impl Unit {
     pub fn round(self, timestamp: i64, up: bool) -> Option<i64> {
         let (start, next) = match (self.length(), self.months()) {
             (Some(length), _) => {
+                // 1970 began on a Thursday.
                 let sunday = if self == Unit::Week { 3 * DAY } else { 0 };
                 let start = timestamp - (timestamp - sunday).rem_euclid(length);
                 (start, start + length)
@@ -110,15 +112,16 @@ impl Unit {
     /// Extracts this field from a timestamp.
     pub fn extract(self, timestamp: i64) -> i64 {
         let time = timestamp.rem_euclid(DAY);
-        let civil = || civil_from_days(timestamp.div_euclid(DAY));
+        let year = || civil_from_days(timestamp.div_euclid(DAY)).0;
+        let date = || civil_from_days(timestamp.div_euclid(DAY)).1;
         match self {
-            Unit::Year => civil().0,
-            Unit::Quarter => i64::from(civil().1.month() + 2) / 3,
-            Unit::Month => civil().1.month().into(),
-            Unit::Week => civil().1.iso_week_date().week().into(),
-            Unit::DayOfYear => civil().1.day_of_year().into(),
-            Unit::DayOfMonth => civil().1.day().into(),
-            Unit::DayOfWeek => civil().1.weekday().to_sunday_one_offset().into(),
+            Unit::Year => year(),
+            Unit::Quarter => i64::from(date().month() + 2) / 3,
+            Unit::Month => date().month().into(),
+            Unit::Week => date().iso_week_date().week().into(),
+            Unit::DayOfYear => date().day_of_year().into(),
+            Unit::DayOfMonth => date().day().into(),
+            Unit::DayOfWeek => date().weekday().to_sunday_one_offset().into(),
             Unit::Hour => time / 3_600_000,
             Unit::Minute => time / 60_000 % 60,
             Unit::Second => time / 1_000 % 60,
@@ -130,7 +133,8 @@ impl Unit {
 /// [`MAX_TIME_MS`].
 pub(crate) fn add_months(timestamp: i64, months: i64) -> Option<i64> {
     let (year, date) = civil_from_days(timestamp.div_euclid(DAY));
-    let (year, months) = (year + months.div_euclid(4_800) * 400, months.rem_euclid(4_800));
+    let (year, months) =
+        (year + months.div_euclid(CYCLE_MONTHS) * 400, months.rem_euclid(CYCLE_MONTHS));
     let later = date.checked_add(jiff::Span::new().months(months)).ok()?;
     let year = year + i64::from(later.year() - date.year());
     if year.abs() > MAX_TIME_MS / DAY / 366 {
@@ -153,6 +157,7 @@ pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
 
 /// Formats a date, time or timestamp.
 pub fn to_text(value: i64, ty: SqlType) -> SmolStr {
+    // Length of the part of `text` that the type shows.
     let end = match ty {
         SqlType::Date => 10,
         SqlType::Time(digits) | SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => {
@@ -160,7 +165,8 @@ pub fn to_text(value: i64, ty: SqlType) -> SmolStr {
         }
         _ => 23,
     };
-    let (year, date) = civil_from_days(if end == 10 { value } else { value.div_euclid(DAY) });
+    let days = if matches!(ty, SqlType::Date) { value } else { value.div_euclid(DAY) };
+    let (year, date) = civil_from_days(days);
     let (mut text, time) = (*b"0000-00-00 00:00:00.000000000", value.rem_euclid(DAY) as u32);
     write_digits(&mut text[..4], year as u32);
     write_digits(&mut text[5..7], date.month() as u32);

@@ -67,8 +67,10 @@ impl Reading {
     pub fn read(self, environment: &dyn Environment) -> Value {
         match self {
             Reading::Now => environment.now().into(),
+            // A double has 53 significant bits.
             Reading::Rand => ((environment.random() >> 11) as f64 / (1_u64 << 53) as f64).into(),
             Reading::Uuid => {
+                // Six bits are fixed: the version 4, and the variant 0b10.
                 let high = environment.random() & !0xf000 | 0x4000;
                 let low = environment.random() >> 2 | 1 << 63;
                 let mut text = format!("{high:016x}{low:016x}");

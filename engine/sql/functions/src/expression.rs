@@ -102,6 +102,12 @@ pub const EQUAL: Operation = Operation::Compare([false, true, false]);
 pub const AT_LEAST: Operation = Operation::Compare([false, true, true]);
 pub const AT_MOST: Operation = Operation::Compare([true, true, false]);
 
+/// Selects one of the results of [`Operation::Compare`] for less, equal and greater.
+#[inline(always)]
+fn result_for(results: &[bool; 3], order: Ordering) -> bool {
+    results[(order as i8 + 1) as usize]
+}
+
 fn error(message: impl Into<String>) -> ComponentError {
     ComponentError(message.into())
 }
@@ -288,7 +294,7 @@ impl Expression {
         };
         let mut nulls = args.iter().map(|arg| arg.is_null_given(null_columns));
         match operation {
-            Operation::And | Operation::Or | Operation::Coalesce => nulls.all(|is| is),
+            Operation::And | Operation::Or | Operation::Coalesce => nulls.all(|is_null| is_null),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct | Operation::Case => false,
             Operation::Function(function) if !function.is_strict() => false,
             Operation::Read(_) | Operation::StandIn(_) | Operation::TextAsNumber(_) => false,
@@ -303,7 +309,7 @@ impl Expression {
             | Operation::RoundTime { .. }
             | Operation::Cast { .. }
             | Operation::Like
-            | Operation::Function(_) => nulls.any(|is| is),
+            | Operation::Function(_) => nulls.any(|is_null| is_null),
         }
     }
 
@@ -319,8 +325,8 @@ impl Expression {
             Node::Call(operation @ (Operation::And | Operation::Or), args) => {
                 let mut parts = args.iter().map(|arg| arg.cannot_be(truth, null_columns));
                 match (*operation == Operation::And) == truth {
-                    true => parts.any(|is| is),
-                    false => parts.all(|is| is),
+                    true => parts.any(|cannot| cannot),
+                    false => parts.all(|cannot| cannot),
                 }
             }
             _ => self.is_null_given(null_columns),
@@ -375,7 +381,7 @@ impl Expression {
             && let Some(a) = args[0].eval_integer(row)
             && let Some(b) = args[1].eval_integer(row)
         {
-            return Ok(orders[(a.cmp(&b) as i8 + 1) as usize]);
+            return Ok(result_for(orders, a.cmp(&b)));
         }
         Ok(self.eval_in(row, environment)? == Value::Bool(true))
     }
@@ -474,7 +480,7 @@ impl Expression {
                 let mut result = Value::Bool(!short_circuit);
                 for arg in args {
                     match eval(arg)? {
-                        Value::Bool(is) if is == short_circuit => return Ok(is.into()),
+                        Value::Bool(truth) if truth == short_circuit => return Ok(truth.into()),
                         Value::Null => result = Value::Null,
                         _ => {}
                     }
@@ -482,20 +488,20 @@ impl Expression {
                 result
             }
             Operation::Not => match eval(&args[0])? {
-                Value::Bool(is) => Value::Bool(!is),
+                Value::Bool(truth) => Value::Bool(!truth),
                 other => other,
             },
             Operation::IsNull => Value::Bool(eval(&args[0])? == Value::Null),
             Operation::Is(what) => Value::Bool(eval(&args[0])? == Value::Bool(*what)),
             Operation::Compare(_) | Operation::IsDistinct | Operation::Arithmetic(_) => {
-                let (mut a, mut b) = (None, None);
-                let a = args[0].eval_ref(row, environment, &mut a)?;
-                let b = args[1].eval_ref(row, environment, &mut b)?;
+                let (mut spare_a, mut spare_b) = (None, None);
+                let a = args[0].eval_ref(row, environment, &mut spare_a)?;
+                let b = args[1].eval_ref(row, environment, &mut spare_b)?;
                 let order = || cast::compare(a, b, args[0].ty);
                 match operation {
                     Operation::IsDistinct => Value::Bool(order() != Ordering::Equal),
                     _ if *a == Value::Null || *b == Value::Null => Value::Null,
-                    Operation::Compare(orders) => Value::Bool(orders[(order() as i8 + 1) as usize]),
+                    Operation::Compare(orders) => Value::Bool(result_for(orders, order())),
                     Operation::Arithmetic(op) => {
                         eval_arithmetic(*op, a, args[0].ty, b, args[1].ty, self.ty)?
                     }
@@ -627,7 +633,9 @@ pub fn eval_arithmetic(
         };
         return Ok(cast::from_float(result, ty));
     }
-    if let (Value::Int(a), Value::Int(b), false) = (a, b, ty.is_number()) {
+    if let (Value::Int(a), Value::Int(b)) = (a, b)
+        && !ty.is_number()
+    {
         let result = match op {
             Arithmetic::Plus => a.checked_add(*b),
             Arithmetic::Minus => a.checked_sub(*b),
@@ -637,7 +645,9 @@ pub fn eval_arithmetic(
         let result = result.filter(|time| (-max..=max).contains(time));
         return result.map(Value::Int).ok_or_else(out_of_range);
     }
-    if let (Value::Int(a), Value::Int(b), false) = (a, b, matches!(ty, SqlType::Decimal(..))) {
+    if let (Value::Int(a), Value::Int(b)) = (a, b)
+        && !matches!(ty, SqlType::Decimal(..))
+    {
         return Ok(Value::Int(ty.wrap(match op {
             Arithmetic::Plus => a.wrapping_add(*b),
             Arithmetic::Minus => a.wrapping_sub(*b),

@@ -99,10 +99,10 @@ impl Regex {
     }
 
     /// Returns the range of a group of the translation, without a terminator consumed by `$`.
-    fn range(&self, found: &CaptureLocations, group: usize) -> Option<Range<usize>> {
-        let mark = self.facts.end_marks.iter().find_map(|mark| found.get(*mark));
+    fn range(&self, captures: &CaptureLocations, group: usize) -> Option<Range<usize>> {
+        let mark = self.facts.end_marks.iter().find_map(|mark| captures.get(*mark));
         let limit = mark.map_or(usize::MAX, |(at, _)| at);
-        found.get(group).map(|(start, end)| start.min(limit)..end.min(limit))
+        captures.get(group).map(|(start, end)| start.min(limit)..end.min(limit))
     }
 
     pub(crate) fn is_match(&self, text: &str) -> Result<bool, String> {
@@ -114,7 +114,7 @@ impl Regex {
     pub(crate) fn position(&self, text: &str) -> Result<i64, String> {
         self.check(text)?;
         let first = self.matches(text, 0).flatten().next();
-        Ok(first.map_or(0, |found| text[..found.start].encode_utf16().count() as i64 + 1))
+        Ok(first.map_or(0, |range| text[..range.start].encode_utf16().count() as i64 + 1))
     }
 
     /// Returns a group of each match, or `None` if the pattern has no such group.
@@ -133,16 +133,16 @@ impl Regex {
     /// Returns the range of a compiled group in each match. Unlike the library, Java also finds an
     /// empty match directly after another match.
     fn matches(&self, text: &str, group: usize) -> impl Iterator<Item = Option<Range<usize>>> {
-        let (mut found, mut from) = (self.compiled.capture_locations(), 0);
+        let (mut captures, mut from) = (self.compiled.capture_locations(), 0);
         std::iter::from_fn(move || {
             text.get(from..)?;
-            self.compiled.captures_read_at(&mut found, text, from)?;
-            let whole = self.range(&found, 0)?;
+            self.compiled.captures_read_at(&mut captures, text, from)?;
+            let whole = self.range(&captures, 0)?;
             from = whole.end;
             if whole.is_empty() {
                 from += text[from..].chars().next().map_or(1, char::len_utf8);
             }
-            Some(self.range(&found, group))
+            Some(self.range(&captures, group))
         })
     }
 
@@ -151,9 +151,9 @@ impl Regex {
         self.check(text)?;
         let mut groups = [0].iter().chain(&self.facts.groups);
         let group = usize::try_from(group).ok().and_then(|group| groups.nth(group));
-        let mut found = self.compiled.capture_locations();
-        let matched = self.compiled.captures_read_at(&mut found, text, 0).and(group);
-        Ok(matched.and_then(|group| self.range(&found, *group)).map(|range| &text[range]))
+        let mut captures = self.compiled.capture_locations();
+        let matched = self.compiled.captures_read_at(&mut captures, text, 0).and(group);
+        Ok(matched.and_then(|group| self.range(&captures, *group)).map(|range| &text[range]))
     }
 
     /// Replaces all matches. As in Flink, `$1` and `\` have no special meaning in `replacement`.
@@ -253,7 +253,7 @@ impl<'a> RegexTranslator<'a> {
     }
 
     fn alternatives(&mut self) -> Result<PartShape, String> {
-        let mut all = CHARACTER;
+        let mut shape = CHARACTER;
         loop {
             let mut sequence = ASSERTION;
             while !(self.at("|") || self.at(")") || self.rest.is_empty()) {
@@ -262,10 +262,10 @@ impl<'a> RegexTranslator<'a> {
                 sequence =
                     PartShape { can_be_empty: sequence.can_be_empty && part.can_be_empty, ..part };
             }
-            all.can_be_empty |= sequence.can_be_empty;
-            all.ends_with_end |= sequence.ends_with_end;
+            shape.can_be_empty |= sequence.can_be_empty;
+            shape.ends_with_end |= sequence.ends_with_end;
             if !self.eat("|") {
-                return Ok(all);
+                return Ok(shape);
             }
             self.out.push('|');
         }
@@ -317,6 +317,7 @@ impl<'a> RegexTranslator<'a> {
         } else {
             return Ok(atom);
         }
+        // Without `{` and leading zeros, a count with the minimum 0 starts with `,` or `}`.
         let written = self.out[start..].trim_start_matches(['{', '0']);
         let (is_loop, is_optional) = (written != "?", written.starts_with(['*', '?', ',', '}']));
         self.facts.has_empty_loop |= is_loop && atom.can_be_empty;

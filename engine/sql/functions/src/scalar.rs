@@ -1,4 +1,4 @@
-//! The scalar functions.
+//! The scalar functions. In their tables, `a` stands for the arguments and `t` for their types.
 
 use std::fmt;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl ScalarFunction {
     /// `NULL` stands for any type that the function takes.
     pub fn signature(&self, types: &[SqlType]) -> Option<(Vec<SqlType>, SqlType)> {
         const CANDIDATES: [SqlType; 3] = [STRING, SqlType::Int, SqlType::Timestamp(3)];
-        // Functions with more than three arguments take one type for all of them.
+        // All combinations of candidates for three arguments. Further ones get that of the third.
         let choices = (0..27).map(|choice| [choice % 3, choice / 3 % 3, choice / 9]);
         let with_choice = |choice: [usize; 3]| {
             let typed = types.iter().enumerate().map(|(at, ty)| match ty {
@@ -69,8 +69,8 @@ impl ScalarFunction {
             });
             typed.collect()
         };
-        let mut all = [types.to_vec()].into_iter().chain(choices.map(with_choice));
-        all.find_map(|types| (self.result_type)(&types).map(|result| (types, result)))
+        let mut attempts = [types.to_vec()].into_iter().chain(choices.map(with_choice));
+        attempts.find_map(|types| (self.result_type)(&types).map(|result| (types, result)))
     }
 
     /// Whether the function reads the calendar fields of a time, which depend on the zone.
@@ -102,7 +102,7 @@ impl BoundFunction {
         self.function.is_strict
     }
 
-    /// Whether an error with any values for the arguments that are no literals is the literals'.
+    /// Whether a call that fails with sample values beside its literals fails for every row.
     pub(crate) fn fails_regardless_of_rows(&self, args: &[Expression]) -> bool {
         let are_options_fixed = args.iter().skip(1).all(|arg| arg.as_literal().is_some());
         match self.function.name {
@@ -371,14 +371,14 @@ fn position(needle: &str, haystack: &str) -> Result<Value, String> {
 
 fn date_format(pattern: Option<&str>) -> Result<CompiledFn, String> {
     let pattern = DatePattern::new(pattern.unwrap_or_default(), PatternUse::Format)?;
-    let of_text = DatePattern::new(time::DEFAULT_PATTERN, PatternUse::ParseLeniently)?;
+    let input_pattern = DatePattern::new(time::DEFAULT_PATTERN, PatternUse::ParseLeniently)?;
     Ok(Arc::new(move |args| {
         // For a string, Flink uses `SimpleDateFormat`, and reads a date and whole seconds.
         let moment = match &args[0].0 {
             Value::Str(_) if pattern.has_letter('u') => {
                 return Err("DATE_FORMAT of a string cannot write `u`: cast it to TIMESTAMP".into());
             }
-            Value::Str(text) => of_text.parse(text),
+            Value::Str(text) => input_pattern.parse(text),
             value => value.as_int(),
         };
         Ok(moment.map_or(Value::Null, |moment| pattern.format(moment).into()))
@@ -463,16 +463,13 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("CONCAT", (1, 99), TEXT_TO_TEXT, |a, _| {
         text_result((0..a.len()).map(|at| string_arg(a, at)).collect::<String>())
     }),
-    ScalarFunction {
-        is_strict: false,
-        ..strict("CONCAT_WS", (1, 99), TEXT_TO_TEXT, |a, _| {
-            if a[0].0 == Value::Null {
-                return Ok(Value::Null);
-            }
-            let parts: Vec<&str> = a[1..].iter().filter_map(|(value, _)| value.as_str()).collect();
-            text_result(parts.join(string_arg(a, 0)))
-        })
-    },
+    lenient("CONCAT_WS", (1, 99), TEXT_TO_TEXT, |a, _| {
+        if a[0].0 == Value::Null {
+            return Ok(Value::Null);
+        }
+        let parts: Vec<&str> = a[1..].iter().filter_map(|(value, _)| value.as_str()).collect();
+        text_result(parts.join(string_arg(a, 0)))
+    }),
     strict("SUBSTRING", (2, 3), TEXT_INT_TO_TEXT, |a, _| substring(a)),
     strict("SUBSTR", (2, 3), TEXT_INT_TO_TEXT, |a, _| substring(a)),
     strict("LEFT", (2, 2), TEXT_INT_TO_TEXT, |a, _| {
@@ -509,17 +506,22 @@ const FUNCTIONS: &[ScalarFunction] = &[
             let regex = Regex::with_positions(pattern.unwrap_or_default())?;
             Ok(Arc::new(move |a| {
                 let group = if a.len() > 2 { int_arg(a, 2) } else { 1 };
-                let Some(all) = regex.extract_all(string_arg(a, 0), group)? else {
+                let Some(matches) = regex.extract_all(string_arg(a, 0), group)? else {
                     return Ok(Value::Null);
                 };
-                Ok(cast::list(all.into_iter().map(|item| item.map_or(Value::Null, Value::from))))
+                Ok(cast::list(
+                    matches.into_iter().map(|item| item.map_or(Value::Null, Value::from)),
+                ))
             }))
         },
     ),
     with_pattern("REGEXP_COUNT", (2, 2), TEXT_TO_INT, |pattern| {
         let regex = Regex::with_positions(pattern.unwrap_or_default())?;
         Ok(Arc::new(move |a| {
-            Ok(regex.extract_all(string_arg(a, 0), 0)?.map_or(0, |all| all.len() as i64).into())
+            Ok(regex
+                .extract_all(string_arg(a, 0), 0)?
+                .map_or(0, |matches| matches.len() as i64)
+                .into())
         }))
     }),
     with_pattern("REGEXP_INSTR", (2, 2), TEXT_TO_INT, |pattern| {
@@ -601,8 +603,8 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("LOG10", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log10(float_arg(a, 0)).into())),
     strict("LOG2", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log2(float_arg(a, 0)).into())),
     strict("LOG", (1, 2), TO_DOUBLE, |a, _| {
-        let of_base = if a.len() > 1 { libm::log(float_arg(a, 0)) } else { 1.0 };
-        Ok((libm::log(float_arg(a, a.len() - 1)) / of_base).into())
+        let log_of_base = if a.len() > 1 { libm::log(float_arg(a, 0)) } else { 1.0 };
+        Ok((libm::log(float_arg(a, a.len() - 1)) / log_of_base).into())
     }),
     strict("SIN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::sin(float_arg(a, 0)).into())),
     strict("COS", (1, 1), TO_DOUBLE, |a, _| Ok(libm::cos(float_arg(a, 0)).into())),

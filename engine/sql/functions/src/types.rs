@@ -1,4 +1,5 @@
-//! Flink's SQL types, and the result types of operations.
+//! Flink's SQL types, and the result types of operations. In the rules for decimals, `p1` and `s1`
+//! are precision and scale of the first operand, and `p2` and `s2` those of the second.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -112,7 +113,7 @@ impl SqlType {
     pub fn item_type(self, at: usize) -> SqlType {
         match self {
             Array(element) => *element,
-            Row(row) => row.fields.get(at).map_or(Null, |field| field.1),
+            Row(row) => row.fields.get(at).map_or(Null, |(_, ty)| *ty),
             _ => Null,
         }
     }
@@ -221,9 +222,9 @@ impl SqlType {
             (Float, b) | (b, Float) if b.is_integer() => Float,
             (a, b) if a.is_number() && b.is_number() => {
                 match (a.precision_scale(), b.precision_scale()) {
-                    (Some((p, s)), Some((q, t))) => {
-                        let whole = (p - s).max(q - t);
-                        let scale = s.max(t).min(MAX_PRECISION - whole);
+                    (Some((p1, s1)), Some((p2, s2))) => {
+                        let whole = (p1 - s1).max(p2 - s2);
+                        let scale = s1.max(s2).min(MAX_PRECISION - whole);
                         Decimal(whole + scale, scale)
                     }
                     _ => Double,
@@ -241,7 +242,8 @@ impl SqlType {
             (Map(a), Map(b)) => SqlType::map(a.0.common_type(b.0)?, a.1.common_type(b.1)?),
             (Row(a), Row(b)) if a.fields.len() == b.fields.len() => {
                 let pairs = a.fields.iter().zip(&b.fields);
-                let fields = pairs.map(|(a, b)| Some((a.0.clone(), a.1.common_type(b.1)?)));
+                let fields =
+                    pairs.map(|((name, a), (_, b))| Some((name.clone(), a.common_type(*b)?)));
                 SqlType::row(fields.collect::<Option<Vec<_>>>()?)
             }
             _ => return None,
@@ -252,8 +254,8 @@ impl SqlType {
     /// no digits, so its precision can exceed [`MAX_PRECISION`].
     pub fn comparison_type(self, other: SqlType) -> Option<SqlType> {
         match (self.common_type(other)?, self.precision_scale(), other.precision_scale()) {
-            (Decimal(..), Some((p, s)), Some((q, t))) => {
-                Some(Decimal((p - s).max(q - t) + s.max(t), s.max(t)))
+            (Decimal(..), Some((p1, s1)), Some((p2, s2))) => {
+                Some(Decimal((p1 - s1).max(p2 - s2) + s1.max(s2), s1.max(s2)))
             }
             (common, ..) => Some(common),
         }
@@ -265,26 +267,26 @@ impl SqlType {
             return None;
         }
         let common = self.common_type(other)?;
-        let (Decimal(..), Some((p, s)), Some((q, t))) =
+        let (Decimal(..), Some((p1, s1)), Some((p2, s2))) =
             (common, self.precision_scale(), other.precision_scale())
         else {
             // A remainder has the type of the divisor.
             return Some(if op == Arithmetic::Remainder { other } else { common });
         };
-        let (p, s, q, t) = (u32::from(p), u32::from(s), u32::from(q), u32::from(t));
+        let (p1, s1, p2, s2) = (u32::from(p1), u32::from(s1), u32::from(p2), u32::from(s2));
         Some(match op {
             Arithmetic::Plus | Arithmetic::Minus => {
-                let scale = s.max(t);
-                capped_decimal((p - s).max(q - t) + scale + 1, scale)
+                let scale = s1.max(s2);
+                capped_decimal((p1 - s1).max(p2 - s2) + scale + 1, scale)
             }
-            Arithmetic::Times => capped_decimal(p + q + 1, s + t),
+            Arithmetic::Times => capped_decimal(p1 + p2 + 1, s1 + s2),
             Arithmetic::Divide => {
-                let scale = (s + q + 1).max(6);
-                capped_decimal(p - s + t + scale, scale)
+                let scale = (s1 + p2 + 1).max(6);
+                capped_decimal(p1 - s1 + s2 + scale, scale)
             }
             Arithmetic::Remainder => {
-                let scale = s.max(t);
-                capped_decimal((p - s).min(q - t) + scale, scale)
+                let scale = s1.max(s2);
+                capped_decimal((p1 - s1).min(p2 - s2) + scale, scale)
             }
         })
     }

@@ -216,7 +216,7 @@ impl OperatorContext<'_> {
         let mut taken = Value::Null;
         self.bolt.update(cell, &mut |value| taken = std::mem::replace(value, Value::Null));
         match taken {
-            Value::List(all) => Arc::unwrap_or_clone(all),
+            Value::List(items) => Arc::unwrap_or_clone(items),
             _ => Vec::new(),
         }
     }

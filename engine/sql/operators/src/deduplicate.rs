@@ -99,12 +99,11 @@ impl StreamOperator for KeepFirstRow {
             return cx.emit(RowKind::Insert, row);
         };
         let Some(time) = time else { return Ok(()) };
-        if let Some(before) = before.as_ref().and_then(|before| unpack_row(before)[column].as_int())
-        {
-            if before <= time || cx.bolt.bug(bugs::FIRST_ROW_BY_ARRIVAL) {
+        if let Some(earliest) = before.as_ref().and_then(|row| unpack_row(row)[column].as_int()) {
+            if earliest <= time || cx.bolt.bug(bugs::FIRST_ROW_BY_ARRIVAL) {
                 return Ok(());
             }
-            cx.delete_timer(before);
+            cx.delete_timer(earliest);
         }
         cx.bolt.put(ROW, pack_row(row));
         cx.set_timer(time);

@@ -61,7 +61,8 @@ impl GroupAggregate {
                 true => DEADLINES.entries(cx.bolt).map(|(entry, _)| entry.clone()).collect(),
                 false => vec![own.clone()],
             };
-            for entry in met.iter().filter(|other| unpack_row(other)[0] == unpack_row(&own)[0]) {
+            let is_of_call = |entry: &&Value| unpack_row(entry)[0] == unpack_row(&own)[0];
+            for entry in met.iter().filter(is_of_call) {
                 let forget = |state: &mut Vec<Value>| {
                     let accumulator = state.get_mut(index + 1);
                     accumulator.is_none_or(|accumulator| {
@@ -138,6 +139,7 @@ impl StreamOperator for GroupAggregate {
                 }
                 Ok::<_, ComponentError>(rows)
             })?;
+            // For an existing group, `results` has the output before and after the change.
             match results.split_at(results.len() / 2) {
                 _ if end.is_some() => Ok(()),
                 _ if is_new => cx.emit(RowKind::Insert, results),

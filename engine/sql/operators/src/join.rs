@@ -37,10 +37,8 @@ pub struct JoinSpec {
 impl JoinSpec {
     /// Whether a row can match at all: none of its keys is null, except null-safe ones.
     pub(crate) fn can_match(&self, side: usize, row: &[Value]) -> bool {
-        self.keys[side]
-            .iter()
-            .zip(&self.null_safe)
-            .all(|(at, nulls)| *nulls || row[*at] != Value::Null)
+        let mut keys = self.keys[side].iter().zip(&self.null_safe);
+        keys.all(|(at, is_null_safe)| *is_null_safe || row[*at] != Value::Null)
     }
 
     /// Concatenates two rows, left side first. A missing row is padded with nulls.
@@ -119,17 +117,17 @@ fn find_matches(
         return Ok(Vec::new());
     }
     let decode = |(row, counts): (&Value, &Value)| {
-        let numbers = counts.as_int().unwrap_or(0);
-        MatchedRow { row: row.clone(), copies: numbers >> 32, match_count: numbers & 0xffff_ffff }
+        let counts = counts.as_int().unwrap_or(0);
+        MatchedRow { row: row.clone(), copies: counts >> 32, match_count: counts & 0xffff_ffff }
     };
     let candidates: Vec<MatchedRow> = sides[1 - side].rows.entries(cx.bolt).map(decode).collect();
-    let mut found = Vec::new();
+    let mut matches = Vec::new();
     for candidate in candidates {
         if spec.matches(side, row, unpack_row(&candidate.row))? {
-            found.push(candidate);
+            matches.push(candidate);
         }
     }
-    Ok(found)
+    Ok(matches)
 }
 
 /// Adds one copy of a row to the state of its side, or removes one.
@@ -144,10 +142,10 @@ fn update_state(
     let known = side.rows.get(cx.bolt, &key).and_then(Value::as_int);
     match (known, adds) {
         (None, false) => {}
-        (Some(numbers), false) if numbers >> 32 <= 1 => side.rows.remove(cx.bolt, &key),
-        (Some(numbers), false) => side.rows.put(cx.bolt, key, (numbers - (1 << 32)).into()),
+        (Some(counts), false) if counts >> 32 <= 1 => side.rows.remove(cx.bolt, &key),
+        (Some(counts), false) => side.rows.put(cx.bolt, key, (counts - (1 << 32)).into()),
         (known, true) => {
-            let copies = known.map_or(0, |numbers| numbers >> 32) + 1;
+            let copies = known.map_or(0, |counts| counts >> 32) + 1;
             side.rows.put(cx.bolt, key, (copies << 32 | match_count).into());
         }
     }
@@ -197,8 +195,8 @@ impl StreamOperator for RegularJoin {
             None if self.join_type.keeps(other) => return Ok(()),
             None => row,
         };
-        let found = find_matches(spec, &self.sides, side, row, cx)?;
-        let match_count: i64 = found.iter().map(|partner| partner.copies).sum();
+        let matches = find_matches(spec, &self.sides, side, row, cx)?;
+        let match_count: i64 = matches.iter().map(|partner| partner.copies).sum();
         let (keeps_own, keeps_other) = (self.join_type.keeps(side), self.join_type.keeps(other));
         let stored_count = if keeps_own { match_count } else { 0 };
         update_state(&self.sides[side], row, change.adds(), stored_count, cx);
@@ -208,12 +206,12 @@ impl StreamOperator for RegularJoin {
             false if keeps_own => RowKind::Delete,
             _ => change,
         };
-        if found.is_empty() && keeps_own {
+        if matches.is_empty() && keeps_own {
             return cx.emit(kind, &spec.concat(side, row, None));
         }
         let padded = |matched: &MatchedRow| spec.concat(other, unpack_row(&matched.row), None);
         if keeps_other && change.adds() {
-            for matched in &found {
+            for matched in &matches {
                 // A new version of a row is no further match. Flink counts it (FLINK-40681).
                 if replaced.is_some() && matched.match_count > 0 {
                     matched.store_count(&self.sides[other], matched.match_count, cx);
@@ -225,13 +223,13 @@ impl StreamOperator for RegularJoin {
                 matched.store_count(&self.sides[other], matched.match_count + 1, cx);
             }
         }
-        for matched in &found {
+        for matched in &matches {
             for _ in 0..matched.copies {
                 cx.emit(kind, &spec.concat(side, row, Some(unpack_row(&matched.row))))?;
             }
         }
         if keeps_other && !change.adds() {
-            for matched in &found {
+            for matched in &matches {
                 matched.emit_if_count(1, RowKind::Insert, &padded(matched), cx)?;
                 matched.store_count(&self.sides[other], matched.match_count - 1, cx);
             }
@@ -257,14 +255,15 @@ impl StreamOperator for SemiJoin {
         let InputChange { side, change, row } = input;
         (0..2).for_each(|side| report_expired_entries(self.sides[side].rows, side, cx));
         self.sides[side].take_version(row, cx);
-        let found = find_matches(&self.spec, &self.sides, side, row, cx)?;
+        let matches = find_matches(&self.spec, &self.sides, side, row, cx)?;
         if side == 0 {
-            let match_count = found.iter().map(|partner| partner.copies).sum();
+            let match_count = matches.iter().map(|partner| partner.copies).sum();
             update_state(&self.sides[0], row, change.adds(), match_count, cx);
-            return if found.is_empty() == self.is_anti { cx.emit(change, row) } else { Ok(()) };
+            return if matches.is_empty() == self.is_anti { cx.emit(change, row) } else { Ok(()) };
         }
         update_state(&self.sides[1], row, change.adds(), 0, cx);
-        for matched in found {
+        for matched in matches {
+            // A left row appears or disappears when it gains its first match or loses its last.
             let (flip_count, delta) = if change.adds() { (0, 1) } else { (1, -1) };
             let kind = match (self.is_anti, change.adds()) {
                 (false, _) => change,

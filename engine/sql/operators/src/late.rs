@@ -33,7 +33,7 @@ impl LateRow {
 
     pub fn report(self, time: i64, cx: &mut OperatorContext<'_>) {
         let list =
-            |all: Vec<Row>| pack_row(&all.iter().map(|row| pack_row(row)).collect::<Vec<_>>());
+            |rows: Vec<Row>| pack_row(&rows.iter().map(|row| pack_row(row)).collect::<Vec<_>>());
         let values = [
             Value::Int(self.side as i64),
             encode_kind(self.change),

@@ -27,7 +27,8 @@ impl MatchSpec {
             let (names, name) = (Arc::clone(&names), self.stage_name(at));
             let test = move |event: &Candidate<'_>| {
                 let Some(condition) = &condition else { return true };
-                let current: Vec<Value> = columns.iter().map(|at| event.get(at).clone()).collect();
+                let current: Vec<Value> =
+                    columns.iter().map(|name| event.get(name).clone()).collect();
                 let rows = |variable: Option<usize>| {
                     let mut matched = Vec::new();
                     for (number, name) in names.iter().enumerate() {
@@ -54,8 +55,8 @@ impl MatchSpec {
                 (least, None) => next.times_or_more(least).consecutive(),
                 (least, Some(most)) => next.times_between(least, most).consecutive(),
             };
-            let loops =
-                stage.greedy && stage.times.1 != Some(1) && stage.times.1 != Some(stage.times.0);
+            let (least, most) = stage.times;
+            let loops = stage.greedy && most != Some(1) && most != Some(least);
             pattern = Some(if loops { repeated.greedy() } else { repeated });
         }
         let mut pattern = pattern.unwrap_or_else(|| Pattern::begin("nothing", |_| false));
@@ -106,8 +107,8 @@ pub struct MatchMeasures {
 impl StreamOperator for MatchMeasures {
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
         let InputChange { change, row, .. } = input;
-        let (keys, found) = row.split_at(self.spec.partition.len());
-        let [time, stages @ ..] = found else { return Ok(()) };
+        let (keys, matched) = row.split_at(self.spec.partition.len());
+        let [time, stages @ ..] = matched else { return Ok(()) };
         // An event with a single field is stored as that field, not as a list.
         let event = |stored: &Value| match self.width {
             1 => vec![stored.clone()],

@@ -52,7 +52,7 @@ fn fill_rankings<'a>(
             Aggregate::Rank => (rows + 1).into(),
             Aggregate::DenseRank => (groups + 1).into(),
             Aggregate::Lag(offset) => match earlier(offset) {
-                Some(found) => call.args[0].eval(found)?,
+                Some(row) => call.args[0].eval(row)?,
                 None => Value::Null,
             },
             _ => continue,
@@ -96,11 +96,11 @@ impl OverTime {
         }
         let stride = 1 + self.width;
         let old = (partition.len() - HEADER) / stride;
-        let mut all = old;
+        let mut total = old;
         for row in rows.chunks(self.width) {
             Value::Int(at).push_to(partition);
             push_row(partition, row);
-            all += 1;
+            total += 1;
         }
         rows.clear();
         let [Value::Int(count), Value::Int(groups), states, Value::Int(last), history @ ..] =
@@ -123,11 +123,12 @@ impl OverTime {
                 .is_some_and(|range| history[index * stride] >= at.saturating_sub(range).into())
         };
         if !by_rows && preceding.is_none() {
-            (old..all).try_for_each(|peer| self.calls.update(list_mut(states), row(peer), true))?;
+            (old..total)
+                .try_for_each(|peer| self.calls.update(list_mut(states), row(peer), true))?;
         }
-        for peer in old..all {
+        for peer in old..total {
             push_row(rows, row(peer));
-            let results = rows.len();
+            let first_result = rows.len();
             match preceding {
                 None => {
                     if by_rows {
@@ -140,19 +141,19 @@ impl OverTime {
                     self.calls.push_results_over(frame.map(row), rows)?;
                 }
                 Some(_) => {
-                    self.calls.push_results_over((0..all).filter(is_in_range).map(row), rows)?
+                    self.calls.push_results_over((0..total).filter(is_in_range).map(row), rows)?
                 }
             }
             let earlier = |offset: usize| peer.checked_sub(offset).map(row);
             let ranking = Ranking { rows: *count, groups: *groups, peer_index: peer - old };
-            fill_rankings(&self.calls, &mut rows[results..], ranking, &earlier)?;
+            fill_rankings(&self.calls, &mut rows[first_result..], ranking, &earlier)?;
         }
         let in_frame = match preceding {
             Some(before) if by_rows => before as usize + 1,
-            _ => (0..all).filter(is_in_range).count(),
+            _ => (0..total).filter(is_in_range).count(),
         };
-        (*count, *groups, *last) = (*count + (all - old) as i64, *groups + 1, at);
-        partition.drain(HEADER..HEADER + all.saturating_sub(in_frame.max(lag)) * stride);
+        (*count, *groups, *last) = (*count + (total - old) as i64, *groups + 1, at);
+        partition.drain(HEADER..HEADER + total.saturating_sub(in_frame.max(lag)) * stride);
         Ok(())
     }
 }

@@ -179,10 +179,11 @@ impl TopN {
         }
         if change.adds() {
             let (start, sign) = (numbered.len(), if self.newest_first { -1 } else { 1 });
-            let kept =
+            // An update that keeps the sort values keeps its arrival number.
+            let old_number =
                 numbered.last().filter(|_| compare_rows(&self.order, numbered, input).is_eq());
             let number =
-                kept.and_then(Value::as_int).unwrap_or_else(|| sign * index.next_arrival());
+                old_number.and_then(Value::as_int).unwrap_or_else(|| sign * index.next_arrival());
             push_row(numbered, input);
             numbered.push(number.into());
             index.insert(&numbered[start..]);
@@ -207,6 +208,7 @@ impl TopN {
         let (width, adds) = (self.width + 1, change.adds());
         let (old, new) = numbered.split_at(numbered.len() - if adds { width } else { 0 });
         let last = rows_in(cx.list(&ROWS), width).next_back();
+        // Whether a row is among the first ones, which `ROWS` has in sorted order.
         let is_sorted = |row: &&[Value]| {
             !row.is_empty()
                 && (count.saturating_sub(1) <= self.limit()
@@ -273,8 +275,9 @@ impl TopN {
         match (old_index, new_index) {
             _ if self.window_end.is_some() => {}
             _ if self.needs_row_number || self.from > 1 => {
-                let (a, b) = (old_index.unwrap_or(to), new_index.unwrap_or(to));
-                for index in a.min(b)..a.max(b).saturating_add(1).min(to) {
+                // Each rank between the old and the new position gets another row.
+                let (was, is) = (old_index.unwrap_or(to), new_index.unwrap_or(to));
+                for index in was.min(is)..was.max(is).saturating_add(1).min(to) {
                     match (before(index), after(index)) {
                         (None, None) => break,
                         (before, None) => push(RowKind::Delete, before, index),
@@ -311,7 +314,7 @@ impl TopN {
         tuples: &mut Vec<Value>,
     ) {
         let has_more = |rows: &PagedRows<'_>| rows.nth(self.limit()) < rows.end();
-        let (all, keeps_all) = (RowCursor::default()..rows.end(), self.stores_all());
+        let (all_rows, keeps_all) = (RowCursor::default()..rows.end(), self.stores_all());
         let old = match &self.strategy {
             // As in Flink, a list that was saved with a larger N keeps its length.
             RankStrategy::AppendOnly
@@ -328,12 +331,12 @@ impl TopN {
             }
             RankStrategy::AppendOnly => None,
             RankStrategy::Retract if change.adds() => None,
-            RankStrategy::Retract => rows.find(all, |other| other == input),
+            RankStrategy::Retract => rows.find(all_rows, |other| other == input),
             RankStrategy::UpdateFast(key) | RankStrategy::UpdateStoreAll(key) => match key[..] {
                 [at] if let Value::Int(id) = input[at] => {
-                    rows.find(all, |other| other[at].as_int() == Some(id))
+                    rows.find(all_rows, |other| other[at].as_int() == Some(id))
                 }
-                _ => rows.find(all, |other| key.iter().all(|at| other[*at] == input[*at])),
+                _ => rows.find(all_rows, |other| key.iter().all(|at| other[*at] == input[*at])),
             },
         };
         // Most rows do not reach the top.

@@ -53,8 +53,8 @@ impl ParsedSegment {
 
     /// Whether these records are part of the segment.
     pub fn contains(&self, partition: Partition, records: &RecordRange) -> bool {
-        let (offset, all) = records.segment();
-        self.first == Root::new(partition, offset) && Arc::ptr_eq(&self.records, all)
+        let (offset, segment) = records.segment();
+        self.first == Root::new(partition, offset) && Arc::ptr_eq(&self.records, segment)
     }
 
     /// Returns the tuples of a record, if it is one of this segment and was parsed.
@@ -92,9 +92,9 @@ impl RowCache {
         if let Some(found) = lock().iter().find(|rows| rows.contains(partition, records)) {
             return Arc::clone(found);
         }
-        let (offset, all) = records.segment();
+        let (offset, segment) = records.segment();
         let parsed =
-            Arc::new(ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(all)));
+            Arc::new(ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(segment)));
         let mut cached = lock();
         cached.truncate(CAPACITY - 1);
         cached.push_front(Arc::clone(&parsed));

@@ -25,11 +25,11 @@ pub fn compare_rows(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Orde
         let (a, b) = (&a[by.column], &b[by.column]);
         let ordering = match (a == &Value::Null, b == &Value::Null) {
             (false, false) => {
-                let found = cast::compare(a, b, by.ty);
-                if by.descending { found.reverse() } else { found }
+                let ascending = cast::compare(a, b, by.ty);
+                if by.descending { ascending.reverse() } else { ascending }
             }
-            (a, b) if by.nulls_first => b.cmp(&a),
-            (a, b) => a.cmp(&b),
+            (a_is_null, b_is_null) if by.nulls_first => b_is_null.cmp(&a_is_null),
+            (a_is_null, b_is_null) => a_is_null.cmp(&b_is_null),
         };
         if ordering.is_ne() {
             return ordering;

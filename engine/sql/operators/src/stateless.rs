@@ -49,7 +49,9 @@ impl Step {
     /// Whether the step reads neither the clock nor random numbers.
     pub fn is_deterministic(&self) -> bool {
         match self {
-            Step::Project(all) | Step::Extend(all) => all.iter().all(Expression::is_deterministic),
+            Step::Project(exprs) | Step::Extend(exprs) => {
+                exprs.iter().all(Expression::is_deterministic)
+            }
             Step::Filter(expr) | Step::Repeat(expr) | Step::LookUp { on: Some(expr), .. } => {
                 expr.is_deterministic()
             }

@@ -54,6 +54,7 @@ impl StreamOperator for Upserts {
         if !self.materializes {
             return if is_dropped { Ok(()) } else { cx.emit(RowKind::Delete, row) };
         }
+        // Only the removal of the newest row changes the sink: the row before it, if any, returns.
         let replacement = cx.update_list(&ROWS, |rows| {
             let at = rows.iter().position(is_same)?;
             rows.remove(at);

@@ -1,7 +1,7 @@
 //! Windows: their assignment to rows, and the operators that aggregate them.
 //!
-//! Windows in event time are aggregated in [`slices`], whose bounds [`slicing`] computes. Those in
-//! processing time follow the [`processing_time`]. The bounds of [`sessions`] depend on the rows.
+//! Windows in event time are aggregated in [`slices`], whose bounds [`slicing`] computes.
+//! [`processing_time`] has those that follow the clock. Bounds of [`sessions`] depend on the rows.
 
 use stormglass_sql_functions::datetime::zone::Zone;
 
@@ -28,15 +28,15 @@ pub struct WindowAssigner {
 impl WindowAssigner {
     /// Returns start and end of each window that contains `timestamp`.
     pub fn assign(&self, timestamp: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
-        let WindowAssigner { size, step, offset, is_cumulative: grow, zone, .. } = *self;
+        let WindowAssigner { size, step, offset, is_cumulative, zone, .. } = *self;
         let timestamp = zone.map_or(timestamp, |zone| zone.to_local(timestamp));
-        let unit = if grow { size } else { step };
+        let unit = if is_cumulative { size } else { step };
         let last_start = timestamp - (timestamp - offset).rem_euclid(unit);
-        let (first, count) = match grow {
+        let (first, count) = match is_cumulative {
             true => ((timestamp - last_start) / step, size / step),
             false => (0, (size - (timestamp - last_start) - 1).div_euclid(step) + 1),
         };
-        (first..count).map(move |n| match grow {
+        (first..count).map(move |n| match is_cumulative {
             true => (last_start, last_start + (n + 1) * step),
             false => (last_start - n * step, last_start - n * step + size),
         })

@@ -52,7 +52,8 @@ impl Scope {
     }
 
     pub(crate) fn column(&self, at: usize) -> Expression {
-        Expression::column(at, self.0[at].1.ty)
+        let (_, column) = &self.0[at];
+        Expression::column(at, column.ty)
     }
 
     /// Returns a binder without an outer query and without a hook.
@@ -75,10 +76,10 @@ impl Scope {
         if let Some(at) = self.merged(name).filter(|_| table.is_none()) {
             return Ok(Some(at));
         }
-        let mut found = self.0.iter().enumerate().filter(|(_, column)| is_match(column));
-        match (found.next(), found.next()) {
+        let mut matches = self.0.iter().enumerate().filter(|(_, column)| is_match(column));
+        match (matches.next(), matches.next()) {
             (Some(_), Some(_)) => Err(format!("`{name}` is a column of several tables")),
-            (found, _) => Ok(found.map(|(at, _)| at)),
+            (only, _) => Ok(only.map(|(at, _)| at)),
         }
     }
 }
@@ -90,8 +91,8 @@ impl Binder<'_> {
         column.map_or(Role::Plain, |(_, column)| column.role)
     }
 
-    pub(crate) fn bind_all(&self, all: &[Expr]) -> SqlResult<Vec<Expression>> {
-        all.iter().map(|expr| self.bind_expr(expr)).collect()
+    pub(crate) fn bind_all(&self, exprs: &[Expr]) -> SqlResult<Vec<Expression>> {
+        exprs.iter().map(|expr| self.bind_expr(expr)).collect()
     }
 
     pub(crate) fn bind_expr(&self, expr: &Expr) -> SqlResult<Expression> {
@@ -117,7 +118,7 @@ impl Binder<'_> {
             ExprKind::Name(parts) => self.bind_name(parts, location),
             ExprKind::Field(row, name) => special_calls::field(self.bind_expr(row)?, name),
             ExprKind::Null => Ok(Expression::null(SqlType::Null)),
-            ExprKind::Bool(is) => Ok(Expression::literal(*is, SqlType::Boolean)),
+            ExprKind::Bool(truth) => Ok(Expression::literal(*truth, SqlType::Boolean)),
             ExprKind::Text(text) => {
                 let length = text.chars().count() as u32;
                 Ok(Expression::literal(text.as_str(), SqlType::Char(length)))
@@ -140,10 +141,10 @@ impl Binder<'_> {
             ExprKind::IsDistinct(both) => {
                 self.compare(Operation::IsDistinct, &both[0], &both[1], location)
             }
-            ExprKind::Between(all) => self.bind_between(all, location),
+            ExprKind::Between(operands) => self.bind_between(operands, location),
             ExprKind::In(operand, list) => self.bind_in(operand, list, location),
-            ExprKind::Like(all) => self.bind_like(all, location),
-            ExprKind::Similar(all) => self.bind_similar(all, location),
+            ExprKind::Like(operands) => self.bind_like(operands, location),
+            ExprKind::Similar(operands) => self.bind_similar(operands, location),
             ExprKind::Negative(operand) => self.bind_negative(operand, location),
             ExprKind::Arithmetic(op, both) => {
                 let (a, b) = (self.bind_expr(&both[0])?, self.bind_expr(&both[1])?);
@@ -289,11 +290,11 @@ impl Binder<'_> {
         let results = self.coerce(results.map(|(_, expr)| expr.clone()).collect(), location)?;
         let ty = results[0].ty;
         let mut results = results.into_iter();
-        let all = args.into_iter().enumerate().map(|(at, arg)| match is_result(at) {
+        let coerced = args.into_iter().enumerate().map(|(at, arg)| match is_result(at) {
             true => results.next().unwrap_or(arg),
             false => arg,
         });
-        Ok(Expression::call(Operation::Case, all.collect(), ty))
+        Ok(Expression::call(Operation::Case, coerced.collect(), ty))
     }
 
     fn build_arithmetic(
@@ -311,8 +312,8 @@ impl Binder<'_> {
             (SqlType::Interval, ty) if ty.is_timestamp() && op == Arithmetic::Plus => Some(ty),
             (ty, SqlType::Interval) if ty.is_timestamp() && is_additive => Some(ty),
             (SqlType::Date, SqlType::Interval) if is_additive => {
-                let days = b.as_literal().and_then(Value::as_int).filter(|ms| ms % DAY == 0);
-                let Some(ms) = days else {
+                let length = b.as_literal().and_then(Value::as_int);
+                let Some(ms) = length.filter(|ms| ms % DAY == 0) else {
                     let help = "cast the date to TIMESTAMP(3)";
                     return fail_at(location, "a date has whole days", help);
                 };

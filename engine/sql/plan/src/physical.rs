@@ -272,6 +272,7 @@ impl<'a> PhysicalPlanner<'a> {
     /// A union has no bolt: its consumer subscribes to the emitters of all inputs.
     fn plan_union(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
         let (mut emitters, mut delay) = (Vec::new(), 0);
+        // Start with inserts that follow the watermark. Each input can only weaken that.
         let mut changes = ChangelogTraits::unknown(relation.width(), false, true);
         for input in &relation.inputs {
             let stream = self.plan(input, steps)?;

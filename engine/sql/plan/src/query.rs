@@ -2,7 +2,7 @@
 //!
 //! The clauses of a `SELECT` are planned in their logical order: `from` (with `using`, `unnest`,
 //! `temporal_joins`, `windows` and `match_recognize`), `WHERE` with its `subqueries`, `aggregation`
-//! (with `grouping_sets` sets and `group_windows`), `over`, and the `selection`. Other queries are
+//! (with `grouping_sets` and `group_windows`), `over`, and the `selection`. Other queries are
 //! `values` and `sets`. `hints` and `size` are checked on the way. Finally `resolve` adds what
 //! depends on the session.
 

@@ -168,8 +168,8 @@ impl Relation {
     pub fn window_zone(&self) -> Option<Zone> {
         match (&self.operator, self.inputs.first().map(|input| &input.operator)) {
             (Operator::Step(Step::Windows(_, windows)), _) => windows.zone,
-            (Operator::Step(Step::Project(all)), Some(Operator::Sessions { .. })) => {
-                all.iter().zip(&self.columns).find_map(|(bound, column)| match bound.node {
+            (Operator::Step(Step::Project(exprs)), Some(Operator::Sessions { .. })) => {
+                exprs.iter().zip(&self.columns).find_map(|(bound, column)| match bound.node {
                     Node::Call(Operation::Shift { zone, .. }, _)
                         if column.role == Role::WindowEnd =>
                     {
@@ -229,12 +229,12 @@ impl Relation {
     /// Returns the relation and the column index of each key, appending columns for computed keys.
     /// Without keys, a constant key is added so that all rows form one group.
     pub fn with_keys(self, keys: Vec<Expression>) -> (Relation, Vec<usize>) {
-        let by = match keys.is_empty() {
+        let keys = match keys.is_empty() {
             true => vec![Expression::literal(0_i64, SqlType::Int)],
             false => keys,
         };
         let (mut computed, mut indices) = (Vec::new(), Vec::new());
-        for key in by {
+        for key in keys {
             indices.push(key.as_column().unwrap_or(self.width() + computed.len()));
             if key.as_column().is_none() {
                 computed.push(key);

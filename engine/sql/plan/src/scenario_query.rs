@@ -54,8 +54,8 @@ impl SqlPlan {
         }
         for at in 0..tables.len() {
             let readers = tables.iter().filter(|table| table.topic == tables[at].topic);
-            let readers =
-                readers.filter(|table| table.format_name.or(tables[at].format_name).is_none());
+            let readers = readers
+                .filter(|table| table.format_name.is_none() && tables[at].format_name.is_none());
             tables[at].topic_tables = readers.map(|table| table.name.clone()).collect();
         }
         Ok(SqlPlan { job })
@@ -89,7 +89,7 @@ impl SqlPlan {
     /// watermark or the query needs none.
     pub fn watermark(&self, table: &str) -> Option<i64> {
         let table = self.job.tables.iter().find(|other| other.name == table)?;
-        table.watermark.map(|(_, behind)| behind)
+        table.watermark.map(|(_, delay)| delay)
     }
 
     /// Plans the topology that runs the query: one spout per table, named after it, and the sink

@@ -14,6 +14,8 @@ use stormglass_sql_syntax::SqlResult;
 
 /// Time since 1970 at which the clocks of a script's job start: 2026-01-01.
 pub const SCRIPT_EPOCH: Span = Span::secs(20_454 * 86_400);
+/// Maximum duration. A quarter of the range leaves room for sums of times.
+const MAX_NANOS: u64 = u64::MAX / 4;
 
 /// The release of Flink whose refusals apply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -156,7 +158,7 @@ impl ScriptSettings {
 pub fn parse_duration(text: &str) -> Option<Span> {
     let lenient = text.trim().to_ascii_lowercase().replace("mins", "min").replace("us", "µs");
     flink_duration(&lenient, FlinkVersion::Any)
-        .or_else(|| Span::parse(text.trim()).ok().filter(|span| span.0 <= u64::MAX / 4))
+        .or_else(|| Span::parse(text.trim()).ok().filter(|span| span.0 <= MAX_NANOS))
 }
 
 /// Parses a duration as Flink does: `3s`, `10 s`, `60sec`, `5 min`, or milliseconds. Since Flink 2
@@ -166,10 +168,10 @@ pub fn flink_duration(text: &str, version: FlinkVersion) -> Option<Span> {
     if text.starts_with('p') && version != FlinkVersion::V1_20 {
         let days = jiff::SpanRelativeTo::days_are_24_hours();
         let nanos = text.parse::<jiff::Span>().ok()?.to_duration(days).ok()?.as_nanos();
-        return u64::try_from(nanos).ok().filter(|nanos| *nanos <= u64::MAX / 4).map(Span::nanos);
+        return u64::try_from(nanos).ok().filter(|nanos| *nanos <= MAX_NANOS).map(Span::nanos);
     }
     let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());
-    let nanos: u64 = match text[digits..].trim() {
+    let unit_nanos: u64 = match text[digits..].trim() {
         "ns" | "nano" | "nanos" | "nanosecond" | "nanoseconds" => 1,
         "µs" | "micro" | "micros" | "microsecond" | "microseconds" => 1_000,
         "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => 1_000_000,
@@ -179,9 +181,8 @@ pub fn flink_duration(text: &str, version: FlinkVersion) -> Option<Span> {
         "d" | "day" | "days" => 86_400_000_000_000,
         _ => return None,
     };
-    // A quarter of the range leaves room for sums of times.
-    let nanos = text[..digits].parse::<u64>().ok()?.checked_mul(nanos)?;
-    (nanos <= u64::MAX / 4).then_some(Span::nanos(nanos))
+    let nanos = text[..digits].parse::<u64>().ok()?.checked_mul(unit_nanos)?;
+    (nanos <= MAX_NANOS).then_some(Span::nanos(nanos))
 }
 
 /// Formats milliseconds in the largest unit that fits, with at most one decimal: `1.5 d`.

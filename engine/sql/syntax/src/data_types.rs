@@ -96,8 +96,8 @@ impl Parser<'_> {
             // All text is Unicode.
             self.next();
         }
-        let found = SqlType::parse(&type_text).filter(|_| !self.at_symbol("<"));
-        found.ok_or_else(|| {
+        let ty = SqlType::parse(&type_text).filter(|_| !self.at_symbol("<"));
+        ty.ok_or_else(|| {
             let message = format!("the type {type_text} is not supported");
             error_at(&self.range_from(start), message, TYPES_HELP)
         })

@@ -81,6 +81,7 @@ impl Parser<'_> {
 
     /// Parses the comparison or predicate that follows `left`, if there is one.
     fn comparison(&mut self, left: &Expr) -> SqlResult<Option<ExprKind>> {
+        // Each operator with its result for less, equal and greater.
         let operators = [
             ("=", [false, true, false]),
             ("<>", [true, false, true]),
@@ -91,7 +92,7 @@ impl Parser<'_> {
             (">", [false, false, true]),
         ];
         let location = self.range_from(left.location.start);
-        let negated = |kind: ExprKind, negated: bool| match negated {
+        let negated = |kind: ExprKind, is_negated: bool| match is_negated {
             true => ExprKind::Not(Box::new(Expr { kind, location: location.clone() })),
             false => kind,
         };
@@ -322,10 +323,10 @@ impl Parser<'_> {
         let (number, (unit, precision)) = (number.trim(), self.interval_unit()?);
         let leading = number.trim_start_matches(['+', '-', '0']);
         let digits = leading.bytes().take_while(u8::is_ascii_digit).count();
-        if digits > precision.unwrap_or(2) && matches!(token, Token::Text(_)) {
+        let precision = precision.unwrap_or(2);
+        if digits > precision && matches!(token, Token::Text(_)) {
             let name = &unit.name;
-            let message =
-                format!("'{number}' has more digits than {name}({})", precision.unwrap_or(2));
+            let message = format!("'{number}' has more digits than {name}({precision})");
             let help = format!("write {name}({digits}), or use a longer unit");
             self.findings.tolerated.push(error_at(&location, message, help));
         }

@@ -113,7 +113,7 @@ impl Parser<'_> {
             };
             let fails = self.eat_keyword("ERROR");
             let result =
-                match results.into_iter().find(|result| !fails && self.eat_keyword(result.0)) {
+                match results.into_iter().find(|(words, _)| !fails && self.eat_keyword(words)) {
                     Some((_, result)) => result,
                     None if fails => ExprKind::Null,
                     None if name == "JSON_VALUE" && self.eat_keyword("DEFAULT") => {
@@ -127,13 +127,14 @@ impl Parser<'_> {
             };
             *case = [result, ExprKind::Bool(fails)];
         }
+        // Both cases go after the JSON text and the path, before any wrapper.
         args.splice(2..2, on_empty.into_iter().chain(on_error).map(expr));
-        let found = call(name, location, args);
+        let extracted = call(name, location, args);
         match (name, returned) {
-            (_, None | Some(SqlType::STRING)) => Ok(found.kind),
-            ("JSON_VALUE", Some(ty)) => Ok(cast(found, ty)),
+            (_, None | Some(SqlType::STRING)) => Ok(extracted.kind),
+            ("JSON_VALUE", Some(ty)) => Ok(cast(extracted, ty)),
             ("JSON_QUERY", Some(SqlType::Array(&SqlType::STRING))) => {
-                Ok(plain_call("RETURNING ARRAY", location, vec![found]))
+                Ok(plain_call("RETURNING ARRAY", location, vec![extracted]))
             }
             (_, Some(ty)) => {
                 let help = "JSON_QUERY returns STRING or ARRAY<STRING>";

@@ -127,6 +127,7 @@ impl Parser<'_> {
         let (mut statements, mut number) = (Vec::<ParsedStatement>::new(), 0);
         // Index of the statement that has begun a set, until its `END`.
         let mut open_set: Option<usize> = None;
+        // `is_in_set` is only for `STATEMENT SET BEGIN`, whose inserts share one number.
         let (mut is_in_set, mut is_explained) = (false, false);
         loop {
             while self.eat_symbol(";") {}
@@ -289,11 +290,11 @@ impl Parser<'_> {
         let mut columns = self.insert_columns()?;
         let mut partition = Vec::new();
         if self.eat_keyword("PARTITION") {
-            let all = self.paren_list(|parser| {
+            let assigned = self.paren_list(|parser| {
                 let column = parser.expect_ident()?;
                 Ok(if parser.eat_symbol("=") { Some((column, parser.expr()?)) } else { None })
             })?;
-            partition.extend(all.into_iter().flatten());
+            partition.extend(assigned.into_iter().flatten());
             columns.extend(self.insert_columns()?);
         }
         let query = self.query()?;

@@ -166,8 +166,8 @@ fn lex_token(text: &str, offset: usize) -> SqlResult<(Token, usize)> {
     }
     if first == '\'' || first == '`' {
         return match lex_quoted(text, first) {
-            Some((found, length)) if first == '`' => Ok((Token::Quoted(found), length)),
-            Some((found, length)) => Ok((Token::Text(found), length)),
+            Some((contents, length)) if first == '`' => Ok((Token::Quoted(contents), length)),
+            Some((contents, length)) => Ok((Token::Text(contents), length)),
             None => {
                 let message = format!("this {first} has no partner");
                 fail_at(&(offset..offset + 1), message, format!("add a second {first}"))
@@ -210,7 +210,7 @@ fn comment_length(text: &str, before: &str) -> SqlResult<Option<usize>> {
         return Ok(Some(text.find('\n').unwrap_or(text.len())));
     }
     let Some(rest) = text.strip_prefix("/*") else { return Ok(None) };
-    rest.find("*/").map(|end| Some(end + 4)).ok_or_else(|| {
+    rest.find("*/").map(|end| Some(end + "/**/".len())).ok_or_else(|| {
         error_at(&(before.len()..before.len() + 2), "this comment has no end", "close it with */")
     })
 }
@@ -260,7 +260,8 @@ impl<'a> Parser<'a> {
     fn read_hints(&mut self, comment: TextRange) {
         let (before, anchor) = self.tokens.last().cloned().unwrap_or((Token::End, 0..0));
         let follows_select = before.is_word("SELECT");
-        let mut inner = Parser::starting_at(&self.text[..comment.end - 2], comment.start + 3);
+        let body = comment.start + "/*+".len()..comment.end - "*/".len();
+        let mut inner = Parser::starting_at(&self.text[..body.end], body.start);
         while let (Token::Word(name), _) = inner.next() {
             let start = inner.position;
             let (name, options) = (name.to_ascii_uppercase(), inner.options());
@@ -501,7 +502,7 @@ impl<'a> Parser<'a> {
         if self.functions.iter().any(|declared| declared.eq_ignore_ascii_case(&name.name)) {
             return true;
         }
-        let is_undeclared = self.is_user_function.is_some_and(|is| is(&name.name));
+        let is_undeclared = self.is_user_function.is_some_and(|accepts| accepts(&name.name));
         self.findings.undeclared.extend(is_undeclared.then(|| name.name.to_lowercase()));
         is_undeclared
     }

@@ -27,16 +27,16 @@ pub const TARGET_PERMILLE: u64 = 1_100;
 pub(super) fn load(request: &ScheduleRequest<'_>) -> Vec<NodeId> {
     let mut layout = Layout::new(request);
     let all_were_placed = layout.place_unassigned();
-    let before = (layout.peak_load(), layout.worker_of.clone());
+    let (old_peak, old_workers) = (layout.peak_load(), layout.worker_of.clone());
     if layout.exceeds(layout.peak_load(), TRIGGER_PERMILLE) {
         for _ in 0..layout.worker_of.len() {
             if !layout.exceeds(layout.peak_load(), TARGET_PERMILLE) || !layout.move_one() {
                 break;
             }
         }
-        let gain = before.0 - layout.peak_load();
+        let gain = old_peak - layout.peak_load();
         if all_were_placed && !layout.exceeds(gain, TRIGGER_PERMILLE - TARGET_PERMILLE) {
-            layout.worker_of = before.1;
+            layout.worker_of = old_workers;
         }
     }
     layout.worker_of.iter().map(|at| layout.workers[at.expect("all are settled")]).collect()

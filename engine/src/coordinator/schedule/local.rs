@@ -109,8 +109,8 @@ fn traffic_between(request: &ScheduleRequest<'_>, one: usize, other: usize) -> u
     let one_way = |from: Executor, to: Executor| {
         let shares = request.edges.iter().map(move |edge| {
             let pairs = overlap(from, edge.from) * overlap(to, edge.to);
-            let all = task_count(edge.from) * task_count(edge.to);
-            let share = (u128::from(edge.weight) << 16) * u128::from(pairs) / u128::from(all);
+            let all_pairs = task_count(edge.from) * task_count(edge.to);
+            let share = (u128::from(edge.weight) << 16) * u128::from(pairs) / u128::from(all_pairs);
             // At most the weight, in 2^-16: 48 bits.
             share as u64
         });

@@ -9,17 +9,18 @@ use super::request::{Executor, ScheduleRequest, executors_per_slot, interleaved}
 /// Keeps the shared slots of live workers in place. Each other one goes to the worker that has the
 /// fewest.
 pub(super) fn place(request: &ScheduleRequest<'_>) -> Vec<NodeId> {
+    // An executor's shared slot is the index of its first task within the component.
     let index = |executor: &Executor| {
         let mut components = request.edges.iter().flat_map(|edge| [edge.from, edge.to]);
         let own = components.find(|(first, last)| (*first..=*last).contains(&executor.first));
         own.map_or(0, |(first, _)| usize::from(executor.first.0 - first.0))
     };
     let indexes: Vec<usize> = request.executors.iter().map(index).collect();
-    let mut shared = alloc::vec![None; indexes.iter().max().map_or(0, |last| last + 1)];
+    let mut slot_workers = alloc::vec![None; indexes.iter().max().map_or(0, |last| last + 1)];
     for (index, worker) in indexes.iter().zip(request.live_slots()) {
-        shared[*index] = shared[*index].or(worker);
+        slot_workers[*index] = slot_workers[*index].or(worker);
     }
-    let mut counts = executors_per_slot(&shared);
+    let mut counts = executors_per_slot(&slot_workers);
     for worker in interleaved(request.slots) {
         if counts.len() < request.worker_count() {
             counts.entry(worker).or_default();
@@ -31,5 +32,5 @@ pub(super) fn place(request: &ScheduleRequest<'_>) -> Vec<NodeId> {
         *count += 1;
         *worker
     };
-    indexes.iter().map(|index| *shared[*index].get_or_insert_with(&mut emptiest)).collect()
+    indexes.iter().map(|index| *slot_workers[*index].get_or_insert_with(&mut emptiest)).collect()
 }

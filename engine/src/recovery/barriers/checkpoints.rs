@@ -232,7 +232,7 @@ impl CheckpointRegistry {
     ) -> Barrier {
         let request = self.reserving.take().expect("an id is asked for before it is there");
         let (kind, requester) = match request {
-            CheckpointRequest::Savepoint(kind, asker) => (kind, Some(asker)),
+            CheckpointRequest::Savepoint(kind, requester) => (kind, Some(requester)),
             CheckpointRequest::Immediate | CheckpointRequest::Periodic => {
                 (CheckpointKind::Checkpoint, None)
             }
@@ -316,12 +316,12 @@ impl CheckpointRegistry {
     ) -> bool {
         // Fast path: the shared files usually belong to the task's snapshot in the last checkpoint.
         let last = retained.last().and_then(|last| last.parts.get(part.task.index()));
-        let last = last.map_or(&[][..], |last| &last.files);
-        let unknown = |file: &&FileRef| {
+        let last_files = last.map_or(&[][..], |last| &last.files);
+        let is_unknown = |file: &&FileRef| {
             file.id.checkpoint() != Some(checkpoint)
-                && !last.iter().any(|of_last| of_last.id == file.id)
+                && !last_files.iter().any(|known| known.id == file.id)
         };
-        let mut unknown = part.files.iter().filter(unknown).peekable();
+        let mut unknown = part.files.iter().filter(is_unknown).peekable();
         if unknown.peek().is_none() {
             return true;
         }

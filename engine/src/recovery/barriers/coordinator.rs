@@ -395,7 +395,8 @@ fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
         "sinks commit only what the metadata has as complete"
     );
     let permit = CommitPermit::mint(checkpoint, generation, attempt);
-    for _ in 0..if env.cx.rare(RareEvent::NoticeTwice) { 2 } else { 1 } {
+    let notices = if env.cx.rare(RareEvent::NoticeTwice) { 2 } else { 1 };
+    for _ in 0..notices {
         let complete = Message::Complete { permit, to: Addressee::AllTasks };
         let awaits = |component: &Component| {
             matches!(component.kind, ComponentKind::Sink(_)) || component.source.awaits_checkpoints

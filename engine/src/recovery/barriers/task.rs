@@ -62,8 +62,8 @@ impl TaskRecovery for TaskCheckpointer {
             self.initialize(Snapshot::default(), None, runtime, env);
             return;
         };
-        if let Some(share) = restore::rescaled_snapshot(runtime.id, completed, env) {
-            let fits = self.initialize(share, Some(*permit), runtime, env);
+        if let Some(rescaled) = restore::rescaled_snapshot(runtime.id, completed, env) {
+            let fits = self.initialize(rescaled, Some(*permit), runtime, env);
             assert!(fits, "a task's share of a savepoint has its own key groups");
             return;
         }
@@ -80,7 +80,7 @@ impl TaskRecovery for TaskCheckpointer {
         let can_use_local = keyed && !env.cluster.barriers.may_overtake();
         let local = || local::take_snapshot(runtime.id, completed, env);
         let snapshot = inline.or_else(|| can_use_local.then(local).flatten());
-        if !snapshot.is_some_and(|near| self.initialize(near, Some(*permit), runtime, env)) {
+        if !snapshot.is_some_and(|state| self.initialize(state, Some(*permit), runtime, env)) {
             runtime.stage =
                 RestoreStage::Reading(FileDownload::begin(runtime.id, &part.files, env));
         }
@@ -152,8 +152,8 @@ impl TaskRecovery for TaskCheckpointer {
                 runtime.become_ready(env.restored, env);
             }
             SinkProgress::Flushed(checkpoint) => {
-                if let Some(open) = &mut self.pending {
-                    open.awaited_precommit.take_if(|ends| *ends <= checkpoint);
+                if let Some(pending) = &mut self.pending {
+                    pending.awaited_precommit.take_if(|awaited| *awaited <= checkpoint);
                 }
                 runtime.uploads.on_pre_committed(checkpoint, env);
             }
@@ -179,8 +179,8 @@ impl TaskRecovery for TaskCheckpointer {
             self.before_batch(runtime, env)?;
         } else {
             let overtaken = runtime.outbox.overtake_queued(checkpoint, env);
-            if let Some(open) = &mut self.pending {
-                open.snapshot.in_flight.extend(overtaken);
+            if let Some(pending) = &mut self.pending {
+                pending.snapshot.in_flight.extend(overtaken);
             }
             self.on_channel_progress(runtime, env);
         }
@@ -239,7 +239,7 @@ impl TaskRecovery for TaskCheckpointer {
     fn abort(&mut self, checkpoint: CheckpointId, runtime: &mut TaskRuntime, env: &mut Env) {
         runtime.abort_checkpoint(checkpoint, env);
         self.batch_barrier.take_if(|batch| batch.checkpoint == checkpoint);
-        if self.pending.take_if(|open| open.barrier.checkpoint == checkpoint).is_some() {
+        if self.pending.take_if(|pending| pending.barrier.checkpoint == checkpoint).is_some() {
             env.reserve(Site::InFlight, runtime.id, 0);
         }
         if let Some((_, timer)) = self.alignment_timer.take_if(|(other, _)| *other == checkpoint) {
@@ -518,12 +518,12 @@ fn observe_in_flight(task: TaskId, checkpoint: CheckpointId, pieces: &[InFlight]
         if pieces[..at].iter().rev().any(is_on_channel) {
             continue;
         }
-        let (mut names, mut bytes) = (TupleIdHasher::default(), 0);
+        let (mut ids, mut bytes) = (TupleIdHasher::default(), 0);
         for InFlight { batch, .. } in pieces[at..].iter().filter(|piece| is_on_channel(piece)) {
-            batch.iter().for_each(|(head, _)| names.add(head.root, head.child));
+            batch.iter().for_each(|(head, _)| ids.add(head.root, head.child));
             bytes += batch.size();
         }
-        let (tuples, print) = (names.tuples(), names.fingerprint());
+        let (tuples, print) = (ids.tuples(), ids.fingerprint());
         env.cx.probe(Probe::InFlightPersisted);
         env.cx.observe(Observation::InFlight {
             task,

@@ -149,7 +149,8 @@ impl StepExecutor {
 
     /// Releases the acks of all writes up to `up_to`, which the receiver has made visible.
     pub(crate) fn on_confirmed(&mut self, up_to: CheckpointId, env: &mut Env) {
-        while let Some((_, acks)) = self.pending_writes.pop_front_if(|(n, _)| *n <= up_to.0) {
+        while let Some((_, acks)) = self.pending_writes.pop_front_if(|(write, _)| *write <= up_to.0)
+        {
             acks.into_iter().for_each(|ack| self.outgoing.push(ack));
         }
         self.schedule_flush(env);
@@ -307,6 +308,7 @@ impl StepExecutor {
         }
     }
 
+    /// Reports to the coordinator whether the task has completed a step.
     fn report(&self, step: &CheckpointTuple, done: bool, env: &mut Env) {
         let (emission, generation, task) = (step.emission, env.generation, self.task);
         env.send_to_coordinator(Message::StepDone { emission, generation, task, done });

@@ -178,7 +178,7 @@ impl Inputs {
         Some(newest.barrier)
     }
 
-    /// Returns the pace with which to forward the barrier of the checkpoint being aligned.
+    /// Returns the alignment with which to forward the barrier of the checkpoint being aligned.
     pub(crate) fn pace(&self, now: Instant) -> BarrierAlignment {
         match self.unaligned.as_ref().map(|newest| &newest.stage) {
             Some(Stage::Aligning(Some(wait))) => {

@@ -101,6 +101,7 @@ pub(super) fn read(
     file: &str,
     env: &mut Env,
 ) -> Option<(u64, TopicState)> {
+    // The range ends after `MARKER_KEY`, which is the last key.
     let everything = Vec::new()..Vec::from([0xff; 5]);
     let mut entries = engine.scan(env.cx.blocking_disk(env.lane(task)), file, &everything).ok()?;
     let (_, marker) = entries.pop().filter(|(key, _)| *key == MARKER_KEY)?;

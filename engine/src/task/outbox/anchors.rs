@@ -52,7 +52,7 @@ impl Outbox {
         for router in self.routers.iter_mut().filter(|router| router.stream == stream) {
             match router.route(values) {
                 Route::One(to, _) | Route::Random(to, _) => tasks.push(to),
-                Route::Several(all) => tasks.extend(all),
+                Route::Several(targets) => tasks.extend(targets),
             }
         }
         tasks
@@ -89,6 +89,7 @@ impl Outbox {
     /// Handles an ack or a failure in a tree that this task has started.
     pub(crate) fn on_joined_ack(&mut self, ack: &Ack) {
         let Some((open, links)) = self.joins.open.get_mut(&(ack.root, ack.tree)) else { return };
+        // A failure has no edges. It closes the tree and fails each anchor.
         *open ^= ack.edges.unwrap_or(*open);
         if *open == 0 {
             self.acks

@@ -173,6 +173,7 @@ impl Source {
     /// Fails all pending records, which a shared queue has taken back.
     pub(super) fn fail_pending(&mut self, env: &mut Env) {
         let Some(tracker) = &mut self.tracker else { return };
+        // Two rotations expire every record in flight.
         let mut lost = tracker.pending.rotate();
         lost.extend(tracker.pending.rotate());
         self.fail(&lost, false, env);

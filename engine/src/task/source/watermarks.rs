@@ -23,6 +23,7 @@ pub(super) struct SourceTime {
     /// The broker's log, known after the first reply.
     log: Option<InputLog>,
     last_record_at: Vec<(Partition, Instant)>,
+    /// Event time of the slowest source task, as the coordinator last sent it.
     pub(super) slowest: i64,
     last_report_at: Option<Instant>,
 }
@@ -64,7 +65,7 @@ impl SourceTime {
         let Some(drift) = self.strategy.drift else { return };
         let disorder = self.strategy.disorder.as_millis();
         let local_slowest = self.progress.min_watermark(disorder);
-        if self.last_report_at.is_none_or(|told| env.cx.now().since(told) >= ALIGNMENT_INTERVAL) {
+        if self.last_report_at.is_none_or(|last| env.cx.now().since(last) >= ALIGNMENT_INTERVAL) {
             self.last_report_at = Some(env.cx.now());
             let (generation, time) = (env.generation, local_slowest);
             let sender = ControlSender::Task(task);

@@ -77,7 +77,7 @@ impl ForeignReads {
     /// Whether all rows that a batch reads have arrived.
     pub(crate) fn is_ready(&self, number: u64) -> bool {
         let batch = self.batch.as_ref().filter(|batch| batch.number == number);
-        batch.is_some_and(|batch| batch.queries.iter().all(|question| question.row.is_some()))
+        batch.is_some_and(|batch| batch.queries.iter().all(|query| query.row.is_some()))
     }
 
     /// Starts the queries for the next batch.

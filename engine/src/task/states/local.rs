@@ -97,7 +97,7 @@ pub(crate) fn take_snapshot(
     // A task that restarts have spared is older than the generation of the checkpoint.
     let oldest = if env.cluster.regions.are_several() { 1 } else { completed.generation.0 };
     let generations = (oldest..env.generation.0).rev().take(MAX_GENERATIONS);
-    let (mut found, mut taken) = (false, None);
+    let (mut has_store, mut taken) = (false, None);
     for generation in generations.map(Generation) {
         let file = file_name(task, generation, env);
         if !env.cluster.state.local_recovery {
@@ -109,12 +109,12 @@ pub(crate) fn take_snapshot(
             Ok(snapshot) => taken = taken.or(snapshot),
             Err(_) => {}
         }
-        found = true;
+        has_store = true;
         env.cx.disk(env.lane(task), DiskOp::Remove { file });
     }
     if taken.is_some() {
         env.cx.probe(Probe::LocalStateTaken);
-    } else if found {
+    } else if has_store {
         env.cx.probe(Probe::LocalStateRefused);
     }
     taken
@@ -129,30 +129,31 @@ fn read_store(
 ) -> Result<Option<Snapshot>, StorageError> {
     let unchecked = env.cx.bug(bugs::LOCAL_STATE_UNCHECKED);
     let lane = env.lane(task);
-    let found = match env.cluster.state.backend.clone() {
+    let contents = match env.cluster.state.backend.clone() {
         Backend::Embedded(engine) => {
+            // The range ends after `MARKER_KEY`, which is the last key.
             let everything = Vec::new()..Vec::from([0xff; 5]);
             let mut entries = engine.scan(env.cx.blocking_disk(lane), file, &everything)?;
             let marker_entry = entries.pop().filter(|(key, _)| *key == MARKER_KEY);
-            let marker = marker_entry.and_then(|(_, cut)| decode_marker(file, &cut));
+            let marker = marker_entry.and_then(|(_, bytes)| decode_marker(file, &bytes));
             marker.filter(|(mark, _)| unchecked || *mark == wanted).map(|(_, head)| (entries, head))
         }
         _ => {
             let bytes = read_file(file, lane, env)?;
             let wanted = if unchecked { ReplayTarget::Newest } else { ReplayTarget::At(wanted) };
-            let found = recover(file, &bytes, wanted);
-            found.and_then(|(all, head)| Some((all, Snapshot::decode(&Payload::new(head))?)))
+            let log = recover(file, &bytes, wanted);
+            log.and_then(|(rows, head)| Some((rows, Snapshot::decode(&Payload::new(head))?)))
         }
     };
-    Ok(found.and_then(|(entries, head)| {
+    Ok(contents.and_then(|(entries, head)| {
         let mut merger = GroupMerger::default();
         merger.apply_entries(&entries)?;
         Some(Snapshot { groups: merger.finish().into(), ..head })
     }))
 }
 
-/// Nothing waits for these writes. An incomplete file is rejected when it is read, and the state is
-/// then downloaded.
+/// Replaces a file without waiting for the disk. An incomplete file is rejected when it is read,
+/// and the state is then downloaded.
 pub(crate) fn replace_file(task: TaskId, file: &FileName, data: Payload, env: &mut Env) {
     let (lane, new) = (env.lane(task), FileName::from(format!("{file}.new")));
     env.cx.disk(lane, DiskOp::Write { file: new.clone(), data });
@@ -188,8 +189,8 @@ impl LocalStore {
         }
         let file = file_name(task, env.generation, env);
         let mut local = LocalStore { task, file, kind: Kind::Broken };
-        let cut = checkpoint.map(|(mark, snapshot)| (mark, without_groups(snapshot)));
-        local.rewrite(state, cut.as_ref().map(|(mark, head)| (*mark, head)), env);
+        let marker = checkpoint.map(|(mark, snapshot)| (mark, without_groups(snapshot)));
+        local.rewrite(state, marker.as_ref().map(|(mark, head)| (*mark, head)), env);
         Some(local)
     }
 
@@ -309,10 +310,10 @@ impl LocalStore {
         if on_heap.map(content).eq(stored.iter().map(content)) {
             return Ok(false);
         }
-        let mut all = snapshot.groups.to_vec();
-        all.retain(|group| !groups.contains(&group.group));
-        stored.into_iter().for_each(|group| insert_group(&mut all, group));
-        snapshot.groups = all.into();
+        let mut merged = snapshot.groups.to_vec();
+        merged.retain(|group| !groups.contains(&group.group));
+        stored.into_iter().for_each(|group| insert_group(&mut merged, group));
+        snapshot.groups = merged.into();
         Ok(true)
     }
 

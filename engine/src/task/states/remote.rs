@@ -307,9 +307,9 @@ impl RemoteState {
 
     /// Planted bug: evicts a dirty row.
     fn evict_dirty(&mut self, state: &mut KeyedState) {
-        let all = self.changes.iter().flat_map(|(_, keys)| keys).chain(&self.recent_changes);
+        let dirty = self.changes.iter().flat_map(|(_, keys)| keys).chain(&self.recent_changes);
         let unused = |name: &&GroupedKey| self.cached.get(*name).is_some_and(|held| held.pins == 0);
-        if let Some(key) = all.cloned().collect::<Vec<_>>().iter().find(unused)
+        if let Some(key) = dirty.cloned().collect::<Vec<_>>().iter().find(unused)
             && state.unload(&key.1)
         {
             self.cached.remove(key);

@@ -174,13 +174,9 @@ impl ThriftProtocol for CompactProtocol {
         if magic != MAGIC || kind & 0x1f != VERSION {
             return None;
         }
-        let number = u32::try_from(read_varint(from)?).ok()? as i32;
+        let sequence_id = u32::try_from(read_varint(from)?).ok()? as i32;
         let name = core::str::from_utf8(Self::read_bytes(from)?).ok()?;
-        Some(ThriftMessage {
-            kind: ThriftMessageKind::from_code(kind >> 5)?,
-            name,
-            sequence_id: number,
-        })
+        Some(ThriftMessage { kind: ThriftMessageKind::from_code(kind >> 5)?, name, sequence_id })
     }
 
     #[inline]

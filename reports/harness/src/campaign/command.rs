@@ -37,12 +37,13 @@ impl CampaignCommand<'_> {
         let options = self.options;
         let wanted = options.shard.count(&self.seeds);
         let new = |subject| SubjectResults::new(subject, format!("{:?}", self.seeds), wanted);
-        let mut all = Vec::from_iter(subjects.into_iter().map(new));
-        all.iter_mut().for_each(|results| results.tally.is_shard = options.shard.total > 1);
+        let mut all_results = Vec::from_iter(subjects.into_iter().map(new));
+        all_results.iter_mut().for_each(|results| results.tally.is_shard = options.shard.total > 1);
         let path = options.out.as_deref().or(options.resume.as_deref());
-        let mut folder = path.map(|path| self.open_folder(path, &mut all)).transpose()?;
-        let mut limits = Limits::new(options, all.iter().map(|results| results.tally.broken).sum());
-        self.run_pending(&mut all, folder.as_mut(), &mut limits)?;
+        let mut folder = path.map(|path| self.open_folder(path, &mut all_results)).transpose()?;
+        let mut limits =
+            Limits::new(options, all_results.iter().map(|results| results.tally.broken).sum());
+        self.run_pending(&mut all_results, folder.as_mut(), &mut limits)?;
         if let (Some(folder), Some(end)) = (&folder, limits.end()) {
             limits.record_write_error(folder.write_end(end));
         }
@@ -53,9 +54,10 @@ impl CampaignCommand<'_> {
             jobs: job_count(options.jobs),
             is_interrupted: &|| limits.is_interrupted(),
         };
-        reproducer.run(&mut all)?;
-        let complete = path.filter(|_| !limits.is_interrupted());
-        let mut result = page::report(&all, &options.report, limits.stop_reason(), complete);
+        reproducer.run(&mut all_results)?;
+        let report_folder = path.filter(|_| !limits.is_interrupted());
+        let mut result =
+            page::report(&all_results, &options.report, limits.stop_reason(), report_folder);
         limits.apply_to(&mut result);
         if limits.is_interrupted() {
             result.notes += &match path {
@@ -66,14 +68,16 @@ impl CampaignCommand<'_> {
         Ok(result)
     }
 
-    /// Opens the run folder, and adds its stored rows to `all`.
+    /// Opens the run folder, and adds its stored rows to `all_results`.
     fn open_folder(
         &self,
         path: &Path,
-        all: &mut [SubjectResults],
+        all_results: &mut [SubjectResults],
     ) -> Result<RunFolder, CommandError> {
-        let saved = all.iter().map(|results| results.subject.saved()).collect::<Result<_, _>>()?;
-        if BTreeSet::from_iter(all.iter().map(|results| results.subject.name())).len() < all.len() {
+        let saved =
+            all_results.iter().map(|results| results.subject.saved()).collect::<Result<_, _>>()?;
+        let names = BTreeSet::from_iter(all_results.iter().map(|results| results.subject.name()));
+        if names.len() < all_results.len() {
             let help = "give one of them another `name`";
             return Err(format!("two of the scenarios have the same name\nhelp: {help}").into());
         }
@@ -89,14 +93,15 @@ impl CampaignCommand<'_> {
         }
         let folder = RunFolder::resume(path, &manifest, |row| {
             let is_requested = self.seeds.contains(&row.seed) && shard.contains(row.seed);
-            if is_requested { SubjectResults::add(all, row) } else { Ok(()) }
+            if is_requested { SubjectResults::add(all_results, row) } else { Ok(()) }
         })?;
-        let recorded: usize = all.iter().map(|results| results.seeds.len()).sum();
+        let recorded: usize = all_results.iter().map(|results| results.seeds.len()).sum();
         if recorded > 0 {
             note!("{}: resuming, {recorded} runs already recorded", path.display());
-            SubjectResults::add_times(all, path)?;
+            SubjectResults::add_times(all_results, path)?;
         }
-        for SubjectResults { subject, last_row, .. } in all {
+        // Repeat the last stored run, to notice a change of the code since then.
+        for SubjectResults { subject, last_row, .. } in all_results {
             if let Some(last) = last_row
                 && subject.run(last.seed)? != *last
             {
@@ -109,16 +114,16 @@ impl CampaignCommand<'_> {
     /// Runs the requested seeds that have no stored row.
     fn run_pending(
         &self,
-        all: &mut [SubjectResults],
+        all_results: &mut [SubjectResults],
         mut folder: Option<&mut RunFolder>,
         limits: &mut Limits,
     ) -> Result<(), CommandError> {
         let pending = |results: &SubjectResults| results.tally.wanted - results.tally.runs;
-        let name = if let [one] = &*all { one.subject.name() } else { "campaign" };
-        let mut progress = Progress::new(name, all.iter().map(pending).sum());
+        let name = if let [one] = &*all_results { one.subject.name() } else { "campaign" };
+        let mut progress = Progress::new(name, all_results.iter().map(pending).sum());
         let shard = self.options.shard;
         let jobs = job_count(self.options.jobs);
-        for (subjects_left, results) in (1..=all.len()).rev().zip(all) {
+        for (subjects_left, results) in (1..=all_results.len()).rev().zip(all_results) {
             limits.start_scenario(subjects_left);
             if pending(results) == 0 || limits.should_stop() {
                 continue;

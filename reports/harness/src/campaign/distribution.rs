@@ -18,12 +18,11 @@ impl RunDistribution {
     }
     /// Returns the lower median.
     pub fn median(&self) -> Option<u64> {
-        let (all, mut seen) = (self.runs(), 0);
-        let mut from_median = self.0.iter().skip_while(|(_, runs)| {
-            seen += **runs;
-            2 * seen < all
-        });
-        from_median.next().map(|(number, _)| *number)
+        let (total, mut seen) = (self.runs(), 0_u64);
+        self.0.iter().find_map(|(number, runs)| {
+            seen += *runs;
+            (2 * seen >= total).then_some(*number)
+        })
     }
     pub fn min(&self) -> Option<u64> {
         self.0.keys().next().copied()

@@ -12,8 +12,8 @@ use crate::shrink::{FailedRun, show_progress};
 use crate::stderr::note;
 use crate::{output, shell};
 
-/// All failures together may take as many runs for shrinking as this number of single ones. Bounds
-/// the time of a campaign in which every run fails.
+/// Shrink budget of a whole campaign, as a multiple of the budget of one failure. Bounds the time
+/// of a campaign in which every run fails.
 const SHRINK_BUDGETS: u64 = 5;
 
 /// Repeats, shrinks and saves failed runs. The campaign keeps no outcomes, so that its memory does
@@ -51,6 +51,7 @@ impl Reproducer<'_> {
         Ok(())
     }
 
+    /// Runs a step unless interrupted. Only "not judged" is returned; other errors are printed.
     fn attempt(&self, step: impl FnOnce() -> Result<(), CommandError>) -> Result<(), CommandError> {
         match (!(self.is_interrupted)()).then(step) {
             Some(Err(error)) if error.status == ExitStatus::CouldNotJudge => return Err(error),
@@ -77,7 +78,7 @@ impl Reproducer<'_> {
         let path = folder.join(case_file::name(name, seed, self.bugs));
         let written = case_file::write(&path, &run.case());
         let run: &dyn FailedRun = &**failure.run.insert(run);
-        written?;
+        written?; // Only now, so that the run is reported even without its case file.
         (failure.replay, failure.case) = (shell::replay(&path), Some(path.clone()));
         let budget =
             ShrinkBudget { runs: subject.max_shrink_runs().min(*runs_left), jobs: self.jobs };

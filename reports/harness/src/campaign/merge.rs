@@ -34,14 +34,16 @@ struct MergedCampaign {
 /// If the folders belong to different campaigns, disagree on a run, or cannot be read or written.
 pub fn merge(args: &MergeArgs, load: &LoadSubject<'_>) -> Result<CommandResult, CommandError> {
     let MergedCampaign { manifest, seeds, limit_reached } = MergedCampaign::read(&args.folders)?;
-    let mut all = Vec::new();
+    let mut all_results = Vec::new();
     for saved in &manifest.scenarios {
         let subject = load(saved, &manifest.bugs)?;
-        all.push(SubjectResults::new(subject, manifest.seeds.join(", "), seeds.count()));
+        all_results.push(SubjectResults::new(subject, manifest.seeds.join(", "), seeds.count()));
     }
     let merged = RunFolder::merge(&args.out, &manifest, &args.folders)?;
-    folder::read_rows(&args.out, |row, _| SubjectResults::add(&mut all, row))?;
-    args.folders.iter().try_for_each(|folder| SubjectResults::add_times(&mut all, folder))?;
+    folder::read_rows(&args.out, |row, _| SubjectResults::add(&mut all_results, row))?;
+    args.folders
+        .iter()
+        .try_for_each(|folder| SubjectResults::add_times(&mut all_results, folder))?;
     let reproducer = Reproducer {
         bugs: &manifest.bugs,
         folder: Some(&args.out),
@@ -49,9 +51,9 @@ pub fn merge(args: &MergeArgs, load: &LoadSubject<'_>) -> Result<CommandResult, 
         jobs: job_count(None),
         is_interrupted: &|| false,
     };
-    reproducer.run(&mut all)?;
+    reproducer.run(&mut all_results)?;
     let mut missing = String::new();
-    for SubjectResults { tally, seeds: recorded, .. } in &mut all {
+    for SubjectResults { tally, seeds: recorded, .. } in &mut all_results {
         tally.missing = format_seed_ranges(&seeds.missing(recorded));
         if !tally.missing.is_empty() {
             missing += &format!("missing: {}: {}\n", tally.scenario, tally.missing);
@@ -61,7 +63,7 @@ pub fn merge(args: &MergeArgs, load: &LoadSubject<'_>) -> Result<CommandResult, 
         CommandEnd::MaxFail => "stopped at the maximum number of broken runs".to_string(),
         _ => "stopped by the time limit".to_string(),
     });
-    let mut result = page::report(&all, &args.report, stop_reason, Some(&args.out));
+    let mut result = page::report(&all_results, &args.report, stop_reason, Some(&args.out));
     result.notes += &missing;
     if missing.is_empty() {
         merged.write_end(limit_reached.unwrap_or(CommandEnd::Complete))?;

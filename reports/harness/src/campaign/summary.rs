@@ -51,7 +51,8 @@ impl CampaignSummary<'_> {
         if runs == 0 {
             return not_judged("nothing ran".to_string());
         }
-        if unjudged * 1_000_000 > runs * u64::from(self.max_unjudged.0) {
+        let max_per_million = u64::from(self.max_unjudged.0);
+        if unjudged * 1_000_000 > runs * max_per_million {
             return not_judged(format!("{} of {scope}", count(unjudged)));
         }
         if let Some((status, gap)) = self.tallies.iter().find_map(|tally| tally.gap()) {
@@ -105,9 +106,9 @@ impl CampaignSummary<'_> {
         }
         let mut planted: BTreeMap<&str, PlantedBugCounts> = BTreeMap::new();
         for (name, counts) in tallies.iter().flat_map(|tally| &tally.planted) {
-            let all = planted.entry(name).or_default();
-            all.reached += counts.reached;
-            all.caught += counts.caught;
+            let total = planted.entry(name).or_default();
+            total.reached += counts.reached;
+            total.caught += counts.caught;
         }
         let runs = plural(self.sum(|tally| tally.runs), "run");
         for (name, PlantedBugCounts { reached, caught }) in planted {

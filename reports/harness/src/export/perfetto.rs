@@ -51,7 +51,7 @@ struct Track {
     values: Vec<(Instant, u64)>,
 }
 
-/// All tracks of a trace, by process and name. UUIDs are assigned in order of first use.
+/// All tracks of a trace, by process UUID and name. UUIDs are assigned in order of first use.
 #[derive(Clone, Debug)]
 pub struct Tracks {
     /// The exported time.

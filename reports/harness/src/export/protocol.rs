@@ -60,10 +60,11 @@ impl ProtocolReport<'_> {
         let entries = || (1..).zip(&outcome.journal.entries);
         let is_arrival =
             |entry: &JournalEntry| entry.kind == EntryKind::Receives && entry.number > 0;
+        // IDs of the arrows, by message number. A duplicated message has several.
         let mut arrivals = BTreeMap::<u64, Vec<u64>>::new();
-        entries()
-            .filter(|entry| is_arrival(entry.1))
-            .for_each(|(id, entry)| arrivals.entry(entry.number).or_default().push(id));
+        for (id, entry) in entries().filter(|(_, entry)| is_arrival(entry)) {
+            arrivals.entry(entry.number).or_default().push(id);
+        }
         for ((id, entry), line) in entries().zip(self.lines()) {
             if entry.kind == EntryKind::Fault {
                 let times =

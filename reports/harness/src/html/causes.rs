@@ -44,6 +44,7 @@ impl Events {
         observed: impl Iterator<Item = u64>,
         node_index: impl Fn(NodeId) -> i32,
     ) -> Events {
+        // The cause of each included event, both by number.
         let mut included: BTreeMap<u64, Option<u64>> = BTreeMap::new();
         for event in observed {
             include_chain(past, event, &mut included);

@@ -121,6 +121,7 @@ impl Section {
         for cells in rows.iter_mut().map(|row| &mut row.cells).chain([&mut heads]) {
             for (cell, (_, align)) in cells.iter_mut().zip(columns) {
                 if *align == Align::Right {
+                    // `n` is the style sheet's class for numbers.
                     cell.class += if cell.class.is_empty() { "n" } else { " n" };
                 }
             }

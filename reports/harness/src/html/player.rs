@@ -23,6 +23,7 @@ pub fn render(
     data: &impl Serialize,
     values: Value,
 ) -> String {
+    // The escape keeps a `</script>` in the data from ending its element.
     let json = serde_json::to_string(data).expect("it is plain data").replace('<', "\\u003c");
     let scripts =
         SCRIPTS.iter().chain(scripts).map(|script| Value::from_safe_string(script.to_string()));

@@ -20,6 +20,7 @@ use crate::text::words::{count, instant, plural};
 
 /// Maximum number of entries in the timeline. Those near the failure come first.
 const MAX_ENTRIES: usize = 8_000;
+/// Names of colours, each with its label.
 const LEGEND: [(&str, &str); 5] = [
     ("fault", "fault"),
     ("election", "role"),
@@ -103,39 +104,42 @@ impl ProtocolReport<'_> {
         player::render(document, "{% extends 'run.html' %}", &[], "", &data, values)
     }
 
-    /// Also returns the number of entries that are left out.
+    /// Returns the timeline, and the number of entries that it leaves out.
     fn timeline_data(&self) -> (TimelineData, usize) {
         let (outcome, lines) = (self.outcome, self.lines());
         let (entries, failure) = (&outcome.journal.entries, outcome.failure.as_ref());
         let centre = failure.map_or(Instant::ZERO, |failure| failure.at);
         let story = story::select(outcome, &[]);
         let mut ranked =
-            Vec::from_iter((0..entries.len()).filter(|at| sign(entries[*at].kind).is_some()));
-        ranked.sort_by_key(|at| {
-            let JournalEntry { kind, at: time, .. } = entries[*at];
-            (!story.contains(at), !kind.is_landmark(), kind.is_io(), time.0.abs_diff(centre.0))
+            Vec::from_iter((0..entries.len()).filter(|index| sign(entries[*index].kind).is_some()));
+        // Most important first: the failure's causes, landmarks, all but I/O; then by distance.
+        ranked.sort_by_key(|index| {
+            let JournalEntry { kind, at, .. } = entries[*index];
+            (!story.contains(index), !kind.is_landmark(), kind.is_io(), at.0.abs_diff(centre.0))
         });
         let shown = BTreeSet::from_iter(ranked.iter().copied().take(MAX_ENTRIES));
         let events = Events::with_causes(
             &outcome.journal.causes,
-            shown.iter().map(|at| entries[*at].event),
+            shown.iter().map(|index| entries[*index].event),
             |node| node.machine.0.into(),
         );
         let failed_in = failure.and_then(|failure| Some((failure.event, failure.process?)));
-        let is_witness = |at: &usize| failed_in == Some((entries[*at].event, entries[*at].process));
+        let is_witness =
+            |index: &usize| failed_in == Some((entries[*index].event, entries[*index].process));
         let witness = shown.iter().rposition(is_witness);
-        let (mut columns, mut last) = (ObservationColumns::default(), 0);
+        let (mut columns, mut last_time) = (ObservationColumns::default(), 0);
         for (position, index) in shown.iter().enumerate() {
             let entry = &entries[*index];
-            columns.t.push(micros(entry.at) - std::mem::replace(&mut last, micros(entry.at)));
+            columns.t.push(micros(entry.at) - last_time);
+            last_time = micros(entry.at);
             columns.n.push(entry.process as i32);
             columns.s.extend((witness == Some(position)).then_some('✗').or(sign(entry.kind)));
             columns.w.push(lines[*index].text.clone());
             columns.e.push(events.index_of(entry.event));
         }
-        let end = micros(outcome.ended).max(last);
+        let end = micros(outcome.ended).max(last_time);
         let (faults, bands) = self.fault_marks(end);
-        let begin = story.first().map_or(0, |at| micros(entries[*at].at));
+        let begin = story.first().map_or(0, |index| micros(entries[*index].at));
         let margin = micros(centre).saturating_sub(begin) / 10 + 1_000;
         let data = TimelineData {
             // The mark of a failure needs room after it.
@@ -149,7 +153,7 @@ impl ProtocolReport<'_> {
                 law: failure.check.to_string(),
             })),
             focus: failure.map(|_| [begin.saturating_sub(margin), micros(centre) + margin]),
-            witness: witness.map_or(-1, |at| at as i64),
+            witness: witness.map_or(-1, |position| position as i64),
             story: columns,
             events,
         };

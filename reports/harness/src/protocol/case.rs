@@ -43,7 +43,7 @@ pub(super) fn read(path: &Path) -> Result<SavedCase, String> {
     parse(&output::read(path)?).map_err(|problem| format!("{}: {problem}", path.display()))
 }
 
-/// Uses no derive macro, which would lengthen the first build of a test by a tenth.
+/// Parses by hand: a derive macro would lengthen the first build of a test by a tenth.
 fn parse(text: &str) -> Result<SavedCase, String> {
     let (header, mut keys) = CaseHeader::from_json(text)?;
     macro_rules! take {

@@ -19,7 +19,7 @@ use crate::text::lines::{self, LifeLine, LineKind};
 use crate::text::page::{Style, Table, Terminal, labelled, printable};
 use crate::text::words::{self, instant, join_with_and, plural};
 
-/// The age of a message is shown from this one on.
+/// Minimum age of a message at which its age is shown.
 const LATE: Span = Span::millis(20);
 /// Maximum length of a line of an explanation, in bytes.
 const MAX_STORY_TEXT: usize = 300;
@@ -62,7 +62,7 @@ pub(super) fn check_lines<Name: Borrow<str> + Ord>(
 pub(crate) fn facts(lines: &[(&str, String)], terminal: Terminal) -> String {
     lines
         .iter()
-        .filter(|line| !line.1.is_empty())
+        .filter(|(_, text)| !text.is_empty())
         .map(|(label, text)| labelled(label, text, 2, 13, terminal))
         .collect()
 }
@@ -107,17 +107,17 @@ impl ProtocolReport<'_> {
         let case = &self.outcome.case;
         let settings =
             Vec::from_iter(case.settings.iter().map(|(name, value)| format!("{name}={value}")));
-        let mut all = vec![
+        let mut lines = vec![
             ("settings", settings.join(", ")),
             ("planted", Vec::from_iter(case.bugs.clone()).join(", ")),
         ];
         let CheckCounts { checks, sometimes, exits, .. } = &self.outcome.counts;
         if self.outcome.failure.is_none() {
-            all.extend(check_lines(checks, sometimes, *exits));
+            lines.extend(check_lines(checks, sometimes, *exits));
         }
-        all.push(("digest", self.outcome.digest.to_string()));
-        all.retain(|line| !line.1.is_empty());
-        all
+        lines.push(("digest", self.outcome.digest.to_string()));
+        lines.retain(|(_, text)| !text.is_empty());
+        lines
     }
 
     /// Renders the verdict, the failure, the faults and the settings.
@@ -169,7 +169,7 @@ impl ProtocolReport<'_> {
                 possible,
                 ..
             } => {
-                let reply = reply.as_ref().map_or("", |reply| &reply.1);
+                let reply = reply.as_ref().map_or("", |(_, text)| text);
                 let more = if possible.len() > 4 { ", or others" } else { "" };
                 let possible = possible[..possible.len().min(4)].join(" or ");
                 format!("{process} gets {reply} for {call}. The history allows {possible}{more}.")
@@ -187,14 +187,14 @@ impl ProtocolReport<'_> {
         };
         let mut table =
             Table::default().numbers(&["invoked", "answered"]).texts(&["process", "operation"]);
-        let mut all = Vec::from_iter(related.iter().map(|other| (other, Style::Plain, "")));
-        all.push((operation, Style::Red, " ← wrong"));
-        all.sort_by_key(|operation| operation.0.invoked);
-        for (operation, style, mark) in all {
+        let mut rows = Vec::from_iter(related.iter().map(|other| (other, Style::Plain, "")));
+        rows.push((operation, Style::Red, " ← wrong"));
+        rows.sort_by_key(|(operation, ..)| operation.invoked);
+        for (operation, style, mark) in rows {
             let (answered, reply) = operation
                 .reply
                 .as_ref()
-                .map_or(("never".to_string(), "?"), |reply| (instant(reply.0), &reply.1));
+                .map_or(("never".to_string(), "?"), |(at, text)| (instant(*at), text));
             let cells = [
                 instant(operation.invoked),
                 answered,
@@ -237,7 +237,7 @@ impl ProtocolReport<'_> {
     /// Returns one line for each entry of the journal.
     pub fn lines(&self) -> Vec<LifeLine> {
         let entries = &self.outcome.journal.entries;
-        // Index of the first entry of a kind, by the number of its message.
+        // Index of the first entry of a kind, by message number. The last one inserted wins.
         let first_of = |kind| {
             let last_first = entries.iter().enumerate().rev();
             let messages = last_first.filter(|(_, entry)| entry.kind == kind && entry.number > 0);
@@ -316,7 +316,7 @@ impl ProtocolReport<'_> {
         self.heading("Timeline") + &note + &lines::render(&self.lines(), self.terminal)
     }
 
-    /// Returns the lines that lead to the failure.
+    /// Returns the lines that lead to the failure, and those of the events in `also`.
     pub(crate) fn story(&self, also: &[u64]) -> Vec<LifeLine> {
         let all = self.lines();
         let mut lines =
@@ -343,6 +343,7 @@ impl ProtocolReport<'_> {
         let (outcome, terminal) = (self.outcome, self.terminal);
         let times = outcome.effects.iter().map(|effect| effect.at).zip(1..);
         let injected = Vec::from_iter(times.filter_map(|(at, number)| Some((at?, number))));
+        // A fault is needed if the run without it does not fail in the same way.
         let (mut needed, mut reactions) = (Vec::new(), Vec::new());
         for (_, number) in &injected {
             if let Ok(without) = runner.run(&outcome.case.replacing(number - 1, None))

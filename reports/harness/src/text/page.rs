@@ -147,7 +147,7 @@ impl Table {
             for line in wrap(&row[column].0, room) {
                 row[column].0 = line;
                 self.rows.push(row.clone());
-                row.iter_mut().for_each(|cell| cell.0.clear());
+                row.iter_mut().for_each(|(text, _)| text.clear());
             }
         }
         self
@@ -175,19 +175,19 @@ impl Table {
         let mut out = String::new();
         for row in std::iter::once(&heading).chain(&self.rows) {
             let mut line = " ".repeat(indent);
-            let mut pending_spaces = 0;
+            let mut pending_spaces = 0; // Written only before a text: no line ends in spaces.
             let cells = row.iter().zip(&self.columns).zip(&widths).zip(&line_breaks);
-            for (((cell, (_, side)), width), starts_line) in cells {
+            for ((((text, style), (_, side)), width), starts_line) in cells {
                 if *starts_line {
                     out.push_str(&std::mem::replace(&mut line, " ".repeat(wrap_indent)));
                     out.push('\n');
                     pending_spaces = 0;
                 }
-                let pad = width - columns(&cell.0);
+                let pad = width - columns(text);
                 let (before, after) = if *side == Align::Left { (0, pad) } else { (pad, 0) };
-                if !cell.0.is_empty() {
+                if !text.is_empty() {
                     line.push_str(&" ".repeat(pending_spaces + before));
-                    line.push_str(&terminal.styled(cell.1, &cell.0));
+                    line.push_str(&terminal.styled(*style, text));
                     pending_spaces = after + 2;
                 } else {
                     pending_spaces += width + 2;

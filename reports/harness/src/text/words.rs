@@ -45,6 +45,7 @@ pub fn percent(part: u64, whole: u64) -> String {
 
 /// Formats a duration with three to four digits: `1.006 s`, `16.9 ms`, `850 us`.
 pub fn span(span: Span) -> String {
+    // Each threshold is the first value that would round up to the next format.
     match span.as_nanos() {
         0 => "0".to_string(),
         n if n >= LONG_TIME.as_nanos() => {
@@ -61,6 +62,7 @@ pub fn span(span: Span) -> String {
 /// Formats a time since the start of the run, to the millisecond.
 pub fn instant(at: Instant) -> String {
     match at.nanos() {
+        // The second term rounds half a millisecond up, without overflow.
         n if n >= LONG_TIME.as_nanos() => clock_time(n / 1_000_000 + n / 500_000 % 2, 3),
         n => decimal(n, 1_000_000_000, 3, "s"),
     }
@@ -77,7 +79,8 @@ fn clock_time(millis: u64, digits: u32) -> String {
         (minutes, format!("{minutes} min")),
         (rest, decimal(rest, 1_000, digits, "s")),
     ];
-    Vec::from_iter(parts.into_iter().filter(|part| part.0 > 0).map(|part| part.1)).join(" ")
+    let non_zero = parts.into_iter().filter(|(amount, _)| *amount > 0);
+    Vec::from_iter(non_zero.map(|(_, text)| text)).join(" ")
 }
 
 /// Formats a size: `812 B`, `41.2 kB`. Exact multiples of a unit have no decimals: `4 MB`.

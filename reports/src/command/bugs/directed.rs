@@ -82,7 +82,8 @@ fn caught_by_cell(bug: &Bug, hunt: &Hunt) -> (String, Style) {
 
 /// Returns the summary line with the numbers of caught, harmless and missed bugs.
 fn summary_line(hunts: &[(&Bug, Hunt)]) -> String {
-    let count = |is: fn(&Bug, &Hunt) -> bool| hunts.iter().filter(|(b, h)| is(b, h)).count();
+    let count =
+        |test: fn(&Bug, &Hunt) -> bool| hunts.iter().filter(|(bug, hunt)| test(bug, hunt)).count();
     let caught = count(|_, hunt| matches!(hunt.result, HuntResult::Caught { .. }));
     let harmless =
         count(|bug, hunt| bug.harmless.is_some() && matches!(hunt.result, HuntResult::Missed));
@@ -124,7 +125,7 @@ fn detail(bug: &Bug, hunt: &Hunt, terminal: Terminal) -> String {
 pub(super) fn expected_invariants(bug: &Bug) -> String {
     match bug.checker {
         ExpectedCheck::Invariants(invariants) => {
-            invariants.iter().map(|l| l.name()).collect::<Vec<_>>().join(" or ")
+            invariants.iter().map(|invariant| invariant.name()).collect::<Vec<_>>().join(" or ")
         }
         ExpectedCheck::CheckFork => "check-fork".to_string(),
     }

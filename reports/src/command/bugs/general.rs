@@ -91,7 +91,7 @@ pub(super) fn general(args: &BugsArgs) -> Result<CommandResult, Error> {
         let budget = ShrinkBudget { runs: MAX_SHRINK_RUNS, jobs };
         results.proofs = Some(prove::prove(&results, corpus, budget, out)?);
     }
-    let _ = panics::take_last();
+    let _ = panics::take_last(); // Panics in runs are verdicts, and reported as such.
     let exit = if results.is_success() { ExitStatus::Holds } else { ExitStatus::Broken };
     let text = match args.json {
         true => super::super::to_json(&page::json_report(&results)),
@@ -102,7 +102,7 @@ pub(super) fn general(args: &BugsArgs) -> Result<CommandResult, Error> {
 
 fn complete_block(
     block: &mut Block,
-    worlds: &SearchCorpus,
+    corpus: &SearchCorpus,
     jobs: usize,
     log: &mut Option<ResultLog>,
 ) -> Result<(), Error> {
@@ -120,7 +120,7 @@ fn complete_block(
         if write_error.is_some() { Next::Stop } else { Next::Continue }
     };
     let hooks = SearchHooks { stopwatch: &cpu_time, describe: &text::describe_detection };
-    let result = blind_search::search(worlds, number, seeds, jobs, &mut standings, hooks, on_row);
+    let result = blind_search::search(corpus, number, seeds, jobs, &mut standings, hooks, on_row);
     block.standings = standings;
     if !is_quiet() {
         note!("{}", progress_line(block, &block.standings));
@@ -136,9 +136,9 @@ fn progress_line(block: &Block, standings: &[BugProgress]) -> String {
         0..=6 => format!(": {}", open.join(", ")),
         _ => String::new(),
     };
-    let Block { source, number, completed: done, run_count: worlds, .. } = block;
+    let Block { source, number, completed: done, run_count: total, .. } = block;
     let source = page::source_name(*source);
-    format!("{source} {number}: {done} of {worlds} runs, {} bugs not caught yet{names}", open.len())
+    format!("{source} {number}: {done} of {total} runs, {} bugs not caught yet{names}", open.len())
 }
 
 /// Returns the CPU time of this thread in nanoseconds, or the elapsed time on systems that do not

@@ -53,28 +53,28 @@ impl SearchResults {
     fn source_result(&self, source: CorpusKind, bug: &Bug) -> Option<SourceResult> {
         let blocks =
             self.blocks.iter().filter(|block| block.source == source && block.run_count > 0);
-        let all = Vec::from_iter(blocks.filter_map(|block| block.standing(bug).cloned()));
-        let worlds: Vec<Option<u64>> =
-            all.iter().map(|s| s.caught.as_ref().map(|catch| catch.seeds_tried)).collect();
-        let caught: Vec<&BugCatch> = all.iter().filter_map(|s| s.caught.as_ref()).collect();
+        let standings = Vec::from_iter(blocks.filter_map(|block| block.standing(bug).cloned()));
+        let catches = standings.iter().map(|standing| standing.caught.as_ref());
+        let runs_needed = Vec::from_iter(catches.clone().map(|catch| Some(catch?.seeds_tried)));
+        let caught: Vec<&BugCatch> = catches.flatten().collect();
         let others: Vec<&BugCatch> =
-            all.iter().filter_map(|s| s.caught_by_other.as_ref()).collect();
-        let ends = all.iter().map(BugProgress::verdict);
+            standings.iter().filter_map(|standing| standing.caught_by_other.as_ref()).collect();
+        let ends = standings.iter().map(BugProgress::verdict);
         let shown = caught.first().or(others.first());
         // Sort `None` after all numbers.
-        let mut sorted = worlds.clone();
-        sorted.sort_by_key(|worlds| worlds.unwrap_or(u64::MAX));
-        let mut cpu: Vec<u64> = all.iter().map(|standing| standing.cpu).collect();
+        let mut sorted = runs_needed.clone();
+        sorted.sort_by_key(|runs| runs.unwrap_or(u64::MAX));
+        let mut cpu: Vec<u64> = standings.iter().map(|standing| standing.cpu).collect();
         cpu.sort_unstable();
         Some(SourceResult {
-            end: ends.min_by_key(|end| *end as u8)?,
+            end: ends.min_by_key(|end| *end as u8)?, // Verdicts are declared best first.
             caught: caught.len(),
-            of: all.len(),
+            of: standings.len(),
             median: sorted[sorted.len() / 2],
             worst: *sorted.last()?,
-            worlds,
-            reached: all.iter().map(|standing| standing.reached).sum(),
-            events: all.iter().map(|standing| standing.events).collect(),
+            worlds: runs_needed,
+            reached: standings.iter().map(|standing| standing.reached).sum(),
+            events: standings.iter().map(|standing| standing.events).collect(),
             by: most_frequent(caught.iter().map(|catch| catch.invariant.as_str())),
             other: most_frequent(others.iter().map(|catch| catch.invariant.as_str())),
             command: shown.map(|catch| repro_command(bug, catch)),
@@ -111,10 +111,10 @@ impl SearchResults {
     }
 }
 
-fn most_frequent<'a>(all: impl Iterator<Item = &'a str> + Clone) -> Option<String> {
-    let count = |name: &str| all.clone().filter(|other| *other == name).count();
+fn most_frequent<'a>(names: impl Iterator<Item = &'a str> + Clone) -> Option<String> {
+    let count = |name: &str| names.clone().filter(|other| *other == name).count();
     // Ties go to the first.
-    all.clone().min_by_key(|name| std::cmp::Reverse(count(name))).map(str::to_string)
+    names.clone().min_by_key(|name| std::cmp::Reverse(count(name))).map(str::to_string)
 }
 
 fn repro_command(bug: &Bug, catch: &BugCatch) -> String {
@@ -216,26 +216,26 @@ fn summary(results: &SearchResults, terminal: Terminal) -> String {
     let harmful: Vec<&&Bug> = results.bugs.iter().filter(|bug| bug.harmless.is_none()).collect();
     let total = harmful.len();
     let harmless = results.bugs.len() - total;
-    let cells: Vec<SourceResult> =
+    let random: Vec<SourceResult> =
         harmful.iter().filter_map(|bug| results.source_result(CorpusKind::Random, bug)).collect();
-    let in_most = cells.iter().filter(|cell| cell.median.is_some()).count();
-    let in_all = cells.iter().filter(|cell| cell.worst.is_some()).count();
-    let mut medians: Vec<u64> = cells.iter().map(|c| c.median.unwrap_or(u64::MAX)).collect();
+    let in_most = random.iter().filter(|result| result.median.is_some()).count();
+    let in_all = random.iter().filter(|result| result.worst.is_some()).count();
+    let mut medians: Vec<u64> = random.iter().map(|c| c.median.unwrap_or(u64::MAX)).collect();
     medians.sort_unstable();
     let blocks = results.blocks.iter().filter(|block| block.source == CorpusKind::Random);
-    let worlds = blocks.clone().map(|block| block.run_count).max().unwrap_or_default();
+    let seeds = blocks.clone().map(|block| block.run_count).max().unwrap_or_default();
     let percent = in_most * 100 / total.max(1);
     let mut out = format!(
-        "random     {in_most} of {total} bugs ({percent}%) within {worlds} seeds from most of {} \
+        "random     {in_most} of {total} bugs ({percent}%) within {seeds} seeds from most of {} \
          starting points, {in_all} from all of them",
         blocks.count()
     );
-    if let Some(median) = medians.get(medians.len() / 2).filter(|worlds| **worlds < u64::MAX) {
+    if let Some(median) = medians.get(medians.len() / 2).filter(|runs| **runs < u64::MAX) {
         out.push_str(&format!("; median {}", plural(*median, "seed")));
     }
     out.push('\n');
     let aimed = harmful.iter().filter_map(|bug| results.source_result(CorpusKind::Aimed, bug));
-    let aimed = aimed.filter(|cell| cell.worst.is_some()).count();
+    let aimed = aimed.filter(|result| result.worst.is_some()).count();
     out.push_str(&format!("enumerated {aimed} of {total}\n"));
     if let Some(proofs) = &results.proofs {
         let small = proofs.iter().filter(|proof| proof.after <= prove::MAX_PROOF_FAULTS).count();
@@ -274,22 +274,22 @@ fn summary(results: &SearchResults, terminal: Terminal) -> String {
 fn detail(results: &SearchResults, bug: &Bug, terminal: Terminal) -> String {
     let mut out = introduction(bug, terminal);
     for run_source in [CorpusKind::Random, CorpusKind::Aimed] {
-        let Some(cell) = results.source_result(run_source, bug) else { continue };
+        let Some(result) = results.source_result(run_source, bug) else { continue };
         let label = source_name(run_source);
-        let text = match (cell.end, &cell.sentence) {
+        let text = match (result.end, &result.sentence) {
             (SearchVerdict::Caught, Some(sentence)) => sentence.clone(),
             (SearchVerdict::CaughtByAnother, Some(sentence)) => {
-                let other = cell.other.clone().unwrap_or_default();
+                let other = result.other.clone().unwrap_or_default();
                 format!("{other} instead of {}: {sentence}", expected_invariants(bug))
             }
             (SearchVerdict::NotReached, _) => "no run reached it".to_string(),
             _ => {
                 let why = bug.harmless.map_or(String::new(), |why| format!(": {why}"));
-                format!("reached in {}, not caught{why}", plural(cell.reached, "run"))
+                format!("reached in {}, not caught{why}", plural(result.reached, "run"))
             }
         };
         out.push_str(&labelled(label, &text, 2, 8, terminal));
-        if let Some(command) = cell.command.as_ref().filter(|command| !command.is_empty()) {
+        if let Some(command) = result.command.as_ref().filter(|command| !command.is_empty()) {
             out.push_str(&format!("          {command}\n"));
         }
     }

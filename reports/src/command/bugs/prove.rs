@@ -24,6 +24,7 @@ pub(super) const MAX_PROOF_FAULTS: u64 = 5;
 #[derive(Clone, Debug)]
 pub(super) struct Proof {
     pub(super) bug: &'static str,
+    /// Numbers of faults before and after shrinking.
     pub(super) before: u64,
     pub(super) after: u64,
     /// Whether the case replays to the byte and breaks the same invariant.

@@ -85,8 +85,8 @@ pub(super) fn render(coverage: &FaultCoverage, terminal: Terminal) -> String {
         out.push_str(&format!("  {name:<width$}  {cells}  {:>6}\n", count(row.faults)));
     }
     for &protocol in ProtocolKind::ALL {
-        let legend_entry = |phase: &Phase| format!("{}={phase}", letter(*phase));
-        let names: Vec<String> = phases(protocol).map(|phase| legend_entry(&phase)).collect();
+        let names =
+            Vec::from_iter(phases(protocol).map(|phase| format!("{}={phase}", letter(phase))));
         out.push_str(&labelled(protocol.name(), &names.join(", "), 2, LABEL_WIDTH, terminal));
     }
     let signs = "· none, 1-9 exact, x 10+, c 100+, m 1,000+";

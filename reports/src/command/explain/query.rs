@@ -100,26 +100,29 @@ fn parse_record(setup: &Setup, text: &str) -> Result<Root, Diagnostic> {
     let error = |message: String, help: String| Diagnostic::new("--record", message).help(help);
     let topology = &setup.topology;
     let mut parts = text.rsplitn(3, [':', '/', '@']);
+    // A `Root` has 48 bits for the offset.
     let offset =
         parts.next().and_then(|part| part.parse::<u64>().ok()).filter(|offset| *offset < 1 << 48);
     let number = parts.next().and_then(|part| part.trim_start_matches('p').parse::<usize>().ok());
-    let all = (0..setup.log.partitions.len() as u16).map(Partition);
-    let topics = BTreeSet::from_iter(all.clone().map(|partition| topology.topic_name(partition)));
-    let only = topics.first().copied().filter(|_| topics.len() == 1);
-    let (Some(topic), Some(number), Some(offset)) = (parts.next().or(only), number, offset) else {
+    let partitions = (0..setup.log.partitions.len() as u16).map(Partition);
+    let topics =
+        BTreeSet::from_iter(partitions.clone().map(|partition| topology.topic_name(partition)));
+    let only_topic = topics.first().copied().filter(|_| topics.len() == 1);
+    let (Some(topic), Some(number), Some(offset)) = (parts.next().or(only_topic), number, offset)
+    else {
         let example = format!("{}:0:17", topology.topic_name(Partition(0)));
         return Err(error(
             format!("`{text}` is not a record"),
             format!("write TOPIC:PARTITION:OFFSET, such as {example}"),
         ));
     };
-    let own = match reader_of(setup, topic) {
-        Some(spout) => Vec::from_iter(all.filter(|at| spout.partitions.contains(&at.0))),
-        None => Vec::from_iter(all.filter(|at| topology.topic_of(*at).0 == topic)),
+    let in_topic = match reader_of(setup, topic) {
+        Some(spout) => Vec::from_iter(partitions.filter(|id| spout.partitions.contains(&id.0))),
+        None => Vec::from_iter(partitions.filter(|id| topology.topic_of(*id).0 == topic)),
     };
-    match own.get(number) {
+    match in_topic.get(number) {
         Some(partition) => Ok(Root::new(*partition, offset)),
-        None if own.is_empty() => {
+        None if in_topic.is_empty() => {
             let names = BTreeSet::from_iter(
                 topology.spouts().map(|spout| spout.name.as_str()).chain(topics),
             );
@@ -130,7 +133,7 @@ fn parse_record(setup: &Setup, text: &str) -> Result<Root, Diagnostic> {
         }
         None => Err(error(
             format!("`{topic}` has no partition {number}"),
-            format!("it has {}, numbered from 0", plural(own.len() as u64, "partition")),
+            format!("it has {}, numbered from 0", plural(in_topic.len() as u64, "partition")),
         )),
     }
 }

@@ -102,9 +102,10 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     let tried: Vec<_> =
         trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();
     let was_tried = |name: &str| name == "all" || tried.iter().any(|kind| kind.name() == name);
-    let idle = args.asked.iter().filter(|name| !was_tried(name));
+    let untried = args.asked.iter().filter(|name| !was_tried(name));
     report.notes.extend(
-        idle.map(|name| ("passed over", format!("--try {name}: the job cannot have this hazard"))),
+        untried
+            .map(|name| ("passed over", format!("--try {name}: the job cannot have this hazard"))),
     );
     let text =
         if args.json { to_json(&report) } else { page::page(&report, Terminal::of_stdout()) };

@@ -88,16 +88,17 @@ fn read_inputs(
     let mut given = BTreeMap::new();
     let tables = scripts.map(|origin| origin.script().sources());
     for input @ (name, _) in &args.inputs {
-        let Some(at) = tables.iter().position(|all| all.iter().any(|table| table.name == *name))
+        let Some(side) =
+            tables.iter().position(|read| read.iter().any(|table| table.name == *name))
         else {
             let names = tables.iter().flatten().map(|table| table.name.as_str());
             let help = suggest(name, BTreeSet::from_iter(names).iter().copied(), "tables");
             return Err(Diagnostic::new("--input", format!("no script reads `{name}`")).help(help));
         };
-        let file = &scripts[at].file;
+        let file = &scripts[side].file;
         let mut settings = Vec::new();
-        let own = ScriptArgs { inputs: vec![input.clone()], ..ScriptArgs::default() };
-        own.add_settings(Some(file), &mut settings)?;
+        let one_input = ScriptArgs { inputs: vec![input.clone()], ..ScriptArgs::default() };
+        one_input.add_settings(Some(file), &mut settings)?;
         settings.push(Override::at(&["topics", name, "partitions"], 1));
         let (scenario, files) = files::load_scenario(file, &settings)?;
         let setup = Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), args.seed)?;
@@ -107,7 +108,7 @@ fn read_inputs(
                 setup.scenario.topic_places().filter(|place| std::ptr::eq(place.settings, topic));
             let logs = places
                 .flat_map(|place| place.partitions)
-                .map(|at| &setup.log.partitions[usize::from(at)]);
+                .map(|partition| &setup.log.partitions[usize::from(partition)]);
             let records = logs.flat_map(|log| log.records()).collect();
             if given.insert(table.place.clone(), records).is_some() {
                 let problem = Diagnostic::new("--input", format!("`{name}` has two files"));

@@ -78,10 +78,10 @@ pub struct AdviseArgs {
 impl AdviseArgs {
     fn goals(&self, scenario: &Scenario) -> Result<Goals, Diagnostic> {
         let &AdviseArgs { mtbf, max_recovery, max_latency, pause, .. } = self;
-        let own = Some(scenario.sink.transaction_timeout)
+        let configured = Some(scenario.sink.transaction_timeout)
             .filter(|_| scenario.origin.has_key("sink.transaction-timeout"));
         let transaction_timeout =
-            self.transaction_timeout.or(own).unwrap_or(page::KAFKA_TRANSACTION_LIMIT);
+            self.transaction_timeout.or(configured).unwrap_or(page::KAFKA_TRANSACTION_LIMIT);
         numbers::require_positive(&[
             ("--mtbf", mtbf.0, "2d"),
             ("--pause", pause.0, "5s"),
@@ -193,7 +193,7 @@ fn to_json(page: &AdvicePage<'_>) -> String {
             "load": peak_load(&settings.scenario),
             "steady": settings.steady.as_ref().ok(),
             "recovery": settings.outages
-                .map_or(json!({ "worst": settings.worst.ok() }), |all| json!(all)),
+                .map_or(json!({ "worst": settings.worst.ok() }), |outages| json!(outages)),
             "no_recovery": settings.worst.err(),
             "lost_per_day": settings.lost_per_day(page.goals.mtbf),
             "meets_goals": page.goals.are_met(settings),

@@ -113,21 +113,21 @@ fn page(
         quantity(costs.mean_error(), Unit::Share)
     );
     let mut out = terminal.wrapped(Style::Bold, &title);
-    let (fitted, judged) = (costs.training_set().count(), costs.validation_set().count());
-    let fit_note = match (fitted, is_fitted) {
+    let (training, validation) = (costs.training_set().count(), costs.validation_set().count());
+    let fit_note = match (training, is_fitted) {
         (0, _) => "Nothing was fitted.".to_string(),
         (_, false) => format!(
-            "The differences of {fitted} of them (*) can be chance, so the costs of the scenario \
+            "The differences of {training} of them (*) can be chance, so the costs of the scenario \
              are kept."
         ),
-        _ => format!("Costs were fitted to {fitted} of them (*)."),
+        _ => format!("Costs were fitted to {training} of them (*)."),
     };
-    let others = match judged == costs.failures.len() {
+    let others = match validation == costs.failures.len() {
         true => String::new(),
-        false => format!(" The first line is about the other {judged}."),
+        false => format!(" The first line is about the other {validation}."),
     };
-    let all = plural(costs.failures.len() as u64, "failure");
-    out += &(lines(format!("{all}. {fit_note}{others}")) + "\n");
+    let total = plural(costs.failures.len() as u64, "failure");
+    out += &(lines(format!("{total}. {fit_note}{others}")) + "\n");
     out += &table(costs, is_fitted, terminal);
     if !measured.skipped_lines.is_empty() {
         let numbers: Vec<String> = measured.skipped_lines.iter().map(usize::to_string).collect();
@@ -141,9 +141,9 @@ fn page(
 }
 
 /// Renders one row per failure, grouped by settings, with the means below each group.
-fn table(costs: &CalibratedCosts, fitted: bool, terminal: Terminal) -> String {
+fn table(costs: &CalibratedCosts, is_fitted: bool, terminal: Terminal) -> String {
     let mut columns = vec!["line", "checkpoint age", "real", "simulated", "ratio"];
-    if fitted {
+    if is_fitted {
         columns.extend(["fitted", "ratio"]);
     }
     // Groups keep the order of their first appearance in the CSV file.
@@ -159,9 +159,9 @@ fn table(costs: &CalibratedCosts, fitted: bool, terminal: Terminal) -> String {
         let mut table = Table::default().numbers(&columns);
         for failure in &failures {
             let mark = if failure.is_training { "*" } else { "" };
-            table.row(mean_row(format!("{}{mark}", failure.measured.line), &[failure], fitted));
+            table.row(mean_row(format!("{}{mark}", failure.measured.line), &[failure], is_fitted));
         }
-        let means = mean_row("mean".to_string(), &failures, fitted);
+        let means = mean_row("mean".to_string(), &failures, is_fitted);
         table.styled_row(means.into_iter().map(|cell| (cell, Style::Bold)));
         if !settings.is_empty() {
             let settings = Vec::from_iter(settings.iter().map(ToString::to_string));
@@ -172,17 +172,17 @@ fn table(costs: &CalibratedCosts, fitted: bool, terminal: Terminal) -> String {
     out
 }
 
-fn mean_row(label: String, failures: &[&ReplayedFailure], fitted: bool) -> Vec<String> {
+fn mean_row(label: String, failures: &[&ReplayedFailure], is_fitted: bool) -> Vec<String> {
     let time = |seconds: f64| quantity(seconds, Unit::Seconds);
     let mean = |field: fn(&ReplayedFailure) -> Span| {
-        let all = failures.iter().map(|failure| field(failure).as_secs_f64());
-        all.sum::<f64>() / failures.len() as f64
+        let times = failures.iter().map(|failure| field(failure).as_secs_f64());
+        times.sum::<f64>() / failures.len() as f64
     };
     let real = mean(|failure| failure.measured.recovery);
     let simulated = |mean: f64| [time(mean), format!("{:.2}", mean / real.max(1e-3))];
     let mut row = vec![label, time(mean(|failure| failure.measured.checkpoint_age)), time(real)];
     row.extend(simulated(mean(|failure| failure.before)));
-    if fitted {
+    if is_fitted {
         row.extend(simulated(mean(|failure| failure.after)));
     }
     row

@@ -115,7 +115,7 @@ fn repeat_arguments(args: &CompareArgs, seeds: &Range<u64>) -> Vec<String> {
 
 fn write_outputs(folder: &Path, results: &Results) -> Result<(), Diagnostic> {
     let plot = figure::plot(results);
-    let all = [
+    let outputs = [
         ("figure.svg", svg(&plot).into_bytes()),
         ("figure.png", png(&plot)),
         ("index.html", page::html(results, &plot).into_bytes()),
@@ -123,5 +123,5 @@ fn write_outputs(folder: &Path, results: &Results) -> Result<(), Diagnostic> {
         ("comparison.json", results.json().into_bytes()),
         ("runs.csv", table::runs_csv(&results.runs).into_bytes()),
     ];
-    all.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes))
+    outputs.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes))
 }

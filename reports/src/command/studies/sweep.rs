@@ -132,6 +132,7 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     sweep.recovery_time = <Manifest as folder::Manifest>::read(&path)?.needs_recovery_time();
     if let Some(last) = rows.last() {
         note!("{}: resuming, {} runs already recorded", path.display(), rows.len());
+        // Repeat the last stored run, to notice a change of the code since then.
         let number = sweep.run_number(last.cell, last.seed);
         if sweep.run_one(registry, &|name| request.files.load(name), number)? != *last {
             return Err(folder::changed_result::<Manifest>(&StoredRow(last.clone())).into());

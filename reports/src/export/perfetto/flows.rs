@@ -54,14 +54,14 @@ impl Flows {
     pub(super) fn arrows_at(&self, event: u64, observation: &Observation) -> Arrows {
         let endpoints =
             BTreeSet::from([start_point(event, observation), end_point(event, observation)]);
-        let mut all = Arrows::default();
+        let mut merged = Arrows::default();
         for endpoint in endpoints.into_iter().flatten() {
             if let Some(arrows) = self.arrows.get(&endpoint) {
-                all.outgoing.extend(&arrows.outgoing);
-                all.incoming.extend(&arrows.incoming);
+                merged.outgoing.extend(&arrows.outgoing);
+                merged.incoming.extend(&arrows.incoming);
             }
         }
-        all
+        merged
     }
 }
 
@@ -101,21 +101,22 @@ fn find_start(
     let mut event = event;
     for _ in 0..MAX_CAUSE_DEPTH {
         event = past.get(event)?.cause?;
-        let found = match *observation {
+        let start = match *observation {
             Observation::Executed { from, .. } => starts.get(&FlowEndpoint::Batch(event, from)),
             Observation::Cut { checkpoint, .. } | Observation::Stepped { checkpoint, .. } => {
                 let sent = |task, checkpoint| {
                     FlowEndpoint::BarrierSent(event, TaskId(task), CheckpointId(checkpoint))
                 };
+                // All barriers that were sent in this event.
                 let mut barriers = starts.range(sent(0, 0)..=sent(u16::MAX, u32::MAX));
                 barriers.find(|place| {
-                    matches!(place, FlowEndpoint::BarrierSent(_, _, sent) if *sent == checkpoint)
+                    matches!(place, FlowEndpoint::BarrierSent(_, _, id) if *id == checkpoint)
                 })
             }
             _ => None,
         };
-        if let Some(found) = found {
-            return Some(*found);
+        if let Some(start) = start {
+            return Some(*start);
         }
     }
     None

@@ -86,7 +86,7 @@ pub(super) fn layout_vertical_labels(panel: &Panel, left: f64, right: f64) -> Ve
             _ => None,
         })
         .collect();
-    lines.sort_by(|a, b| b.0.total_cmp(&a.0));
+    lines.sort_by(|(a, ..), (b, ..)| b.total_cmp(a));
     // Go from right to left. A label extends to the right of its line, and must end before the
     // previous label in its row starts.
     let mut row_limits: Vec<f64> = Vec::new();
@@ -114,10 +114,10 @@ impl Pen<'_> {
 
     pub(super) fn vertical_lines(
         &self,
-        uprights: &VerticalLabels,
+        verticals: &VerticalLabels,
         projection: &PanelProjection<'_>,
     ) {
-        for (x, label, row, look) in &uprights.labels {
+        for (x, label, row, look) in &verticals.labels {
             let x = projection.x(*x);
             let y = projection.inner.top - 4.0 - (*row as f64 + 0.5) * LINE_HEIGHT;
             self.dashed(&[(x, y - 6.0), (x, projection.inner.bottom)], 1.4, *look);
@@ -128,20 +128,16 @@ impl Pen<'_> {
 
     /// Draws the labels at the right ends of the layers, moved apart where they would overlap.
     pub(super) fn draw_end_labels(&self, panel: &Panel, projection: &PanelProjection<'_>) {
-        let mut labels: Vec<(PixelPos, &str, SeriesStyle)> = end_labels(panel)
-            .map(|(end, label, look)| (projection.project(end), label, look))
-            .collect();
-        labels.sort_by(|a, b| a.0.1.total_cmp(&b.0.1));
-        let wanted: Vec<f64> = labels.iter().map(|(end, ..)| end.1).collect();
+        let mut labels: Vec<(f64, &str, SeriesStyle)> =
+            end_labels(panel).map(|((_, y), label, look)| (projection.y(y), label, look)).collect();
+        labels.sort_by(|(a, ..), (b, ..)| a.total_cmp(b));
+        let wanted: Vec<f64> = labels.iter().map(|(end_y, ..)| *end_y).collect();
         let positions = spread_out(&wanted, projection.inner.top, projection.inner.bottom);
-        for ((end, label, look), y) in labels.into_iter().zip(positions) {
+        for ((end_y, label, look), y) in labels.into_iter().zip(positions) {
             let x = projection.inner.right + LABEL_GAP;
-            if (y - end.1).abs() > 3.0 {
-                self.line(
-                    &[(projection.inner.right + 1.0, end.1), (x - 3.0, y)],
-                    0.8,
-                    AXIS_COLOUR.mix(0.8),
-                );
+            if (y - end_y).abs() > 3.0 {
+                let pointer = [(projection.inner.right + 1.0, end_y), (x - 3.0, y)];
+                self.line(&pointer, 0.8, AXIS_COLOUR.mix(0.8));
             }
             let colour = look.colour.dark();
             self.text(label, (x, y), LABEL_SIZE, Weight::Bold, colour, (HPos::Left, VPos::Center));

@@ -121,8 +121,7 @@ fn bar_width(layers: &[Layer], projection: &PanelProjection<'_>) -> f64 {
 
 /// Splits a path into dashes of length `on`, separated by gaps of length `off`.
 fn split_dashes(path: &[PixelPos], on: f64, off: f64) -> Vec<Vec<PixelPos>> {
-    let (mut pieces, mut piece) =
-        (Vec::new(), path.first().copied().into_iter().collect::<Vec<_>>());
+    let (mut pieces, mut piece) = (Vec::new(), Vec::from_iter(path.first().copied()));
     let (mut drawing, mut remaining) = (true, on);
     for pair in path.windows(2) {
         let (mut from, to) = (pair[0], pair[1]);
@@ -169,12 +168,12 @@ fn hatch_lines(bar: Frame, hatch: Hatch) -> Vec<[PixelPos; 2]> {
     // Diagonals `x + y = c` from the top left corner, mirrored for a falling hatch.
     let mut c = HATCH_SPACING;
     while c < width + height {
-        let (a, b) = ((c.min(width), c - c.min(width)), (c - c.min(height), c.min(height)));
+        let (upper, lower) = ((c.min(width), c - c.min(width)), (c - c.min(height), c.min(height)));
         let to_absolute = |(x, y): PixelPos| match hatch {
             Hatch::Falling => (right - x, top + y),
             _ => (left + x, top + y),
         };
-        lines.push([to_absolute(a), to_absolute(b)]);
+        lines.push([to_absolute(upper), to_absolute(lower)]);
         c += HATCH_SPACING * 1.4;
     }
     lines

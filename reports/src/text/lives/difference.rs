@@ -50,11 +50,14 @@ pub(crate) fn paired(table: &TableDifference) -> Vec<[Option<&Vec<Value>>; 2]> {
     let (mut surplus, mut pairs) = (VecDeque::from_iter(&table.surplus), Vec::new());
     for row in &table.missing {
         // Keys tend to come first, so the first columns decide a tie.
-        let equal = |at: &usize| Vec::from_iter(row.iter().zip(surplus[*at]).map(|(a, b)| a == b));
-        let score = |at: &usize| (equal(at).into_iter().filter(|is| *is).count(), equal(at));
+        let same_columns =
+            |at: &usize| Vec::from_iter(row.iter().zip(surplus[*at]).map(|(a, b)| a == b));
+        let score = |at: &usize| {
+            (same_columns(at).into_iter().filter(|same| *same).count(), same_columns(at))
+        };
         let best = (0..surplus.len().min(MAX_CANDIDATES)).rev().max_by_key(score);
         let is_only_pair = table.missing.len() == 1 && table.surplus.len() == 1;
-        let best = best.filter(|at| is_only_pair || equal(at).contains(&true));
+        let best = best.filter(|at| is_only_pair || same_columns(at).contains(&true));
         pairs.push([Some(row), best.and_then(|at| surplus.remove(at))]);
     }
     pairs.extend(surplus.into_iter().map(|row| [None, Some(row)]));
@@ -67,9 +70,9 @@ impl LifeWriter<'_> {
         let tables = wrong_tables(self.trace, self.outcome);
         let (sinks, bolts): (Vec<_>, Vec<_>) =
             tables.iter().partition(|table| self.names.is_sink(table.component));
-        let mut all = Vec::from_iter(sinks.iter().map(|table| self.table(table)));
+        let mut listed = Vec::from_iter(sinks.iter().map(|table| self.table(table)));
         if let Some(divergence) = &self.trace.divergence {
-            all.extend(self.divergence(divergence));
+            listed.extend(self.divergence(divergence));
         } else if let Some(sink) = sinks.first() {
             let wrong = bolts.first().unwrap_or(sink);
             let mut first = Difference { sentence: self.first_wrong(wrong), ..self.table(wrong) };
@@ -77,9 +80,9 @@ impl LifeWriter<'_> {
             if (&wrong.missing, &wrong.surplus) == (&sink.missing, &sink.surplus) {
                 first.pairs.clear();
             }
-            all.push(first);
+            listed.push(first);
         }
-        all
+        listed
     }
 
     /// Returns the bolts before a wrong table that were not compared with a table, last first.
@@ -89,21 +92,21 @@ impl LifeWriter<'_> {
         let writes = table.surplus.iter().flat_map(|row| lineage.writes_of(table.component, row));
         let sent = writes.filter_map(|at| self.trace.step(lineage.path_to(at).nth(1)?));
         let senders = BTreeSet::from_iter(sent.map(|step| topology.component_of(step.task).id));
-        let (mut open, mut found) = (vec![table.component], Vec::new());
-        while let Some(id) = open.pop() {
+        let (mut pending, mut bolts) = (vec![table.component], Vec::new());
+        while let Some(id) = pending.pop() {
             for input in &topology.component(id).inputs {
                 let from = topology.component(input.from);
                 let is_bolt = !from.inputs.is_empty();
                 let is_compared = self.trace.tables.iter().any(|table| table.component == from.id);
                 let is_sender =
                     id != table.component || senders.is_empty() || senders.contains(&from.id);
-                if is_bolt && is_sender && !is_compared && !found.contains(&from.name.as_str()) {
-                    found.push(&from.name);
-                    open.push(from.id);
+                if is_bolt && is_sender && !is_compared && !bolts.contains(&from.name.as_str()) {
+                    bolts.push(&from.name);
+                    pending.push(from.id);
                 }
             }
         }
-        found
+        bolts
     }
 
     /// Names the components that can have made a table wrong: its own, and uncompared ones.
@@ -142,6 +145,7 @@ impl LifeWriter<'_> {
         };
         let label = |at: usize| match sink {
             Some(fields) => Some(fields[at].name.as_str()),
+            // Field 0 of a bolt's tuple is the kind of change.
             None => Some(self.trace.topology.whole_input()?.label(name, at + 1, &Value::Null)?.0),
         };
         (0..row.len()).map(|at| label(at).unwrap_or_default().to_string()).collect()

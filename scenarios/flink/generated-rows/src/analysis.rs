@@ -33,12 +33,12 @@ impl Lineage {
         Lineage { reads: slots.clone(), slots, literals: Vec::new() }
     }
 
-    fn merge<'a>(all: impl IntoIterator<Item = &'a Lineage>) -> Lineage {
+    fn merge<'a>(lineages: impl IntoIterator<Item = &'a Lineage>) -> Lineage {
         fn append<T: PartialEq + Clone>(to: &mut Vec<T>, more: &[T]) {
             let new: Vec<T> = more.iter().filter(|item| !to.contains(item)).cloned().collect();
             to.extend(new);
         }
-        all.into_iter().fold(Lineage::default(), |mut merged, lineage| {
+        lineages.into_iter().fold(Lineage::default(), |mut merged, lineage| {
             append(&mut merged.slots, &lineage.slots);
             append(&mut merged.reads, &lineage.reads);
             append(&mut merged.literals, &lineage.literals);
@@ -61,6 +61,7 @@ pub(super) struct Analysis<'a> {
     /// Longest interval of a join, a frame or a pattern.
     pub(super) interval: i64,
     pub(super) compares_with_clock: bool,
+    /// Per table: the lineage of each column.
     columns: Vec<Vec<Lineage>>,
     /// Per outer look-up join of the current insert: its table, and the slots of its condition.
     outer_lookups: Vec<(usize, Vec<usize>)>,
@@ -116,11 +117,11 @@ impl<'a> Analysis<'a> {
         analysis
     }
 
-    fn add_table(&mut self, table: &Table, all: &[Table], original: usize) {
+    fn add_table(&mut self, table: &Table, tables: &[Table], original: usize) {
         let mut slots = Vec::new();
         for (at, column) in table.columns.iter().enumerate() {
             // Tables over the same records share the fields that both declare.
-            let earlier = all.iter().map(|other| &other.description).zip(&self.tables);
+            let earlier = tables.iter().map(|other| &other.description).zip(&self.tables);
             let mut sharing =
                 earlier.filter(|(other, _)| other.storage == table.description.storage);
             let shared = sharing.find_map(|(other, usage)| {
@@ -243,7 +244,9 @@ impl<'a> Analysis<'a> {
     fn step(&mut self, step: &Step, mut row: Vec<Lineage>) -> Vec<Lineage> {
         match step {
             Step::Filter(condition) => self.condition(condition, true, &row),
-            Step::Project(all) => return all.iter().map(|expr| self.trace(expr, &row)).collect(),
+            Step::Project(exprs) => {
+                return exprs.iter().map(|expr| self.trace(expr, &row)).collect();
+            }
             Step::Extend(more) => {
                 for expr in more {
                     row.push(self.trace(expr, &row));
@@ -315,6 +318,7 @@ impl<'a> Analysis<'a> {
             _ => &[],
         };
         let whole = self.trace(condition, row);
+        // A condition on one variable becomes a test of its slots, with the variable as column 0.
         let mut variable = args.iter().filter(|arg| arg.as_literal().is_none());
         let (subject, lineage) = match (variable.next(), variable.next()) {
             _ if !whole.slots.is_empty() => (condition, whole),
@@ -376,6 +380,7 @@ impl<'a> Analysis<'a> {
             Operation::Field(at) => self.member(&first, &Access::Field(*at)),
             Operation::Coalesce => Lineage::merge(&lineages),
             Operation::Case => {
+                // Conditions and results alternate, and `ELSE` comes last.
                 Lineage::merge(lineages.iter().skip(1).step_by(2).chain(lineages.last()))
             }
             Operation::Arithmetic(op) => {

@@ -46,9 +46,9 @@ impl<'a> HistorySource<'a> {
 
     /// Returns the tables that read the same rows as `table`, including itself.
     pub fn readers(&self, table: usize) -> impl Iterator<Item = usize> {
-        let all = &self.analysis.tables;
-        (0..all.len())
-            .filter(move |at| all[*at].is_scanned && all[*at].original == all[table].original)
+        let uses = &self.analysis.tables;
+        (0..uses.len())
+            .filter(move |at| uses[*at].is_scanned && uses[*at].original == uses[table].original)
     }
 
     /// Draws the first rows, and at most one event after each gap, which is in milliseconds.
@@ -95,7 +95,8 @@ impl<'a> HistorySource<'a> {
     /// Draws the insert of an entity that no history has.
     pub fn stranger(&self, table: usize, time: i64) -> Option<TableEvent> {
         let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), 0);
-        let event = self.event(&mut values, &[], table, 70 + 5 * table as u64, time)?;
+        let unused_entity = 70 + 5 * table as u64;
+        let event = self.event(&mut values, &[], table, unused_entity, time)?;
         Some(TableEvent { id: vec![Value::Null], ..event })
     }
 
@@ -104,12 +105,13 @@ impl<'a> HistorySource<'a> {
         &self,
         values: &mut ValueSource<'_>,
         earlier: &[TableEvent],
-        at: usize,
+        index: usize,
         entity: u64,
         time: i64,
     ) -> Option<TableEvent> {
-        let (table, uses) = (&self.job.tables[at], &self.analysis.tables);
-        let earlier: Vec<&TableEvent> = earlier.iter().filter(|other| other.table == at).collect();
+        let (table, uses) = (&self.job.tables[index], &self.analysis.tables);
+        let earlier: Vec<&TableEvent> =
+            earlier.iter().filter(|other| other.table == index).collect();
         let has_changes = table.mode != ChangelogMode::Insert;
         let draw = RowDraw {
             position: earlier.len(),
@@ -119,7 +121,7 @@ impl<'a> HistorySource<'a> {
             passes: values.chance(85),
             ..RowDraw::default()
         };
-        let source = RowSource { table, usage: &uses[uses[at].original] };
+        let source = RowSource { table, usage: &uses[uses[index].original] };
         let mut row = source.row(values, draw, None);
         let id = match table.key.is_empty() {
             true if has_changes => vec![Value::Int(entity as i64)],
@@ -136,13 +138,13 @@ impl<'a> HistorySource<'a> {
         }
         // The row refers to another entity, so that an update moves it to another key of a join.
         if !table.key.is_empty() && values.chance(35) {
-            let other = RowDraw { entity: values.random.below(3), ..draw };
-            let mut model = source.row(values, other, None);
+            let moved = RowDraw { entity: values.random.below(3), ..draw };
+            let mut model = source.row(values, moved, None);
             table.key.iter().for_each(|at| model[*at] = row[*at].clone());
-            row = source.row(values, other, Some(&model));
+            row = source.row(values, moved, Some(&model));
         }
         let deletes = old.is_some() && values.chance(40);
-        let event = TableEvent { table: at, id, row, deletes, time, is_initial: false };
+        let event = TableEvent { table: index, id, row, deletes, time, is_initial: false };
         (has_changes || old.is_none()).then_some(event)
     }
 }

@@ -97,8 +97,9 @@ impl Timeline {
                 .filter_map(move |(table, _)| table.description.scan_times()[side])
                 .map(|time| time.clamp(0, 100 * START))
         };
-        let start = limits(1).map(|end| end - period * (PERIODS - 1)).fold(start, i64::min);
-        let start = limits(0).fold(start, i64::max);
+        let (scan_starts, scan_ends) = (limits(0), limits(1));
+        let start = scan_ends.map(|end| end - period * (PERIODS - 1)).fold(start, i64::min);
+        let start = scan_starts.fold(start, i64::max);
         Timeline { start, period, has_pauses: analysis.session_gap > 0 }
     }
 
@@ -135,10 +136,10 @@ pub fn generate_topic(
     seed: u64,
     count: usize,
 ) -> Result<Vec<GeneratedRecord>, SettingsError> {
-    let mut all = generate_where(script, seed, count, &|other| other.storage == table.storage)?;
-    let own = all.iter().position(|other| other.table == table.name);
-    let mut records = own.map_or(Vec::new(), |at| all.remove(at).records);
-    for other in all {
+    let mut tables = generate_where(script, seed, count, &|other| other.storage == table.storage)?;
+    let own = tables.iter().position(|other| other.table == table.name);
+    let mut records = own.map_or(Vec::new(), |at| tables.remove(at).records);
+    for other in tables {
         let objects: Vec<Json> = other.records.iter().filter_map(parse).collect();
         for (record, more) in records.iter_mut().zip(objects.iter().cycle()) {
             if let Some(mut object) = parse(record)
@@ -382,12 +383,14 @@ fn try_steps(steps: &[&Step], mut row: Vec<Value>) -> Outcome {
     for step in steps {
         match step {
             Step::Filter(condition) if condition.is_deterministic() && condition.holds(&row)? => {}
-            Step::Project(all) | Step::Extend(all)
-                if all.iter().all(|expr| expr.is_deterministic()) =>
+            Step::Project(exprs) | Step::Extend(exprs)
+                if exprs.iter().all(|expr| expr.is_deterministic()) =>
             {
                 let values =
-                    all.iter().map(|expr| expr.eval(&row)).collect::<Result<Vec<_>, _>>()?;
-                row.truncate(if let Step::Project(_) = step { 0 } else { row.len() });
+                    exprs.iter().map(|expr| expr.eval(&row)).collect::<Result<Vec<_>, _>>()?;
+                if let Step::Project(_) = step {
+                    row.clear();
+                }
                 row.extend(values);
             }
             _ => break,

@@ -46,8 +46,8 @@ fn append(pattern: &Hir, random: &mut Dice, text: &mut String) {
                     class.iter().map(|range| (range.start().into(), range.end().into())).collect()
                 }
             };
-            let all = ranges.iter().flat_map(|(first, last)| (*first..=*last).take(128));
-            let mut letters: Vec<char> = all.collect();
+            let members = ranges.iter().flat_map(|(first, last)| (*first..=*last).take(128));
+            let mut letters: Vec<char> = members.collect();
             if letters.iter().any(char::is_ascii_alphanumeric) {
                 letters.retain(char::is_ascii_alphanumeric);
             } else if letters.contains(&' ') {
@@ -67,9 +67,9 @@ fn append(pattern: &Hir, random: &mut Dice, text: &mut String) {
             }
         }
         HirKind::Capture(group) => append(&group.sub, random, text),
-        HirKind::Concat(all) => all.iter().for_each(|part| append(part, random, text)),
-        HirKind::Alternation(all) => {
-            append(&all[random.below(all.len() as u64) as usize], random, text);
+        HirKind::Concat(parts) => parts.iter().for_each(|part| append(part, random, text)),
+        HirKind::Alternation(parts) => {
+            append(&parts[random.below(parts.len() as u64) as usize], random, text);
         }
     }
 }

@@ -23,6 +23,7 @@ pub(super) struct RowDraw {
     pub(super) period: u64,
     /// Number of the thing that the row is about, from 0. Rows with one entity meet in joins.
     pub(super) entity: u64,
+    /// Whether the row should pass the filters.
     pub(super) passes: bool,
     /// Whether the value must not be null.
     pub(super) is_required: bool,
@@ -127,11 +128,12 @@ impl<'a> ValueSource<'a> {
         let score = |value: &Value| {
             let tests = demands.tests.iter().filter(|(test, test_type, wanted)| {
                 test.eval(&[convert(value, ty, *test_type)])
-                    .is_ok_and(|is| is == Value::Bool(*wanted))
+                    .is_ok_and(|result| result == Value::Bool(*wanted))
             });
             tests.count()
         };
         let best = all.iter().chain([&Value::Null]).map(score).max().unwrap_or(0);
+        // The worst score among a spread of ordinary values.
         let ordinary = (0..GROUPS).map(|number| score(&self.numbered(slot, number * 17))).min();
         let passing = all.iter().chain([&Value::Null]).filter(|value| score(value) == best);
         let passing = passing.filter(|_| ordinary < Some(best)).cloned().collect();
@@ -203,11 +205,11 @@ impl<'a> ValueSource<'a> {
 
     fn scalar(&mut self, slot: usize, row: RowDraw) -> Value {
         let (own, demands) = (&self.slots[slot], self.slots.demands(slot));
-        let (all, passing) = (self.choices[slot].all.len(), self.can_pass(slot));
+        let (choice_count, passing) = (self.choices[slot].all.len(), self.can_pass(slot));
         if row.is_key && !own.ty.is_timestamp() && own.ty != SqlType::Date {
             return self.identifier(slot, row.entity);
         }
-        if !own.is_event_time && (row.passes && passing || all > 0 && self.chance(40)) {
+        if !own.is_event_time && (row.passes && passing || choice_count > 0 && self.chance(40)) {
             let choices = &self.choices[slot];
             let values = if row.passes && passing { &choices.passing } else { &choices.all };
             let value = self.random.pick(values).clone();
@@ -258,6 +260,7 @@ impl<'a> ValueSource<'a> {
         let length = length.unwrap_or_else(|| {
             self.random.between((row.passes || own.is_required).into(), 3) as usize
         });
+        // The parts are an array's element, or a map's key and value.
         let (row, first) = (RowDraw { is_required: true, ..row }, own.parts[0].1);
         let Some((_, value)) = own.parts.get(1) else {
             return list((0..length.min(100)).map(|_| self.draw(first, row)));
@@ -335,29 +338,29 @@ impl<'a> ValueSource<'a> {
 }
 
 /// Sets the member of a JSON document at a path such as `$.items[0].id`, unless it has a value.
-fn set_json(mut at: &mut serde_json::Value, path: &str, value: serde_json::Value) {
+fn set_json(mut node: &mut serde_json::Value, path: &str, value: serde_json::Value) {
     use serde_json::Value as Json;
     let steps = path.split_once('$').map_or("", |(_, steps)| steps).split(['.', '[']);
     for step in steps.filter(|step| !step.is_empty()) {
         let inside = step.strip_suffix(']');
         let index =
             inside.and_then(|index| if index == "*" { Some(0) } else { index.parse::<u8>().ok() });
-        at = match index.map(usize::from) {
+        node = match index.map(usize::from) {
             Some(index) => {
-                let mut elements = at.as_array().cloned().unwrap_or_default();
+                let mut elements = node.as_array().cloned().unwrap_or_default();
                 elements.resize(elements.len().max(index + 1), Json::Null);
-                *at = Json::Array(elements);
-                &mut at[index]
+                *node = Json::Array(elements);
+                &mut node[index]
             }
             None => {
-                if !at.is_object() {
-                    *at = Json::Null;
+                if !node.is_object() {
+                    *node = Json::Null;
                 }
-                &mut at[inside.unwrap_or(step).trim_matches(['\'', '"'])]
+                &mut node[inside.unwrap_or(step).trim_matches(['\'', '"'])]
             }
         };
     }
-    if at.is_null() {
-        *at = value;
+    if node.is_null() {
+        *node = value;
     }
 }

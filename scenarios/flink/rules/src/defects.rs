@@ -25,6 +25,7 @@ pub struct FlinkDefect {
     pub message: &'static str,
 }
 
+/// The issue and the message of a [`FlinkDefect`].
 type Shape = (Option<&'static str>, &'static str);
 
 const OUTER_JOIN: Shape = (

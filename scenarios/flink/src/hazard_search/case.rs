@@ -58,6 +58,7 @@ impl Case {
         if let Some(HazardKind::ArrivalOrder | HazardKind::LateRows) = self.trial.hazard()
             && let Some(TableEvent { table, id, time, .. }) = self.marked()
         {
+            // The stable sort moves the marked event, and later ones of its row, to the end.
             events.sort_by_key(|(other, _)| {
                 (&other.table, &other.id) == (table, id) && other.time >= *time
             });
@@ -82,9 +83,8 @@ impl Case {
                 if event.is_initial { 0 } else { 2 * steps.len() + 2 * usize::from(crashes) };
             let mut batches: Vec<Vec<StepRecord>> = Vec::new();
             for at in source.readers(event.table) {
-                for (number, record) in
-                    writers[at].write(event, fault, arrival, crashes)?.into_iter().enumerate()
-                {
+                let records = writers[at].write(event, fault, arrival, crashes)?;
+                for (number, record) in records.into_iter().enumerate() {
                     // Faulty records are a step each, so that a watermark can come between.
                     let number = if fault.is_some() && !crashes { number } else { 0 };
                     batches.resize(batches.len().max(number + 1), Vec::new());
@@ -151,7 +151,11 @@ impl<'a> TopicWriter<'a> {
         is_replayed: bool,
     ) -> Result<Vec<StepRecord>, ComponentError> {
         let own = self.live.iter().position(|row| row.id == event.id);
-        if own.map_or(event.deletes, |at| !event.deletes && self.live[at].written == event.row) {
+        let changes_nothing = match own {
+            Some(at) => !event.deletes && self.live[at].written == event.row,
+            None => event.deletes,
+        };
+        if changes_nothing {
             return Ok(Vec::new());
         }
         let moved = self.live.len().checked_sub(1).filter(|_| fault == Some(HazardKind::KeyChange));
@@ -215,7 +219,8 @@ impl<'a> TopicWriter<'a> {
             (Some(_), Some(HazardKind::LostUpdate)) => table.encode_update(None, new)?,
             (Some(old), _) => table.encode_update(Some(old), new)?,
         };
-        Ok(vec![records; if fault == Some(HazardKind::Duplicates) { 2 } else { 1 }].concat())
+        let copies = if fault == Some(HazardKind::Duplicates) { 2 } else { 1 };
+        Ok(vec![records; copies].concat())
     }
 }
 

@@ -112,9 +112,8 @@ impl Subject<'_> {
     }
 
     fn closing_records(&self, case: &Case, ended: &[String]) -> Vec<StepRecord> {
-        let time = case.events.iter().map(|(event, _)| event.time).max().unwrap_or(0)
-            + 2 * self.horizon
-            + DAY;
+        let last_time = case.events.iter().map(|(event, _)| event.time).max().unwrap_or(0);
+        let time = last_time + 2 * self.horizon + DAY;
         let tables = self.script.job.tables.iter().enumerate();
         let records =
             tables.filter(|(_, table)| ended.contains(&table.name)).filter_map(|(at, table)| {
@@ -134,10 +133,10 @@ impl Subject<'_> {
             .find_map(|hazard| Some((hazard.clone(), self.remedy(text, hazard.kind, &case)?)));
         let (cause, remedy) = cured.unzip();
         let Comparison { run, expected, undetermined, wrong, .. } = comparison;
-        let mut rest = run.found.clone();
-        rest.retain(|_, times| *times > 0 && case.trial != CheckTrial::BriefDeletes);
+        let mut right_rows = run.found.clone();
+        right_rows.retain(|_, times| *times > 0 && case.trial != CheckTrial::BriefDeletes);
         for (row, times) in wrong.iter().filter(|(_, times)| **times > 0) {
-            *rest.entry(row.clone()).or_default() -= times;
+            *right_rows.entry(row.clone()).or_default() -= times;
         }
         let columns = self.oracle.relation.columns.iter().enumerate();
         CheckFinding {
@@ -151,7 +150,7 @@ impl Subject<'_> {
             columns: columns
                 .map(|(at, column)| (column.name.clone(), expected.unstable.contains(&at)))
                 .collect(),
-            correct: Meaning::of_table(&rest, expected.unstable).rows,
+            correct: Meaning::of_table(&right_rows, expected.unstable).rows,
             wrong: wrong.into_iter().collect(),
             actual: run.found.into_iter().collect(),
             is_against_control: undetermined.is_some(),

@@ -33,9 +33,9 @@ pub fn recorded_case(script: &Script, text: &str, finding: &CheckFinding) -> Jso
         }
         // Kafka 4 refuses a timestamp that is more than an hour ahead of its clock.
         let mut origins = table.columns.iter().map(|column| &column.origin);
-        let is_read = origins.any(|origin| matches!(origin, ColumnOrigin::Metadata { .. }))
+        let reads_time = origins.any(|origin| matches!(origin, ColumnOrigin::Metadata { .. }))
             || table.options.iter().any(|option| option.key.ends_with("timestamp-millis"));
-        let timestamp = if is_read { record.timestamp() } else { step as i64 + RECORD_TIME };
+        let timestamp = if reads_time { record.timestamp() } else { step as i64 + RECORD_TIME };
         let mut entry = json!({ "step": step, "timestamp": timestamp, "key": key, "value": value });
         let headers =
             record.headers().iter().map(|(name, value)| json!([name, text_of(Some(value))]));
@@ -44,8 +44,8 @@ pub fn recorded_case(script: &Script, text: &str, finding: &CheckFinding) -> Jso
         }
         match &mut case["inputs"][&table.place] {
             // Two tables can read one place.
-            Json::Array(all) if all.last() == Some(&entry) => {}
-            Json::Array(all) => all.push(entry),
+            Json::Array(entries) if entries.last() == Some(&entry) => {}
+            Json::Array(entries) => entries.push(entry),
             none => *none = json!([entry]),
         }
     }

@@ -84,7 +84,8 @@ impl TriedRemedy {
 /// Returns a duration above this number of milliseconds, in a whole unit.
 fn duration_above(millis: i64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min")];
-    let (length, unit) = units.into_iter().find(|unit| millis >= unit.0).unwrap_or((1_000, "s"));
+    let (length, unit) =
+        units.into_iter().find(|(size, _)| millis >= *size).unwrap_or((1_000, "s"));
     format!("{} {unit}", millis * 5 / 4 / length + 1)
 }
 

@@ -84,8 +84,8 @@ impl Subject<'_> {
         if trial == CheckTrial::Pauses && !ttls.is_empty() {
             // The first seeds aim at the shortest time to live, which gives the shortest case.
             let any = dice.pick(&ttls);
-            let ttl =
-                *ttls.iter().min().filter(|_| seed % 100 < 60).unwrap_or(any).min(&(3_650 * DAY));
+            let shortest = ttls.iter().min().filter(|_| seed % 100 < 60);
+            let ttl = *shortest.unwrap_or(any).min(&(3_650 * DAY));
             // No sum of these is close to the time to live, so the case repeats on a real clock.
             let short = (ttl / 100).clamp(1, 1_000);
             let gaps = [short, short, short, ttl * 3 / 5, ttl * 3 / 5, ttl * 9 / 5];
@@ -122,6 +122,7 @@ impl Subject<'_> {
             trial == CheckTrial::Crash && self.has_lookup_hazard(HazardKind::Recovery);
         let mut events = Vec::new();
         for event in history {
+            // Some events are the disturbance of one trial. All other trials leave them out.
             let own_trial = match event.deletes && versioned.contains(&event.table) {
                 true => Some(CheckTrial::VersionDeletes),
                 false => (!event.is_initial && !replays_lookups && is_looked_up(&event))
@@ -142,7 +143,7 @@ impl Subject<'_> {
                 _ if event.is_initial || is_looked_up(event) => false,
                 CheckTrial::Reordering => {
                     !is_late_at_the_end
-                        && case.events.last().is_some_and(|last| last.0.time > event.time)
+                        && case.events.last().is_some_and(|(last, _)| last.time > event.time)
                 }
                 CheckTrial::FaultyRecord(HazardKind::LateRows) => is_late_at_the_end,
                 CheckTrial::FaultyRecord(HazardKind::Watermark) => table.watermark.is_some(),

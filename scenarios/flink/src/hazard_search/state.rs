@@ -51,7 +51,7 @@ pub fn state_sizes(script: &Script) -> Result<Vec<OperatorSize>, SettingsError> 
     let (steps, _) = case.render(&script.job.tables, &source).unwrap_or_default();
     let mut job = StepRun::new(script, &planned.build()?);
     let states = state_growth(&planned);
-    let mut samples = vec![vec![(0, 0)]; states.len()];
+    let mut samples = vec![vec![(0, 0)]; states.len()]; // Keys and bytes, by operator and step.
     for step in steps.iter().filter(|step| step.ended.is_empty()).take(1 + STATE_SAMPLE) {
         if job.step(step).is_err() {
             break;
@@ -61,10 +61,13 @@ pub fn state_sizes(script: &Script) -> Result<Vec<OperatorSize>, SettingsError> 
         }
     }
     let size = |(growth, samples): (StateGrowth, Vec<(u64, u64)>)| {
-        let grown = samples.windows(2).filter(|two| two[1].0 > two[0].0 && two[1].1 > two[0].1);
-        let (keys, bytes) = grown.fold((0, 0), |(keys, bytes), two| {
-            (keys + two[1].0 - two[0].0, bytes + two[1].1 - two[0].1)
-        });
+        let (mut keys, mut bytes) = (0_u64, 0_u64);
+        for (&(old_keys, old_bytes), &(new_keys, new_bytes)) in samples.iter().zip(&samples[1..]) {
+            if new_keys > old_keys && new_bytes > old_bytes {
+                keys += new_keys - old_keys;
+                bytes += new_bytes - old_bytes;
+            }
+        }
         let peak = samples.iter().map(|(_, bytes)| *bytes).max().unwrap_or(0);
         OperatorSize { growth, peak, entry: bytes.checked_div(keys) }
     };

@@ -130,9 +130,8 @@ impl<'a> Subject<'a> {
         for step in &steps {
             let (outputs, mut deleted) = (job.step(step).map_err(Void::Fails)?, BTreeSet::new());
             self.work.update(|work| work + 1);
-            for (times, row) in
-                outputs.iter().flat_map(|output| &output.1).map(|row| RowKind::count(row))
-            {
+            let changes = outputs.iter().flat_map(|output| &output.1);
+            for (times, row) in changes.map(|row| RowKind::count(row)) {
                 self.work.update(|work| work + 1);
                 let key = self.oracle.upsert_key.as_ref();
                 match key.map(|key| key.iter().map(|at| row[*at].clone()).collect::<Row>()) {
@@ -159,14 +158,9 @@ impl<'a> Subject<'a> {
             return Err(BatchEvalError::OrderDependent(reason));
         }
         let tables = &run.tables;
-        BatchEvaluator {
-            tables,
-            is_unordered: true,
-            ignores_rounding: true,
-            late: None,
-            settling: None,
-        }
-        .meaning(&self.oracle.relation)
+        let (is_unordered, ignores_rounding) = (true, true);
+        BatchEvaluator { tables, is_unordered, ignores_rounding, late: None, settling: None }
+            .meaning(&self.oracle.relation)
     }
 
     /// Runs a case. Its rows are wrong only if they are right without its disturbance.
@@ -193,14 +187,11 @@ impl<'a> Subject<'a> {
             CheckTrial::BriefDeletes => run.rewritten.clone(),
             _ => self.oracle.difference(meaning.as_ref().ok(), &run.found),
         };
+        let changes_order = case.trial == CheckTrial::Reordering
+            || case.trial == CheckTrial::Races && self.script.job.inserts.len() > 1;
         let undetermined = match &meaning {
             _ if !wrong.is_empty() => None,
-            Ok(_)
-                if self.merges_keys
-                    && (case.trial == CheckTrial::Reordering
-                        || case.trial == CheckTrial::Races
-                            && self.script.job.inserts.len() > 1) =>
-            {
+            Ok(_) if self.merges_keys && changes_order => {
                 Some(BatchEvalError::OrderDependent(SHARED_KEY).to_string())
             }
             Ok(_) => None,

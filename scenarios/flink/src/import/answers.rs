@@ -74,7 +74,7 @@ impl Answers {
         self.rest
             .iter()
             .filter(move |(path, _)| path.starts_with(&query))
-            .flat_map(|(_, all)| items(all))
+            .flat_map(|(_, reply)| items(reply))
     }
 
     /// Returns the time at which the job manager fetched the metrics, in milliseconds since 1970.
@@ -102,15 +102,15 @@ impl Answers {
             let value = if table::find(key).is_some_and(is_imported) { value } else { "******" };
             serde_json::json!({ "key": short_name(key), "value": value })
         };
-        let kept =
-            self.rest.into_iter().enumerate().filter_map(|(number, (path, reply))| {
-                match path.split_once('?') {
-                    _ if path == CONFIG_PATH => Some((path, config.loaded().map(entry).collect())),
-                    _ if path.ends_with(CONFIG_PATH) || path.ends_with("/metrics") => None,
-                    Some((path, _)) => Some((format!("{path}?{number:04}"), harmless("", reply)?)),
-                    None => Some((path, harmless("", reply)?)),
-                }
-            });
+        let kept = self.rest.into_iter().enumerate().filter_map(|(number, (path, reply))| {
+            match path.split_once('?') {
+                _ if path == CONFIG_PATH => Some((path, config.loaded().map(entry).collect())),
+                _ if path.ends_with(CONFIG_PATH) || path.ends_with("/metrics") => None,
+                // A query can name a source, so a number takes its place.
+                Some((path, _)) => Some((format!("{path}?{number:04}"), harmless("", reply)?)),
+                None => Some((path, harmless("", reply)?)),
+            }
+        });
         Answers { rest: kept.collect() }
     }
 }
@@ -119,8 +119,8 @@ impl Answers {
 fn harmless(field: &str, value: Value) -> Option<Value> {
     Some(match value {
         _ if DROPPED_FIELDS.contains(&field) => return None,
-        Value::Array(all) => all.into_iter().filter_map(|item| harmless(field, item)).collect(),
-        Value::Object(all) => all
+        Value::Array(list) => list.into_iter().filter_map(|item| harmless(field, item)).collect(),
+        Value::Object(fields) => fields
             .into_iter()
             .filter_map(|(key, item)| Some((key.clone(), harmless(&key, item)?)))
             .collect(),

@@ -68,7 +68,7 @@ impl<'a> JobComparison<'a> {
         JobComparison {
             bottleneck: Compared {
                 real: job.bottleneck().map(|vertex| vertex.name.as_str()),
-                simulated: loads.max_by(|a, b| a.1.total_cmp(&b.1)).map(|(name, _)| name),
+                simulated: loads.max_by(|(_, a), (_, b)| a.total_cmp(b)).map(|(name, _)| name),
             },
             checkpoint: Compared {
                 real: job.median("end_to_end_duration").map(|millis| millis / 1e3),

@@ -29,7 +29,7 @@ pub struct PastFailure<'a> {
 
 /// Returns the failures, oldest first. The death of a worker is one, however many restarts it took.
 pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
-    let (mut all, mut is_open) = (Vec::<PastFailure<'a>>::new(), false);
+    let (mut failures, mut awaits_removal) = (Vec::<PastFailure<'a>>::new(), false);
     for entry in items(&job.get("/exceptions")["exceptionHistory"]["entries"]).iter().rev() {
         let Some(at) = number(&entry["timestamp"]) else { continue };
         let cause =
@@ -37,13 +37,13 @@ pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
         // After such a message, the job manager no longer uses the worker.
         let is_removal = LOSS_MESSAGES.contains(&text(&entry["stacktrace"]));
         let is_repeat = REPEATS.contains(&cause);
-        let continues = is_repeat || is_removal && is_open;
-        match all.last_mut() {
+        let continues = is_repeat || is_removal && awaits_removal;
+        match failures.last_mut() {
             Some(failure) if continues && failure.is_worker_loss && at - failure.last < MAX_GAP => {
                 failure.last = at;
                 failure.exceptions += 1;
             }
-            _ => all.push(PastFailure {
+            _ => failures.push(PastFailure {
                 first: at,
                 last: at,
                 exceptions: 1,
@@ -52,10 +52,10 @@ pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
                 restart: None,
             }),
         }
-        is_open = !is_removal;
+        awaits_removal = !is_removal;
     }
     let mut until = f64::MAX;
-    for failure in all.iter_mut().rev() {
+    for failure in failures.iter_mut().rev() {
         let restarted = job.subtasks().filter(|subtask| {
             number(&subtask["start-time"]).is_some_and(|at| (failure.last..until).contains(&at))
         });
@@ -65,7 +65,7 @@ pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
         failure.restart = times.reduce(|a, b| [a[0].max(b[0]), a[1].max(b[1])]);
         until = failure.first;
     }
-    all
+    failures
 }
 
 /// Formats the failures as CSV. Unknown times are empty.

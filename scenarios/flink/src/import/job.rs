@@ -179,13 +179,13 @@ impl<'a> FlinkJob<'a> {
         let path = format!("{}/vertices/{id}", self.path);
         let get = |id: &str, aggregate| metric(answers, &path, id, aggregate);
         let source_rate = format!("Source__.{RATE_OUT}");
-        let rate = match inputs.is_empty() {
+        let rate_metric = match inputs.is_empty() {
             true if get(&source_rate, "sum").is_some() => &source_rate,
             true => RATE_OUT,
             false => RATE_IN,
         };
-        let finished = (entry["status"] == "FINISHED").then_some(0.0);
-        let counted = finished.or(get(rate, "sum")).ok_or_else(|| {
+        let zero_if_finished = (entry["status"] == "FINISHED").then_some(0.0);
+        let counted = zero_if_finished.or(get(rate_metric, "sum")).ok_or_else(|| {
             lacks("the metrics").help("try again; `metrics.fetcher.update-interval` must not be 0")
         })?;
         // The share of the last minute for which the tasks have run.
@@ -193,7 +193,7 @@ impl<'a> FlinkJob<'a> {
         let ages =
             subtasks.iter().map(|task| age(task).map_or(1.0, |age| age / RATE_WINDOW_MILLIS));
         let coverage = ages.map(|age| age.clamp(0.05, 1.0)).sum::<f64>() / f64::from(tasks);
-        if coverage < 0.97 && finished.is_none() {
+        if coverage < 0.97 && zero_if_finished.is_none() {
             self.warnings.push(ImportWarning::YoungTasks);
         }
         let rate_in = counted / coverage;
@@ -214,9 +214,9 @@ impl<'a> FlinkJob<'a> {
             tasks,
             inputs,
             rate_in,
-            rate_out: finished.or(get(RATE_OUT, "sum")).unwrap_or(0.0) / coverage,
+            rate_out: zero_if_finished.or(get(RATE_OUT, "sum")).unwrap_or(0.0) / coverage,
             arrival_rate,
-            skew: get(rate, "max")
+            skew: get(rate_metric, "max")
                 .filter(|_| counted > 0.0)
                 .map_or(1.0, |max| (max * f64::from(tasks) / counted).clamp(1.0, tasks.into())),
             busy: get(BUSY, "sum")
@@ -262,7 +262,7 @@ impl<'a> FlinkJob<'a> {
     /// Returns the vertex with the busiest task.
     pub(super) fn bottleneck(&self) -> Option<&FlinkVertex<'a>> {
         let peaks = self.vertices.iter().filter_map(|vertex| Some((vertex, vertex.busy?[1])));
-        peaks.max_by(|a, b| a.1.total_cmp(&b.1)).map(|(vertex, _)| vertex)
+        peaks.max_by(|(_, a), (_, b)| a.total_cmp(b)).map(|(vertex, _)| vertex)
     }
 
     pub(super) fn checkpoints(&self) -> impl Iterator<Item = &'a Value> {
@@ -271,10 +271,10 @@ impl<'a> FlinkJob<'a> {
 
     /// Returns the median of a field over the completed checkpoints.
     pub(super) fn median(&self, field: &str) -> Option<f64> {
-        let mut all: Vec<f64> =
+        let mut values: Vec<f64> =
             self.checkpoints().filter_map(|checkpoint| number(&checkpoint[field])).collect();
-        all.sort_by(f64::total_cmp);
-        all.get(all.len() / 2).copied()
+        values.sort_by(f64::total_cmp);
+        values.get(values.len() / 2).copied()
     }
 }
 

@@ -58,16 +58,16 @@ fn choose(manager: &dyn JobManager, wanted: Option<&str>) -> Result<String, Diag
         job["state"] == "RUNNING" && wanted.is_none_or(|wanted| is_named(job, wanted))
     });
     let line = |job: &Value| ["jid", "state", "name"].map(|field| text(&job[field])).join(" ");
-    let all: String = jobs.iter().take(20).map(|job| format!("\n{}", line(job))).collect();
+    let listing: String = jobs.iter().take(20).map(|job| format!("\n{}", line(job))).collect();
     let named = wanted.map_or(String::new(), |wanted| format!(" named `{wanted}`"));
     match matching.collect::<Vec<_>>()[..] {
         [job] => Ok(text(&job["jid"]).into()),
         [] if jobs.is_empty() => Err(problem("the cluster has no job".into())
             .help("submit one, and let it run for a minute")),
         [] => Err(problem(format!("no job{named} is running"))
-            .help(format!("the cluster has these jobs:{all}"))),
+            .help(format!("the cluster has these jobs:{listing}"))),
         ref several => Err(problem(format!("{} jobs{named} are running", several.len()))
-            .help(format!("choose one with --job, by name or id:{all}"))),
+            .help(format!("choose one with --job, by name or id:{listing}"))),
     }
 }
 

@@ -400,17 +400,14 @@ impl Twin {
         // The rest of the duration is the time that barriers wait behind records.
         let parts = job.vertices.iter().map(|vertex| &vertex.checkpoint["end_to_end_duration"]);
         let last = parts.filter_map(number).fold(1.0, f64::max);
-        let upload = longest("async")
-            * job.median("end_to_end_duration").map_or(1.0, |median| median / last);
-        let bytes = job.median("checkpointed_size").or(job.median("state_size")).unwrap_or(0.0)
-            / workers as f64;
+        let to_median = job.median("end_to_end_duration").map_or(1.0, |median| median / last);
+        let upload = longest("async") * to_median;
+        let total = job.median("checkpointed_size").or(job.median("state_size")).unwrap_or(0.0);
+        let bytes = total / workers as f64;
         if bytes >= LARGE_UPLOAD && upload > 0.0 {
             let origin = "checkpointed_size per task manager / async duration";
-            self.set(
-                "network.worker-bandwidth",
-                Bandwidth(round(bytes / upload * 1e3) as u64),
-                origin,
-            );
+            let bandwidth = Bandwidth(round(bytes / upload * 1e3) as u64);
+            self.set("network.worker-bandwidth", bandwidth, origin);
         } else {
             let why = "the checkpoints are too small to measure it";
             self.assume("network.worker-bandwidth", Bandwidth(125_000_000), why);

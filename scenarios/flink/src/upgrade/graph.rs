@@ -171,13 +171,13 @@ pub(super) fn assign_ids(graph: &mut [FlinkOperator]) {
 
 /// Returns an operator and all operators before it.
 pub(super) fn upstream(graph: &[FlinkOperator], last: usize) -> Vec<&FlinkOperator> {
-    let mut found = BTreeSet::from([last]);
+    let mut reached = BTreeSet::from([last]);
     for at in (0..=last).rev() {
-        if found.contains(&at) {
-            found.extend(&graph[at].inputs);
+        if reached.contains(&at) {
+            reached.extend(&graph[at].inputs);
         }
     }
-    found.into_iter().map(|at| &graph[at]).collect()
+    reached.into_iter().map(|at| &graph[at]).collect()
 }
 
 /// Returns the rules before an operator that a row and its retraction must both pass.

@@ -79,38 +79,41 @@ impl UpgradeInput {
         seed: u64,
         count: usize,
     ) -> Result<UpgradeInput, SettingsError> {
-        let both = combine(old, new);
-        let length =
-            both.processing_window().unwrap_or(Span::secs(1)).min(Span::secs(1 << 25)).0 * 8;
+        let combined = combine(old, new);
+        // The input lasts eight windows. The limit of about a year prevents an overflow.
+        let window = combined.processing_window().unwrap_or(Span::secs(1)).min(Span::secs(1 << 25));
+        let total_nanos = window.0 * 8;
         let mut records: Vec<(String, Record)> = Vec::new();
-        for table in both.sources() {
+        for table in combined.sources() {
             let mut places = places(table);
-            places.retain(|place| records.iter().all(|record| record.0 != *place));
-            let mut own = Vec::new();
+            places.retain(|place| records.iter().all(|(filled, _)| filled != place));
+            let mut table_records = Vec::new();
             if let Some(given) = given.get(&table.place) {
-                let is_initial = both.is_looked_up(&table.name);
-                own.extend(given.iter().map(|record| (record.clone(), is_initial)));
+                let is_initial = combined.is_looked_up(&table.name);
+                table_records.extend(given.iter().map(|record| (record.clone(), is_initial)));
             } else {
-                for row in generate_topic(&both, table, seed, count)? {
+                for row in generate_topic(&combined, table, seed, count)? {
                     let record = Record::from_value(Instant::ZERO, row.value.as_deref());
                     let record = row.key.iter().fold(record, |record, key| record.with_key(key));
-                    own.push((record.with_timestamp(row.timestamp), row.is_initial));
+                    table_records.push((record.with_timestamp(row.timestamp), row.is_initial));
                 }
             }
-            let gap = length / own.len().max(1) as u64;
-            for ((at, (record, is_initial)), place) in (0..).zip(own).zip(places.iter().cycle()) {
+            let gap = total_nanos / table_records.len().max(1) as u64;
+            for ((at, (record, is_initial)), place) in
+                (0..).zip(table_records).zip(places.iter().cycle())
+            {
                 let time = Span::nanos(if is_initial { 0 } else { gap * at + gap / 2 });
                 records.push((place.clone(), record.arriving_at(Instant::ZERO + time)));
             }
         }
         records.sort_by_key(|(_, record)| record.arrival);
-        let time = Instant::ZERO + Span::nanos(length / 100 * 55);
-        let stop = records.partition_point(|(_, record)| record.arrival < time);
+        let stop_time = Instant::ZERO + Span::nanos(total_nanos / 100 * 55);
+        let stop = records.partition_point(|(_, record)| record.arrival < stop_time);
         Ok(UpgradeInput { records, stop })
     }
 
     /// Returns the number of records of a place before the stop.
     pub(super) fn position(&self, place: &str) -> usize {
-        self.records[..self.stop].iter().filter(|record| record.0 == place).count()
+        self.records[..self.stop].iter().filter(|(other, _)| other == place).count()
     }
 }

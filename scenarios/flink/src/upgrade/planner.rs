@@ -35,6 +35,7 @@ mod stateful;
 /// The rows of a relation, as the output of operators and a `Calc` that is not placed yet.
 #[derive(Clone, Debug, Default)]
 struct Flow {
+    /// Indices of the operators in the graph. A union has several.
     from: Vec<usize>,
     /// Number of fields that these operators emit.
     width: usize,
@@ -52,6 +53,7 @@ struct PendingWindow {
     /// The field of the time, unless it is computed.
     time: Option<usize>,
     shape: StateShape,
+    /// Only sessions have one, which names their gap.
     rule: Option<String>,
     /// The bolt that stores the rows of open windows, if one does.
     layout: BoltLayout,
@@ -68,6 +70,7 @@ impl Flow {
         (self.copies, self.width) = ((0..self.columns.len()).map(field).collect(), columns.len());
     }
 
+    /// Returns the emitted field that an expression copies unchanged, if any.
     fn copy(&self, expression: &Expression) -> Option<usize> {
         match &expression.node {
             // Flink needs no cast to a longer `VARCHAR`.
@@ -138,7 +141,7 @@ impl GraphPlanner<'_> {
         let number = |key| options.value(key).positive_number().map(|number| number as u32);
         let default = number(table::TABLE_PARALLELISM).or(number(table::PARALLELISM)).unwrap_or(1);
         let chains = *options.value(table::CHAINING) != OptionValue::Flag(false);
-        let forward = match flow.from[..] {
+        let forward_input = match flow.from[..] {
             [input]
                 if new.key.is_none() || self.graph[input].kind == StreamRecordTimestampInserter =>
             {
@@ -151,11 +154,11 @@ impl GraphPlanner<'_> {
             (new.parallelism, new.max_parallelism) = (1, Some(1));
         } else if new.parallelism == 0 {
             // The parallelism of a source is not inherited.
-            let inherited = forward.filter(|input| !input.inputs.is_empty());
+            let inherited = forward_input.filter(|input| !input.inputs.is_empty());
             new.parallelism = inherited.map_or(default, |input| input.parallelism);
         }
         new.is_chained =
-            forward.is_some_and(|input| input.parallelism == new.parallelism) && chains;
+            forward_input.is_some_and(|input| input.parallelism == new.parallelism) && chains;
         new.reads_updates = flow.has_updates;
         new.inputs = std::mem::take(&mut flow.from);
         let table = new.table.map(|at| &self.job.tables[at].description.location);
@@ -199,9 +202,9 @@ impl GraphPlanner<'_> {
 
     fn plan_insert(&mut self, materializer: Option<String>) {
         let Insert { relation: query, target, settings, on_conflict, .. } = self.insert;
-        let all = (0..query.width()).collect();
-        let mut flow = self.plan(query, &all, false);
-        let stored = self.project(&mut flow, &all);
+        let all_columns = (0..query.width()).collect();
+        let mut flow = self.plan(query, &all_columns, false);
+        let stored = self.project(&mut flow, &all_columns);
         let mut sink = SinkLayout {
             name: self.insert.sink.clone(),
             row: flow.fields(&stored),
@@ -217,16 +220,17 @@ impl GraphPlanner<'_> {
         if self.insert.constraints(description).is_some() {
             self.add(&mut flow, of_sink(ConstraintEnforcer));
         }
+        // With 0, `add` derives the parallelism.
         let parallelism = number(description.option("sink.parallelism")).unwrap_or(0);
         let written = table.written_columns();
         let key = table.key.iter().filter_map(|at| written.iter().position(|other| other == at));
         let key: Vec<usize> = key.collect();
         // Without ON CONFLICT, Flink also materializes inserts, for which our plan needs no bolt.
-        let unique = UpsertKeys { tables: &self.job.tables, is_lenient: true }.of(query);
+        let unique_keys = UpsertKeys { tables: &self.job.tables, is_lenient: true }.of(query);
         let can_conflict = description.accepts == ChangelogMode::Upsert
             && on_conflict.is_none()
             && settings.upsert_materialize != UpsertMaterialize::None
-            && !unique.iter().any(|unique| unique.iter().all(|at| key.contains(at)));
+            && !unique_keys.iter().any(|unique| unique.iter().all(|at| key.contains(at)));
         if let Some(bolt) = materializer.or(can_conflict.then(String::new)) {
             let waits = matches!(on_conflict, Some(OnConflict::Nothing | OnConflict::Error));
             if waits {
@@ -258,10 +262,11 @@ impl GraphPlanner<'_> {
         {
             self.add(&mut flow, of_sink(StreamRecordTimestampInserter));
         }
-        for (at, (kind, saved)) in operators.iter().enumerate() {
+        for (at, (kind, state_name)) in operators.iter().enumerate() {
             let is_single = description.connector == Filesystem && at > 0;
             let parallelism = if is_single { 1 } else { parallelism };
-            let states = Vec::from_iter((!saved.is_empty()).then(|| state(saved, "list", vec![])));
+            let states =
+                Vec::from_iter((!state_name.is_empty()).then(|| state(state_name, "list", vec![])));
             let new = FlinkOperator { states, parallelism, is_recorded, ..of_sink(*kind) };
             self.add(&mut flow, new);
         }
@@ -389,13 +394,13 @@ impl GraphPlanner<'_> {
             Operator::CurrentWatermark => (None, ColumnSet::new()),
             _ => (Some(Correlate), (0..input.width()).collect()),
         };
-        let own = needed_of(input, needed, read.clone());
-        let mut flow = self.plan(input, &own, false);
+        let input_columns = needed_of(input, needed, read.clone());
+        let mut flow = self.plan(input, &input_columns, false);
         let Some(kind) = kind else {
             flow.append(relation);
             return flow;
         };
-        self.project(&mut flow, &own);
+        self.project(&mut flow, &input_columns);
         if let Some(Operator::Table(at)) = relation.inputs.get(1).map(|input| &input.operator) {
             flow.columns.extend(self.columns_of(&self.job.tables[*at]));
         }
@@ -410,17 +415,17 @@ impl GraphPlanner<'_> {
     /// Describes the columns of a table by the names that the old job has for the same values.
     fn columns_of(&self, table: &Table) -> Vec<StateField> {
         let own = &table.description;
-        let all = self.old.tables.iter().map(|table| &table.description);
-        let same_place = all.filter(|other| other.place == own.place);
+        let old_tables = self.old.tables.iter().map(|table| &table.description);
+        let same_place = old_tables.filter(|other| other.place == own.place);
         let old = same_place.min_by_key(|other| other.name != own.name).unwrap_or(own);
         let is_by_position = matches!(table.format_name, Some("csv" | "raw"));
         let mut columns = Vec::new();
         for (at, column) in own.columns.iter().enumerate() {
             let position =
                 own.columns[..at].iter().filter(|other| other.origin == column.origin).count();
-            let before =
+            let old_column =
                 old.columns.iter().filter(|other| other.origin == column.origin).nth(position);
-            let name = &before.filter(|_| is_by_position).unwrap_or(column).name;
+            let name = &old_column.filter(|_| is_by_position).unwrap_or(column).name;
             let field = StateField::new(format!("{}.{name}", old.declared_name), column.ty);
             columns.push(field.not_null(column.is_not_null));
         }
@@ -436,12 +441,12 @@ impl GraphPlanner<'_> {
 
     fn plan_source(
         &mut self,
-        at: usize,
+        table_index: usize,
         needed: &ColumnSet,
         traced: Option<&TracedOperator>,
     ) -> Flow {
         use TableConnector::*;
-        let table = &self.job.tables[at];
+        let table = &self.job.tables[table_index];
         let (description, connector) = (&table.description, table.description.connector);
         let normalizer = traced.filter(|stage| self.has_cell(&stage.component, SqlCell::Row));
         let mut needed = needed.clone();
@@ -472,7 +477,7 @@ impl GraphPlanner<'_> {
         };
         let source = FlinkOperator {
             rules: table.watermark.map(watermark).into_iter().collect(),
-            table: Some(at),
+            table: Some(table_index),
             parallelism: number(description.option("scan.parallelism")).unwrap_or(0),
             states: vec![state("SourceReaderState", "list", Vec::new())],
             is_recorded: matches!(connector, Kafka | UpsertKafka),
@@ -499,7 +504,7 @@ impl GraphPlanner<'_> {
             let mut new =
                 self.keyed(ChangelogNormalize, &traced.component, &flow, &stored, &table.key);
             new.states = vec![state("deduplicate-state", "value", flow.fields(&stored))];
-            self.add(&mut flow, FlinkOperator { table: Some(at), ..new });
+            self.add(&mut flow, FlinkOperator { table: Some(table_index), ..new });
         }
         flow
     }

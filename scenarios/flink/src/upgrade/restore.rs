@@ -63,8 +63,8 @@ fn describe(shape: &StateShape) -> Option<String> {
             );
             Some(text)
         }
-        StateShape::Pattern(all) => {
-            Some(all.iter().map(|part| format!("{}{}", part.0, part.1)).collect())
+        StateShape::Pattern(variables) => {
+            Some(variables.iter().map(|(name, times)| format!("{name}{times}")).collect())
         }
         _ => None,
     }
@@ -72,8 +72,9 @@ fn describe(shape: &StateShape) -> Option<String> {
 
 /// Returns the rules that decide the contents of an operator's state.
 fn rules(version: &JobVersion, at: usize) -> BTreeSet<String> {
-    let all = upstream(&version.graph, at).into_iter();
-    all.flat_map(|operator| operator.rules.iter().cloned().chain(describe(&operator.shape)))
+    let operators = upstream(&version.graph, at).into_iter();
+    operators
+        .flat_map(|operator| operator.rules.iter().cloned().chain(describe(&operator.shape)))
         .collect()
 }
 
@@ -170,6 +171,7 @@ impl Restore<'_> {
             let is_refused = !was.states.is_empty() && !self.options.ignores_unclaimed;
             return is_refused.then_some((Refused(Submission), UpgradeCause::Unclaimed));
         };
+        // Flink's `KeyGroupRangeAssignment.computeDefaultMaxParallelism`.
         let derived = (was.parallelism.min(1 << 15) * 3 / 2).next_power_of_two();
         let saved = was.max_parallelism.unwrap_or(derived.clamp(128, 1 << 15));
         if let Some(both) = differing([saved, is.max_parallelism.unwrap_or(saved)]) {
@@ -197,7 +199,7 @@ impl Restore<'_> {
         let (StateShape::Pattern(old), StateShape::Pattern(new)) = (&was.shape, &is.shape) else {
             return None;
         };
-        let (gone, _) = old.iter().find(|(name, _)| new.iter().all(|other| other.0 != *name))?;
+        let (gone, _) = old.iter().find(|(name, _)| new.iter().all(|(other, _)| other != name))?;
         Some((Refused(Running), UpgradeCause::Variable(gone.clone())))
     }
 
@@ -272,12 +274,13 @@ impl Restore<'_> {
         for is in &new.graph {
             let effects = self.assign_offsets(is);
             self.affected
-                .extend(effects.iter().any(|(_, effect)| effect.0 > Dropped).then_some(is.id));
+                .extend(effects.iter().any(|(_, (effect, _))| *effect > Dropped).then_some(is.id));
             of_places.extend(effects);
         }
         let (mut findings, mut restored) = (Vec::new(), BTreeSet::new());
         let mut lost_kinds = Vec::new();
         for (at, was) in old.graph.iter().enumerate().filter(|(_, was)| !was.states.is_empty()) {
+            // The heir is the new operator that gets the state.
             let heir = new.graph.iter().position(|operator| operator.id == was.id);
             let unread = heir.map_or(UpgradeCause::Unclaimed, |heir| {
                 UpgradeCause::Unread(new.graph[heir].kind.name())
@@ -285,12 +288,13 @@ impl Restore<'_> {
             let heir = heir.filter(|heir| !shared(was, &new.graph[*heir]).is_empty());
             let places = places_before(old, at);
             let starts_again = |place: &String| {
-                let starts = self.new.offsets.iter().filter(|(reader, _)| reader.1 == *place);
+                let starts = self.new.offsets.iter().filter(|((_, read), _)| read == place);
                 starts.map(|(_, start)| *start).max() == Some(0)
             };
-            let of_source =
-                of_places.iter().filter(|entry| was.inputs.is_empty() && places.contains(&entry.0));
-            let of_source: Effects = of_source.map(|entry| entry.1.clone()).collect();
+            let of_source = of_places
+                .iter()
+                .filter(|(place, _)| was.inputs.is_empty() && places.contains(place));
+            let of_source: Effects = of_source.map(|(_, effect)| effect.clone()).collect();
             let effects = match heir {
                 _ if !of_source.is_empty() => of_source,
                 Some(_) if was.key.is_none() => Vec::new(),
@@ -302,9 +306,11 @@ impl Restore<'_> {
                 None if places.iter().all(starts_again) => vec![(Replayed, UpgradeCause::Rebuilt)],
                 None => vec![(Lost, unread)],
             };
-            self.affected.extend(effects.iter().any(|effect| effect.0 > Dropped).then_some(was.id));
+            self.affected
+                .extend(effects.iter().any(|(effect, _)| *effect > Dropped).then_some(was.id));
             restored.extend(heir);
-            lost_kinds.extend(effects.iter().any(|effect| effect.0 == Lost).then_some(was.kind));
+            lost_kinds
+                .extend(effects.iter().any(|(effect, _)| *effect == Lost).then_some(was.kind));
             findings.push(finding(old, was, effects));
         }
         for (at, is) in new.graph.iter().enumerate().filter(|(_, is)| !is.bolts.is_empty()) {
@@ -360,21 +366,21 @@ impl Restore<'_> {
             }
             _ => {}
         }
-        let counted = places_before(old, at);
+        let old_places = places_before(old, at);
         for (place, start) in self.starts(heir) {
-            let again = self.input.position(place).saturating_sub(start);
-            if again > 0 && counted.contains(place) {
-                effects.push((Doubled, UpgradeCause::Rereads(place.clone(), again)));
+            let reread = self.input.position(place).saturating_sub(start);
+            if reread > 0 && old_places.contains(place) {
+                effects.push((Doubled, UpgradeCause::Rereads(place.clone(), reread)));
             }
         }
         let passed = [rules_on_updates(&old.graph, at), rules_on_updates(&new.graph, heir)];
         if let Some(only) = exclusive(passed).filter(|_| is.reads_updates) {
             effects.push((Mixed, UpgradeCause::Retractions(only)));
         }
-        let mut both = [rules(old, at), rules(new, heir)];
-        both[0].extend(counted);
-        both[1].extend(places_before(new, heir));
-        if let Some(only) = exclusive(both).filter(|_| effects.is_empty()) {
+        let (mut old_rules, mut new_rules) = (rules(old, at), rules(new, heir));
+        old_rules.extend(old_places);
+        new_rules.extend(places_before(new, heir));
+        if let Some(only) = exclusive([old_rules, new_rules]).filter(|_| effects.is_empty()) {
             effects.push((Stale, UpgradeCause::Rules(only)));
         }
         effects

@@ -35,14 +35,11 @@ impl JobVersion {
             let (own, mut used) = (&table.description, table.used.clone());
             let tables = both.iter().flat_map(|version| &version.job.tables);
             for other in tables.filter(|table| table.description.place == own.place) {
-                let read = other.description.columns.iter().zip(&other.used);
-                for (column, _) in
-                    read.filter(|entry| *entry.1 && entry.0.origin != ColumnOrigin::Computed)
-                {
-                    own.columns
-                        .iter()
-                        .zip(&mut used)
-                        .for_each(|(other, used)| *used |= other == column);
+                for (column, &is_read) in other.description.columns.iter().zip(&other.used) {
+                    let is_stored = is_read && column.origin != ColumnOrigin::Computed;
+                    for (own_column, is_used) in own.columns.iter().zip(&mut used) {
+                        *is_used |= is_stored && own_column == column;
+                    }
                 }
             }
             table.set_used_columns(used);
@@ -87,12 +84,12 @@ impl<'a> RunningJob<'a> {
     /// Processes the unread records before `end`. A watermark follows each record, and a checkpoint
     /// each series of records of one place.
     pub(super) fn read(&mut self, input: &UpgradeInput, end: usize) -> Outcome {
-        let (records, mut counts) = (&input.records[..end], BTreeMap::new());
+        let (records, mut last_offsets) = (&input.records[..end], BTreeMap::new());
         for (at, (place, record)) in records.iter().enumerate() {
-            let offset = *counts.entry(place).and_modify(|last| *last += 1).or_insert(0);
+            let offset = *last_offsets.entry(place).and_modify(|last| *last += 1).or_insert(0);
             self.advance(SCRIPT_EPOCH + record.arrival.since(Instant::ZERO) + self.lag)?;
-            for ((table, own), next) in &mut self.offsets {
-                if own != place || offset < *next {
+            for ((table, table_place), next) in &mut self.offsets {
+                if table_place != place || offset < *next {
                     continue;
                 }
                 *next = offset + 1;
@@ -103,7 +100,7 @@ impl<'a> RunningJob<'a> {
                     self.harness.watermark(&table.name, time.saturating_sub(delay))?;
                 }
             }
-            if at + 1 == input.stop || records.get(at + 1).is_none_or(|next| next.0 != *place) {
+            if at + 1 == input.stop || records.get(at + 1).is_none_or(|(next, _)| next != place) {
                 self.harness.flush()?;
             }
         }

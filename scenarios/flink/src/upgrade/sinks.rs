@@ -12,8 +12,8 @@ use super::run::JobVersion;
 
 /// Returns the sinks of a job, each with the index of its last operator.
 pub(super) fn sinks(version: &JobVersion) -> impl Iterator<Item = (usize, &SinkLayout)> {
-    let all = version.graph.iter().enumerate();
-    all.flat_map(|(at, operator)| operator.sinks.iter().map(move |sink| (at, sink)))
+    let operators = version.graph.iter().enumerate();
+    operators.flat_map(|(at, operator)| operator.sinks.iter().map(move |sink| (at, sink)))
 }
 
 /// Returns the reason why the rows in a sink are not those that the new job assumes to be there.
@@ -24,7 +24,7 @@ pub(super) fn effect(
     resumes: bool,
 ) -> Option<(StateEffect, UpgradeCause)> {
     let place = is.place.as_ref()?;
-    let difference = |(before, was): (usize, &SinkLayout)| {
+    let difference = |(old_at, was): (usize, &SinkLayout)| {
         let by_name = |sink: &SinkLayout| -> BTreeSet<_> {
             let meanings = sink.row.iter().map(|field| field.meaning.clone());
             sink.names.iter().cloned().zip(meanings).collect()
@@ -34,7 +34,7 @@ pub(super) fn effect(
             format!("the key {}({})", sink.key_format, meanings(&fields))
         };
         let rows = differing([was, is].map(|sink| meanings(&sink.row)));
-        let rules = [rules_on_updates(&old.graph, before), rules_on_updates(&new.graph, at)];
+        let rules = [rules_on_updates(&old.graph, old_at), rules_on_updates(&new.graph, at)];
         let rules = exclusive(rules).map(|both| {
             both.map(|conditions| {
                 if conditions.is_empty() { "no condition".into() } else { conditions.join(", ") }
@@ -42,7 +42,8 @@ pub(super) fn effect(
         });
         differing([was, is].map(key)).or(rules).or(rows.filter(|_| by_name(was) != by_name(is)))
     };
-    let earlier = sinks(old).filter(|entry| entry.1.place.as_ref() == Some(place));
+    let earlier = sinks(old).filter(|(_, was)| was.place.as_ref() == Some(place));
+    // The minimum is `Some(None)` if any old sink of this place writes the same rows.
     match earlier.map(difference).min().filter(|_| is.has_updates) {
         Some(both) => Some((Outdated, UpgradeCause::OldRows(both?))),
         None => (resumes && is.has_updates).then_some((Lost, UpgradeCause::NewSink)),
@@ -54,13 +55,15 @@ pub(super) fn effect(
 pub(super) fn table(sink: &SinkLayout, runs: &[(&JobVersion, &SinkChanges)]) -> Vec<Vec<Value>> {
     let mut rows = BTreeMap::<_, (Vec<Value>, isize)>::new();
     for (version, changes) in runs {
-        let writers = sinks(version).map(|entry| entry.1).filter(|other| other.place == sink.place);
+        let writers =
+            sinks(version).map(|(_, sink)| sink).filter(|other| other.place == sink.place);
         for (name, writer) in BTreeMap::from_iter(writers.map(|writer| (&writer.name, writer))) {
             let named =
                 sink.names.iter().map(|name| writer.names.iter().position(|other| other == name));
             let columns = named.collect::<Option<Vec<_>>>();
             let columns = columns.unwrap_or_else(|| (0..sink.names.len()).collect());
             for change in changes.get(name).into_iter().flatten() {
+                // A change begins with its kind.
                 let value = |at: &usize| change.get(at + 1).cloned().unwrap_or(Value::Null);
                 let adds = matches!(change[0].as_str(), Some("+I" | "+U"));
                 let key = if writer.key.is_empty() { &columns } else { &writer.key };

@@ -59,11 +59,11 @@ impl StateTransfer<'_> {
 
     /// Converts the rows that are nested in `depth` lists. Other values stay.
     fn rows(&self, side: usize, value: &Value, depth: u8) -> Value {
-        let Value::List(all) = value else { return value.clone() };
+        let Value::List(items) = value else { return value.clone() };
         if depth > 0 {
-            return list(all.iter().map(|item| self.rows(side, item, depth - 1)));
+            return list(items.iter().map(|item| self.rows(side, item, depth - 1)));
         }
-        let values = self.columns(side).into_iter().map(|at| all.get(at?).cloned());
+        let values = self.columns(side).into_iter().map(|at| items.get(at?).cloned());
         list(values.map(|value| value.unwrap_or(Value::Null)))
     }
 
@@ -87,10 +87,10 @@ impl StateTransfer<'_> {
         rows
     }
 
-    /// Converts a list whose accumulators follow its number of rows, which is at `count`.
-    fn summary(&self, value: &Value, count: usize) -> Value {
-        let (head, states) = value.items().split_at(count + 1);
-        let states = self.old.accumulators.convert(&self.new.accumulators, &head[count], states);
+    /// Converts a list whose accumulators follow its number of rows, which is at `count_at`.
+    fn summary(&self, value: &Value, count_at: usize) -> Value {
+        let (head, states) = value.items().split_at(count_at + 1);
+        let states = self.old.accumulators.convert(&self.new.accumulators, &head[count_at], states);
         list(head.iter().cloned().chain(states))
     }
 
@@ -127,19 +127,20 @@ impl StateTransfer<'_> {
             }
             Group => self.summary(value, 0),
             // Each slice is a list until `convert` has found its series.
-            Slices => list(
-                value
-                    .items()
-                    .chunks(2 + old.accumulators.call_count())
-                    .map(|slice| self.summary(&pack_row(slice), 1)),
-            ),
+            Slices => {
+                // A slice has its end, its number of rows, and the accumulators.
+                let slices = value.items().chunks(2 + old.accumulators.call_count());
+                list(slices.map(|slice| self.summary(&pack_row(slice), 1)))
+            }
             Row => self.rows(0, value, 0),
             Open => self.rows(0, value, 2),
             Seen => {
+                // Each row follows its time.
                 let (header, rows) = value.items().split_at(over::HEADER);
-                let mut all = [header, &self.flat_rows(0, rows, 1)].concat();
-                all[2] = list(old.accumulators.convert(&new.accumulators, &all[0], all[2].items()));
-                list(all)
+                let mut values = [header, &self.flat_rows(0, rows, 1)].concat();
+                let (row_count, states) = (&values[0], values[2].items());
+                values[2] = list(old.accumulators.convert(&new.accumulators, row_count, states));
+                list(values)
             }
             LeftBuffer | RightBuffer => list(self.flat_rows(side, value.items(), interval::PREFIX)),
             Ranked | Pending => {
@@ -152,15 +153,17 @@ impl StateTransfer<'_> {
             }
             AllRows => Value::Null,
             Left | Right if cell.kind == CellKind::Map => {
+                // An entry begins with the row. With a time to live, the time of its write follows.
                 let entry = |stored: &[Value]| {
                     let written =
                         cell.ttl.map(|_| old_cell.ttl.map_or(now, |_| int(&stored[1])).into());
                     let head = [self.rows(side, &stored[0], 0)].into_iter().chain(written);
                     head.chain(stored.last().cloned()).collect::<Vec<_>>()
                 };
-                let mut all: Vec<_> = value.items().chunks(old_cell.stride()).map(entry).collect();
-                all.sort();
-                list(all.concat())
+                let mut entries: Vec<_> =
+                    value.items().chunks(old_cell.stride()).map(entry).collect();
+                entries.sort();
+                list(entries.concat())
             }
             Left | Right | Versions | Waiting | Rows => {
                 let mut rows = self.rows(side, value, 1).items().to_vec();
@@ -185,27 +188,24 @@ impl StateTransfer<'_> {
         let (Some(was), Some(is)) = (&old.slicing, &new.slicing) else { return vec![(key, cells)] };
         // Flink finds a slice by its end, so those off the new grid form series of their own. Each
         // gets a longer key, which no row has.
-        let (next, end) = (int(&cells[1]), |slice: &Value| int(&slice.items()[0]));
+        let (all_slices, next_end) = (cells[0].items(), int(&cells[1]));
+        let end = |slice: &Value| int(&slice.items()[0]);
         let phase = |end: i64| (end - is.windows.offset).rem_euclid(is.windows.step);
         let mut series = BTreeMap::<i64, Vec<Value>>::new();
-        for slice in cells[0].items().iter().filter(|slice| was.last_end(end(slice)) >= next) {
+        for slice in all_slices.iter().filter(|slice| was.last_end(end(slice)) >= next_end) {
             series.entry(phase(end(slice))).or_default().push(slice.clone());
         }
-        let state = |(own, slices): (i64, Vec<Value>)| {
-            let ends = slices.iter().map(end).chain([next]);
-            let first = ends.filter(|end| *end >= next && phase(*end) == own).min();
-            let timer = first.map(|end| is.deadline(end) + new.delay);
-            let [first, timer] = [first, timer].map(|time| time.map_or(Value::Null, Value::Int));
-            let key = key.iter().cloned().chain((own != 0).then(|| own.into())).collect();
-            (
-                key,
-                vec![
-                    list(slices.iter().flat_map(Value::items).cloned()),
-                    first,
-                    Value::Null,
-                    timer,
-                ],
-            )
+        let state = |(own_phase, slices): (i64, Vec<Value>)| {
+            let ends = slices.iter().map(end).chain([next_end]);
+            let first_end = ends.filter(|end| *end >= next_end && phase(*end) == own_phase).min();
+            let timer = first_end.map(|end| is.deadline(end) + new.delay);
+            let [first_end, timer] =
+                [first_end, timer].map(|time| time.map_or(Value::Null, Value::Int));
+            let key =
+                key.iter().cloned().chain((own_phase != 0).then(|| own_phase.into())).collect();
+            let slices = list(slices.iter().flat_map(Value::items).cloned());
+            let merged_cache = Value::Null;
+            (key, vec![slices, first_end, merged_cache, timer])
         };
         series.into_iter().map(state).collect()
     }

@@ -57,6 +57,7 @@ fn surplus(sink: &str, own: &SinkChanges, others: &SinkChanges) -> ChangeSample 
     let mut counts = BTreeMap::<_, i64>::new();
     others.get(sink).into_iter().flatten().for_each(|row| *counts.entry(row).or_default() += 1);
     let mut rows = Vec::from_iter(own.get(sink).into_iter().flatten());
+    // Each row of `others` cancels one equal row.
     rows.retain(|row| *counts.entry(*row).and_modify(|left| *left -= 1).or_insert(-1) < 0);
     rows.sort_by_key(|row| row[0].as_str() == Some("-U"));
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), String::from);
@@ -67,14 +68,14 @@ fn surplus(sink: &str, own: &SinkChanges, others: &SinkChanges) -> ChangeSample 
 fn differences(script: &Script, got: &SinkChanges, expected: &SinkChanges) -> Vec<SinkDifference> {
     let outputs = script.outputs().into_iter();
     let sinks: BTreeMap<_, _> = outputs.map(|output| (output.sink, output.columns)).collect();
-    let all = sinks.into_iter().map(|(sink, columns)| SinkDifference {
+    let compared = sinks.into_iter().map(|(sink, columns)| SinkDifference {
         sink: sink.into(),
         is_final_table: false,
         columns: columns.into_iter().map(|(name, _)| name).collect(),
         unexpected: surplus(sink, got, expected),
         missing: surplus(sink, expected, got),
     });
-    all.filter(|sink| sink.unexpected.count + sink.missing.count > 0).collect()
+    compared.filter(|sink| sink.unexpected.count + sink.missing.count > 0).collect()
 }
 
 impl UpgradeFindings {
@@ -88,12 +89,13 @@ impl UpgradeFindings {
         use StartVerdict::*;
         let against = |expected| Some(differences(new, attempt.outputs.as_ref()?, expected));
         let mut sinks = against(&self.uninterrupted).unwrap_or_default();
-        let tables = differences(new, &attempt.tables[0], &attempt.tables[1]).into_iter();
+        let [upgraded, uninterrupted] = &attempt.tables;
+        let tables = differences(new, upgraded, uninterrupted).into_iter();
         sinks.extend(tables.map(|table| SinkDifference { is_final_table: true, ..table }));
         let restarted = self.restarted.as_ref().and_then(against);
         let unexplained = sinks.iter().find(|SinkDifference { sink, is_final_table, .. }| {
             let is_as_restart =
-                restarted.as_ref().is_some_and(|all| all.iter().all(|one| one.sink != *sink));
+                restarted.as_ref().is_some_and(|diffs| diffs.iter().all(|diff| diff.sink != *sink));
             !attempt.affected_sinks.contains(sink) && (*is_final_table || !is_as_restart)
         });
         let states = attempt.states.iter().chain(&attempt.sinks);

@@ -370,11 +370,12 @@ impl ClusterSettings {
             Target::Any(role) => Some((1..=self.members(*role)).map(|n| (*role, n)).collect()),
             Target::Member(role, number) => Some(vec![(*role, *number)]),
             Target::Service(name, number) => {
+                // `member` counts the processes of all services, and `node` those of this one.
                 let members =
                     (1..).zip(self.service_members()).filter(|(_, (service, _))| service == name);
-                let named =
-                    (1..).zip(members).filter(|(at, _)| number.is_none_or(|number| number == *at));
-                Some(named.map(|(_, (member, _))| (Role::Service, member)).collect())
+                let nodes = (1..).zip(members.map(|(member, _)| (Role::Service, member)));
+                let named = nodes.filter(|(node, _)| number.is_none_or(|number| number == *node));
+                Some(named.map(|(_, member)| member).collect())
             }
             Target::WorkerOf(_) => self.possible_members(&Target::Any(Role::Worker)),
             _ => None,

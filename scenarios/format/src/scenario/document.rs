@@ -131,17 +131,15 @@ fn named_script(tree: &TreeNode) -> Option<(&TreeNode, &str, Option<&str>)> {
     Some((node, name, text))
 }
 
-/// Returns all that a parsed script depends on.
+/// Returns all that a parsed script depends on: its name, text and release, and Flink's options.
 fn script_keys(tree: &TreeNode) -> ([Option<&str>; 3], Vec<(String, String)>) {
     let options = tree.find("topology.flink-options").into_iter().flat_map(TreeNode::entries);
     let options =
         options.filter_map(|option| Some((option.key.clone(), option.value.as_text()?.into())));
     let release = tree.get("topology").and_then(|topology| topology.value.get("flink-version"));
     let (name, text) = named_script(tree).map(|(_, name, text)| (name, text)).unzip();
-    (
-        [name, text.flatten(), release.map(|entry| entry.value.as_text().unwrap_or_default())],
-        options.collect(),
-    )
+    let release = release.map(|entry| entry.value.as_text().unwrap_or_default());
+    ([name, text.flatten(), release], options.collect())
 }
 
 fn take_entry(table: &mut TreeNode, key: &str) -> Option<TreeEntry> {
@@ -161,7 +159,7 @@ fn with_implied_keys(
     let mut topics =
         take_entry(&mut tree, "topics").map_or(TreeNode::default(), |entry| entry.value);
     let given = take_entry(&mut written, "topics");
-    let mut named = BTreeMap::new();
+    let mut tables_with_file = BTreeMap::new();
     for entry in given.iter().flat_map(|topics| topics.value.entries()) {
         let Some(table) = script.topic_of(&entry.key) else {
             let message = format!("`{}` reads no table `{}`", script.file, entry.key);
@@ -170,7 +168,7 @@ fn with_implied_keys(
             return Err(SettingsError::new(entry.key_span.clone(), message, help));
         };
         if ["csv", "jsonl"].iter().any(|kind| entry.value.get(kind).is_some())
-            && let Some(other) = named.insert(&table.name, &entry.key)
+            && let Some(other) = tables_with_file.insert(&table.name, &entry.key)
         {
             let message = format!("`{other}` and `{}` read the same records", entry.key);
             let help = "give a file to one of them";
@@ -241,8 +239,8 @@ impl SourceText {
             let message = "a scenario built in Rust has no keys to set: change its fields";
             return Err(Diagnostic::new("", message));
         };
-        let all = drawn.iter().chain(&file.settings).cloned().chain(more).collect();
-        file.with(all)?.document(&SourceText::default())
+        let settings = drawn.iter().chain(&file.settings).cloned().chain(more).collect();
+        file.with(settings)?.document(&SourceText::default())
     }
 
     /// Returns the text of a scenario with stars for the secrets of the SQL in it.
@@ -251,6 +249,7 @@ impl SourceText {
     /// If the text is not TOML.
     pub fn without_secrets(text: &str, source: &str) -> Result<String, Diagnostic> {
         let read = |text: &str| ParsedFile::read(text, source);
+        // A syntax error quotes its line, so prefer the error of the redacted text.
         let tree = read(text).map_err(|own| read(&redact_secrets(text)).err().unwrap_or(own))?.tree;
         let scripts = tree.get("scripts").into_iter().flat_map(|all| all.value.entries());
         let mut redacted = text.to_string();
@@ -686,7 +685,7 @@ fn merge(base: &mut TreeNode, overrides: &TreeNode, path: &str) -> Result<(), Se
         (SettingsTree::Table(base_entries), SettingsTree::Table(entries)) => {
             for entry in entries {
                 let exclusive =
-                    EXCLUSIVE_KEYS.iter().find(|pair| pair.contains(&entry.key.as_str()));
+                    EXCLUSIVE_KEYS.iter().find(|group| group.contains(&entry.key.as_str()));
                 if let Some(group) =
                     exclusive.filter(|_| !base_entries.iter().any(|e| e.key == entry.key))
                 {

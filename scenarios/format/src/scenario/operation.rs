@@ -197,10 +197,9 @@ pub(super) fn joining_supervisors(
     for spec in operations {
         let Some(number) = spec.operation.supervisor() else { continue };
         let joins = matches!(spec.operation, Operation::Join { .. });
-        let earliest = (spec.at.ordering_range(window).min, joins);
-        let known = first.entry(number).or_insert(earliest);
-        if earliest.0 < known.0 {
-            *known = earliest;
+        let time = spec.at.ordering_range(window).min;
+        if first.get(&number).is_none_or(|(earliest, _)| time < *earliest) {
+            first.insert(number, (time, joins));
         }
     }
     first.into_iter().filter(|(_, (_, joins))| *joins).map(|(number, _)| number).collect()

@@ -83,6 +83,7 @@ impl Override {
         })
     }
 
+    /// Returns a built override as nested tables, located as if they were parsed from `line`.
     pub(super) fn built_tree(&self, line: Range<usize>) -> Option<TreeNode> {
         let (path, mut node) = self.built.clone()?;
         let key_span = line.start..line.start + dotted(&path).len();

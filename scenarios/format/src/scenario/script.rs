@@ -162,10 +162,10 @@ impl ScenarioScript {
         let name = stem.strip_suffix(".sql").unwrap_or(stem);
         keys.set("name", name);
         keys.set("topology.name", name);
-        let generate = |topic: &mut TreeNode, count: &str| {
+        let generate = |topic: &mut TreeNode, count_key: &str| {
             topic.set("partitions", 1);
             topic.set("rate", self.rate_for(GENERATED_ROWS));
-            topic.set(count, GENERATED_ROWS);
+            topic.set(count_key, GENERATED_ROWS);
         };
         for table in self.topics() {
             generate(keys.at("topics").child(&table.name), "rows.count");

@@ -31,6 +31,7 @@ const PER_COMPONENT: [&str; 3] = [TICKS, "topology.max.spout.pending", "topology
 /// Maximum number of processes of a run.
 const MAX_CHILDREN: u64 = 200;
 
+/// Holds the name of the topic, which it emits with each record.
 #[derive(Clone, Debug)]
 struct KafkaSpout(Value);
 
@@ -43,11 +44,11 @@ impl Spout for KafkaSpout {
         let text = |bytes: Option<&[u8]>| {
             bytes.map_or(Value::Null, |bytes| String::from_utf8_lossy(bytes).as_ref().into())
         };
-        let at = out.position();
+        let position = out.position();
         out.emit(&[
             self.0.clone(),
-            Value::Int(at.partition().0.into()),
-            Value::Int(at.offset() as i64),
+            Value::Int(position.partition().0.into()),
+            Value::Int(position.offset() as i64),
             text(record.key()),
             text(record.value()),
         ]);
@@ -176,12 +177,8 @@ impl Scenario {
 
     /// Returns the streams of a component that are read, and whether each is direct.
     fn read_streams(&self, builder: &TopologyBuilder, emitter: &str) -> BTreeMap<String, bool> {
-        let inputs = self
-            .topology
-            .components
-            .values()
-            .flat_map(|spec| &spec.inputs)
-            .filter(|input| input.from == emitter);
+        let inputs = self.topology.components.values().flat_map(|spec| &spec.inputs);
+        let inputs = inputs.filter(|input| input.from == emitter);
         let own = inputs.map(|input| (&*input.stream, input.grouping == StormGrouping::Direct));
         own.chain(builder.subscriptions_to(emitter))
             .map(|(name, is_direct)| (name.into(), is_direct))
@@ -310,34 +307,35 @@ impl Scenario {
     }
 }
 
+/// Names of fields, by component and stream.
 type DeclaredFields<'a> = BTreeMap<&'a str, BTreeMap<String, Vec<String>>>;
 
 fn declared_fields(builder: &TopologyBuilder) -> DeclaredFields<'_> {
-    let mut all = DeclaredFields::new();
+    let mut declared = DeclaredFields::new();
     for name in builder.component_names() {
-        let streams = all.entry(name).or_default();
+        let streams = declared.entry(name).or_default();
         for stream in builder.streams_of(name) {
             let fields = stream.fields.0.into_iter().map(String::from);
             streams.insert(stream.name.into(), fields.collect());
         }
     }
-    all
+    declared
 }
 
 impl ComponentInput {
-    pub(crate) fn check(&self, all: &DeclaredFields<'_>) -> Result<(), InvalidValue> {
+    pub(crate) fn check(&self, declared: &DeclaredFields<'_>) -> Result<(), InvalidValue> {
         let ComponentInput { from, stream, grouping, fields } = self;
-        let Some(streams) = all.get(from.as_str()) else {
+        let Some(streams) = declared.get(from.as_str()) else {
             let message = format!("there is no component `{from}`");
-            return invalid("from", message, suggest(from, all.keys().copied(), "components"));
+            return invalid("from", message, suggest(from, declared.keys().copied(), "components"));
         };
         let Some(known) = streams.get(stream) else {
             let message = format!("`{from}` has no stream `{stream}`");
             return invalid("stream", message, "declare it there with its fields");
         };
-        if fields.is_empty()
-            == matches!(grouping, StormGrouping::Fields | StormGrouping::PartialKey)
-        {
+        let needs_fields = matches!(grouping, StormGrouping::Fields | StormGrouping::PartialKey);
+        let has_fields = !fields.is_empty();
+        if has_fields != needs_fields {
             let message = "`fields` and `grouping` do not go together";
             let help = "write grouping = \"fields\" and at least one field, or neither";
             return invalid("fields", message, help);
@@ -367,8 +365,8 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
             let help = "write e.g. command = [\"python3\", \"split.py\"]";
             return invalid(path("command"), message, help);
         }
-        let own = [spec.command.len(), spec.fields.len(), spec.streams.len(), spec.env.len()];
-        if !spec.kind.is_program() && own != [0; 4] {
+        let lengths = [spec.command.len(), spec.fields.len(), spec.streams.len(), spec.env.len()];
+        if !spec.kind.is_program() && lengths != [0; 4] {
             let message = "only a program has `command`, `fields`, `streams` and `env`";
             return invalid(path("kind"), message, "remove them");
         }

@@ -20,8 +20,9 @@ pub use classes::FluxComponent;
 use document::Entry;
 pub use document::FluxFiles;
 
-/// Number of tuples that are taken from each task of a spout, and their number per second.
-const TUPLES: (u64, u64) = (400, 20);
+/// Number of tuples that are taken from each task of a spout.
+const TUPLES_PER_TASK: u64 = 400;
+const TUPLES_PER_TASK_AND_SECOND: u64 = 20;
 /// Prefix of the keys of `config` that are settings of the scenario.
 const OWN_PREFIX: &str = "stormglass.";
 /// The endings of Storm's settings that are whole numbers.
@@ -60,10 +61,8 @@ fn read_input(stream: &Entry) -> Result<ComponentInput, Diagnostic> {
     let mut fields = arguments.iter().map(Entry::text).collect::<Result<Vec<_>, _>>()?;
     let grouping = match StormGrouping::parse(&text.to_lowercase().replace('_', "-")) {
         _ if text == "CUSTOM" => {
-            return Err(classes::refuse(
-                &entry.require("customClass")?,
-                "write FIELDS or SHUFFLE in its place",
-            ));
+            let class = entry.require("customClass")?;
+            return Err(classes::refuse(&class, "write FIELDS or SHUFFLE in its place"));
         }
         Ok(StormGrouping::Fields) if text == "FIELDS" && fields.is_empty() => StormGrouping::Global,
         Ok(grouping) if text == text.to_uppercase() && grouping != StormGrouping::PartialKey => {
@@ -88,6 +87,7 @@ impl FluxTopology {
     pub fn read(path: &str, files: &FluxFiles<'_>) -> Result<FluxTopology, Diagnostic> {
         let mut flux = FluxTopology::default();
         let main = files.load(path, &mut flux.notes)?;
+        // Each document, and whether it overrides the earlier ones.
         let mut documents = vec![(main.clone(), true)];
         for include in main.get("includes").items()? {
             let file = include.with_keys("resource file override")?.require("file")?.text()?;
@@ -116,10 +116,8 @@ impl FluxTopology {
             )?;
             let hooks = document.get("workerHooks").items()?;
             if let Some(java) = hooks.into_iter().chain(document.require("topologySource")).next() {
-                return Err(classes::refuse(
-                    &java,
-                    "remove it, and list spouts, bolts and streams",
-                ));
+                let help = "remove it, and list spouts, bolts and streams";
+                return Err(classes::refuse(&java, help));
             }
             if let Ok(name) = document.require("name")
                 && (overrides || flux.name.is_empty())
@@ -151,6 +149,7 @@ impl FluxTopology {
         Ok(flux)
     }
 
+    /// Creates the spouts and bolts, which are `defined` by list and id, and connects them.
     fn wire(
         &mut self,
         defined: &BTreeMap<(&str, String), Entry>,
@@ -249,11 +248,11 @@ impl FluxTopology {
                 keys.set(key, Span(seconds.saturating_mul(1_000_000_000)));
             }
         }
-        let own = |component: &FluxComponent, key: &str| {
+        let setting = |component: &FluxComponent, key: &str| {
             component.conf.get(key).and_then(Value::as_u64).or(number(key))
         };
         let spouts = self.components.values().filter(|component| component.kind.is_spout());
-        let limits = spouts.filter_map(|spout| own(spout, "topology.max.spout.pending"));
+        let limits = spouts.filter_map(|spout| setting(spout, "topology.max.spout.pending"));
         if let Some(limit) = limits.filter(|limit| *limit > 0).min() {
             keys.set("acking.max-pending", limit);
         }
@@ -261,16 +260,16 @@ impl FluxTopology {
         let conf = self.config.clone().into_iter().filter(|(key, _)| !key.starts_with(OWN_PREFIX));
         keys.set("topology.storm.conf", json_tree(&conf.collect()));
         for (id, component) in &self.components {
-            let tasks = own(component, "topology.tasks").unwrap_or(component.parallelism);
+            let tasks = setting(component, "topology.tasks").unwrap_or(component.parallelism);
             let tasks = tasks
-                .min(own(component, "topology.max.task.parallelism").unwrap_or(tasks))
+                .min(setting(component, "topology.max.task.parallelism").unwrap_or(tasks))
                 .min(u16::MAX.into());
             if component.kind.is_spout() {
                 let is_first = id == self.first_spout();
                 let topic = if is_first { keys.at("input") } else { keys.at("topics").child(id) };
                 topic.set("partitions", tasks);
-                topic.set("rate", format!("{}/s", TUPLES.1 * tasks));
-                topic.set("words.count", TUPLES.0 * tasks);
+                topic.set("rate", format!("{}/s", TUPLES_PER_TASK_AND_SECOND * tasks));
+                topic.set("words.count", TUPLES_PER_TASK * tasks);
                 let vocabulary = if component.kind == ComponentRole::Spout { 1 } else { 20 };
                 topic.set("words.vocabulary", vocabulary);
             }

@@ -21,6 +21,7 @@ pub trait Quantum: Text + SettingsValue + Copy + Ord + Debug {
     }
 }
 
+/// Rounds to a number of significant decimal digits.
 pub fn rounded(n: u64, digits: u32) -> u64 {
     let length = n.checked_ilog10().map_or(0, |log| log + 1);
     let unit = 10u64.pow(length.saturating_sub(digits));

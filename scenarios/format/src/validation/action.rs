@@ -75,12 +75,16 @@ fn check_downtime(action: &ActionSpec, role: Role) -> Result<(), InvalidValue> {
 }
 
 /// Visitor that finds the first quantity that is zero but must be positive.
-struct ZeroFinder(ActionKind, Option<(&'static str, &'static str, &'static str)>);
+struct ZeroFinder {
+    kind: ActionKind,
+    /// The key of the quantity, its lower bound, and a hint.
+    first: Option<(&'static str, &'static str, &'static str)>,
+}
 
 impl Pick<Stated, Stated> for ZeroFinder {
     fn pick<T: Quantum>(&mut self, key: &'static str, from: &Between<T>) -> Between<T> {
-        if from.min.word() == 0 && self.1.is_none() {
-            self.1 = lower_bound(self.0, key).map(|(least, help)| (key, least, help));
+        if from.min.word() == 0 && self.first.is_none() {
+            self.first = lower_bound(self.kind, key).map(|(least, help)| (key, least, help));
         }
         *from
     }
@@ -113,9 +117,9 @@ fn lower_bound(kind: ActionKind, key: &str) -> Option<(&'static str, &'static st
 const MAX_SLOWDOWN: u32 = 10_000;
 
 fn check_quantities(action: &ActionSpec) -> Result<(), InvalidValue> {
-    let mut finder = ZeroFinder(action.kind(), None);
+    let mut finder = ZeroFinder { kind: action.kind(), first: None };
     action.map(None, &mut finder);
-    if let Some((key, bound, help)) = finder.1 {
+    if let Some((key, bound, help)) = finder.first {
         return invalid(key, format!("`{key}` must be {bound}"), help);
     }
     match action {

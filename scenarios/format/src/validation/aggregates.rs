@@ -56,11 +56,8 @@ pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
 fn check_whole_batches(scenario: &Scenario) -> Result<(), InvalidValue> {
     let sinks = "aggregating sinks add up whole batches";
     if scenario.checkpoint.max_concurrent > 1 {
-        return invalid(
-            "checkpoint.max-concurrent",
-            format!("{sinks}, one at a time"),
-            "remove it",
-        );
+        let message = format!("{sinks}, one at a time");
+        return invalid("checkpoint.max-concurrent", message, "remove it");
     }
     if scenario.barriers.mode != Guarantee::ExactlyOnce {
         return invalid("checkpoint.mode", sinks, "remove it");

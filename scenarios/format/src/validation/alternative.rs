@@ -103,8 +103,8 @@ impl Scenario {
                 self.origin.error_at_value(&format!("draw.{}", at + 1), "`one-of` is empty");
             return Err(problem.help("add at least one table of keys"));
         }
-        let combinations = self.draws.iter().try_fold(1usize, |all, draw| {
-            all.checked_mul(draw.one_of.len()).filter(|all| *all <= MAX_COMBINATIONS)
+        let combinations = self.draws.iter().try_fold(1usize, |count, draw| {
+            count.checked_mul(draw.one_of.len()).filter(|count| *count <= MAX_COMBINATIONS)
         });
         let Some(combinations) = combinations else {
             let problem =

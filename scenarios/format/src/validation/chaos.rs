@@ -14,16 +14,13 @@ pub(super) fn check(cluster: &ClusterSettings, spec: &ChaosSpec) -> Result<(), I
 }
 
 fn check_generator(cluster: &ClusterSettings, generator: &Generator) -> Result<(), InvalidValue> {
-    let (means, spans) = durations(generator);
+    let (means, other_duration) = durations(generator);
     let min_gap = ChaosSpec::MIN_MEAN_GAP;
     if let Some((key, _)) = means.iter().find(|(_, mean)| *mean < min_gap) {
-        return invalid(
-            *key,
-            format!("the time between two faults must be at least {min_gap}"),
-            "",
-        );
+        let message = format!("the time between two faults must be at least {min_gap}");
+        return invalid(*key, message, "");
     }
-    if let Some((key, _)) = spans.filter(|(_, span)| span.is_zero()) {
+    if let Some((key, _)) = other_duration.filter(|(_, span)| span.is_zero()) {
         return invalid(key, format!("`{key}` must be greater than 0"), "");
     }
     match generator {
@@ -38,10 +35,10 @@ fn check_generator(cluster: &ClusterSettings, generator: &Generator) -> Result<(
             let message = format!("a {who} cannot be restarted: it only uses the cluster");
             invalid("who", message, "choose a role of the cluster, such as \"worker\"")
         }
-        Generator::Burst { faults: often, .. }
-        | Generator::Handover { times: often }
-        | Generator::Swarm { each: often, .. }
-            if often.min == 0 || often.max > ChaosSpec::MAX_FAULTS =>
+        Generator::Burst { faults: count, .. }
+        | Generator::Handover { times: count }
+        | Generator::Swarm { each: count, .. }
+            if count.min == 0 || count.max > ChaosSpec::MAX_FAULTS =>
         {
             let key = match generator {
                 Generator::Burst { .. } => "faults",

@@ -111,14 +111,15 @@ fn check_elections(scenario: &Scenario) -> Result<(), InvalidValue> {
 /// Returns the minimum and maximum drift of the coordinators' clocks, in parts per million.
 fn drift_range(scenario: &Scenario) -> (i64, i64) {
     let baseline = i64::from(scenario.clock.drift.0);
-    let mut range = (-baseline, baseline);
+    let (mut slowest, mut fastest) = (-baseline, baseline);
     for fault in &scenario.faults {
         let Action::DriftClock { by, .. } = &fault.action else { continue };
         if fault.target.is_coordinator() || fault.target == Target::Reporter {
-            range = (range.0.min(by.min.0.into()), range.1.max(by.max.0.into()));
+            slowest = slowest.min(by.min.0.into());
+            fastest = fastest.max(by.max.0.into());
         }
     }
-    range
+    (slowest, fastest)
 }
 
 fn check_clocks(scenario: &Scenario) -> Result<(), InvalidValue> {

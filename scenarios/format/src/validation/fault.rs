@@ -89,11 +89,8 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
             .is_some_and(|service| service.kind == KafkaSettings::KIND && service.nodes == 1);
         if !is_sole_broker || scenario.topic_places().all(|place| place.service != Some(name)) {
             let help = "aim at a service of the kind `kafka` with one node, in which a topic lies";
-            return invalid(
-                "who",
-                format!("`{name}` is no single broker with input records"),
-                help,
-            );
+            let message = format!("`{name}` is no single broker with input records");
+            return invalid("who", message, help);
         }
     }
     if scenario.media().any(|medium| medium.is_lost_by(action.kind(), role)) {

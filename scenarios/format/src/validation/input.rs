@@ -29,6 +29,7 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
         InputSource::Words { shift, .. } => shift,
         _ => None,
     };
+    // An absent duration counts as 1 s, which passes the checks.
     let shortest = |span: Option<Between<Span>>| span.map_or(Span::secs(1), |span| span.min);
     let spans = [
         ("burst.every", shortest(input.burst.map(|burst| burst.every))),
@@ -53,11 +54,8 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
 
 fn check_source(input: &InputSettings) -> Result<(), InvalidValue> {
     let empty = |path: &str, item: &str| {
-        invalid(
-            path,
-            format!("a limit of 0 leaves no {item}"),
-            format!("remove it for all {item}s"),
-        )
+        let help = format!("remove it for all {item}s");
+        invalid(path, format!("a limit of 0 leaves no {item}"), help)
     };
     let out_of_range = |path: &str| {
         invalid(path, "`count` is out of range", format!("write a count from 1 to {MAX_RECORDS}"))

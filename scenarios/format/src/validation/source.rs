@@ -26,14 +26,10 @@ pub(super) fn check_places(scenario: &Scenario) -> Result<(), InvalidValue> {
             };
             return invalid(place.path("service"), format!("there is no service `{name}`"), help);
         }
+        let commits_to_queue = scenario.recovery.uses_acking() && provided == Medium::Queue;
         let need = match place.medium {
             Some(medium) if medium.is_on_broker() && medium != provided => "the records",
-            Some(medium) if !medium.is_on_broker() && scenario.recovery.uses_acking() => {
-                if provided != Medium::Queue {
-                    continue;
-                }
-                "the offsets"
-            }
+            Some(medium) if !medium.is_on_broker() && commits_to_queue => "the offsets",
             _ => continue,
         };
         let message = format!(

@@ -39,12 +39,13 @@ impl Scenario {
         loaded: Option<&Script>,
     ) -> Result<Arc<Topology>, Diagnostic> {
         let initial = self.initial_topology(registry, loaded)?;
-        let Some(last) = self.operations.iter().position(|spec| spec.operation.is_upgrade()) else {
+        let Some(index) = self.operations.iter().position(|spec| spec.operation.is_upgrade())
+        else {
             return Ok(initial);
         };
-        let upgraded = self.after(&self.operations[last].operation, registry);
+        let upgraded = self.after(&self.operations[index].operation, registry);
         upgraded.and_then(|new| new.initial_topology(registry, loaded)).map_err(|problem| {
-            let path = format!("operation.{}.upgrade", last + 1);
+            let path = format!("operation.{}.upgrade", index + 1);
             let message = format!("after the upgrade: {}", problem.message);
             Diagnostic { help: problem.help, ..self.origin.error_at_value(&path, message) }
         })

@@ -45,13 +45,12 @@ fn trigger_path(depth: usize) -> String {
 
 /// Returns the components that a trigger chain names, as `(key path, component)`.
 pub(super) fn components(on: &EventTriggerSpec) -> Vec<(String, &str)> {
-    let mut all = Vec::new();
+    let mut named = Vec::new();
     for (depth, on) in on.chain().enumerate() {
         let by = on.reporter.as_ref().and_then(|by| by.component());
-        let named = [("of", on.component.as_deref()), ("by", by)].into_iter();
-        all.extend(
-            named.filter_map(|(key, name)| Some((format!("{}.{key}", trigger_path(depth)), name?))),
-        );
+        for (key, name) in [("of", on.component.as_deref()), ("by", by)] {
+            named.extend(name.map(|name| (format!("{}.{key}", trigger_path(depth)), name)));
+        }
     }
-    all
+    named
 }

@@ -85,8 +85,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     draft.set("cluster.coordinators", coordinators);
     for group in DIMENSIONS {
         let apply = |draft: &mut Draft<'_>, is_checked| {
-            group.iter().try_for_each(|(name, all, applies)| {
-                if applies(draft) { draft.apply(name, all, is_checked) } else { Ok(()) }
+            group.iter().try_for_each(|(name, alternatives, applies)| {
+                if applies(draft) { draft.apply(name, alternatives, is_checked) } else { Ok(()) }
             })
         };
         let mut whole = draft.clone();
@@ -106,6 +106,7 @@ const TIMEOUT: &str = "acking.message-timeout = '3s'";
 const PENDING: &str = "acking.max-pending = <<20|10000>>";
 const UNALIGNED: &str = "checkpoint.alignment = 'unaligned'";
 
+// Each entry is `name, weight, probe: [settings] => function`. `<<a|b>>` is a random choice.
 const RECOVERY: &[ClusterOption] = options! {
     "aligned", 3, "alignment-blocked": ["checkpoint.retained = <<1|2>>"],
     "concurrent", 2, "alignment-blocked":
@@ -305,6 +306,7 @@ fn upgrade(draft: &mut Draft<'_>) {
     let (mut name, mut keys) = (draft.pick(&all).clone(), String::new());
     let graph = draft.job.settings.get("topology.settings.components");
     if let Some(graph) = graph {
+        // The graph has the name as `'name'` and as `'name:stream'`.
         let rename = |graph: String, end| {
             graph.replace(&format!("'{name}{end}"), &format!("'z-{name}{end}"))
         };

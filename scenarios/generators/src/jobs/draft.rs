@@ -214,7 +214,8 @@ impl Draft<'_> {
         result
     }
 
-    /// Whether an alternative agrees with the overrides. It must set a value that another one sets.
+    /// Whether an alternative agrees with the overrides. If one of `all` sets a key to the value of
+    /// its override, the alternatives that lack the key do not agree.
     fn fits_overrides(&self, option: &ClusterOption, all: &[ClusterOption]) -> bool {
         self.overrides.iter().filter_map(|setting| setting.split_once('=')).all(|(key, value)| {
             let agrees = |option: &ClusterOption| {
@@ -255,20 +256,24 @@ impl Draft<'_> {
     ) -> Option<(&'static str, u64, T)> {
         let total: u64 = remaining.iter().map(|(_, weight, _)| weight).sum();
         let (turn, total) = (self.turn, total.max(1));
-        let mut rest = self.random.below(total);
+        // An alternative has as many consecutive tickets as its weight.
+        let mut ticket = self.random.below(total);
         if self.is_first_attempt && self.drawn.insert(dimension) {
             let mut round = RandomStream::new(turn / total, &[fingerprint(dimension.as_bytes())]);
-            let mut places = Vec::from_iter(0..total);
-            (0..=turn % total)
-                .for_each(|_| rest = places.swap_remove(round.below(places.len() as u64) as usize));
+            let mut tickets = Vec::from_iter(0..total);
+            for _ in 0..=turn % total {
+                ticket = tickets.swap_remove(round.below(tickets.len() as u64) as usize);
+            }
         }
         let at = remaining.iter().position(|(_, weight, _)| {
-            let is_chosen = rest < *weight;
-            rest -= if is_chosen { 0 } else { *weight };
+            let is_chosen = ticket < *weight;
+            ticket -= if is_chosen { 0 } else { *weight };
             is_chosen
         })?;
         if matches!(dimension, "job" | "shipped topology") {
-            self.turn = turn / total * remaining[at].1 + rest;
+            // Later dimensions take turns among the seeds that have this alternative.
+            let (_, weight, _) = &remaining[at];
+            self.turn = turn / total * *weight + ticket;
         }
         Some(remaining.remove(at))
     }

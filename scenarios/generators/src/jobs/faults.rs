@@ -101,9 +101,10 @@ fn systems(draft: &Draft<'_>) -> Vec<String> {
         ("sink.database", "receiver"),
         ("sink.queue", "receiver"),
     ];
-    rare.extend(roles.iter().filter(|role| draft.mentions(role.0)).map(|role| role.1.to_string()));
-    [&["coordinator", "store", "broker", "receiver"].map(String::from), &rare[..], &rare, &rare]
-        .concat()
+    let present = roles.iter().filter(|(key, _)| draft.mentions(key));
+    rare.extend(present.map(|(_, role)| role.to_string()));
+    let common = ["coordinator", "store", "broker", "receiver"].map(String::from);
+    [&common[..], &rare, &rare, &rare].concat()
 }
 
 pub(super) const SERVICES: &[ClusterOption] = options! {

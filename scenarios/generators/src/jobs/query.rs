@@ -278,12 +278,12 @@ impl Script {
 
     /// Chooses a table, if possible an unread one. Reading one twice forms a diamond.
     fn table(&mut self, draft: &mut Draft<'_>, may_update: bool) -> String {
-        let all = [&self.timed[..], if may_update { &self.updating } else { &[] }].concat();
-        match self.unread.iter().position(|name| all.contains(name)) {
+        let tables = [&self.timed[..], if may_update { &self.updating } else { &[] }].concat();
+        match self.unread.iter().position(|name| tables.contains(name)) {
             Some(at) => self.unread.remove(at),
             // The first table has the events whose results can be compared most often.
-            None if draft.between(0, 1) == 0 => all[0].clone(),
-            None => draft.pick(&all).clone(),
+            None if draft.between(0, 1) == 0 => tables[0].clone(),
+            None => draft.pick(&tables).clone(),
         }
     }
 
@@ -294,8 +294,8 @@ impl Script {
     }
 
     /// Applies one of the operators to `x` and returns the new view.
-    fn apply(&mut self, draft: &mut Draft<'_>, all: &[Fragment], x: &str) -> String {
-        let operators = all.iter().filter_map(|operator| match operator.property {
+    fn apply(&mut self, draft: &mut Draft<'_>, choices: &[Fragment], x: &str) -> String {
+        let operators = choices.iter().filter_map(|operator| match operator.property {
             Property::Pattern if self.is_delayed => None,
             Property::Pattern => Some((operator.name, 2, operator)),
             _ => Some((operator.name, 1, operator)),
@@ -310,7 +310,7 @@ impl Script {
             }
         }
         if query.contains("{y}") || query.contains("{versions}") {
-            let y = self.table(draft, all == UPDATING);
+            let y = self.table(draft, choices == UPDATING);
             if query.contains("{versions}") {
                 query = query.replace("{versions}", &self.view(&VERSIONS.replace("{y}", &y)));
             }
@@ -323,20 +323,20 @@ impl Script {
     pub(super) fn draw_views(&mut self, draft: &mut Draft<'_>) -> String {
         self.is_delayed = false;
         let mut last = self.table(draft, true);
-        let mut updating = *draft.pick(&[0, 0, 1, 1, 2]);
+        let mut updating_count = *draft.pick(&[0, 0, 1, 1, 2]);
         if self.updating.contains(&last) {
             let mut operators = [TIMED, DROPPING_TIME].concat();
             operators.retain(|operator| operator.property == Property::TakesUpdates);
             last = self.apply(draft, &operators, &last);
-            updating = updating.max(1);
+            updating_count = updating_count.max(1);
         } else {
             let shapes: [&[&[_]]; 5] =
                 [&[], &[TIMED], &[TIMED, TIMED], &[DROPPING_TIME], &[TIMED, DROPPING_TIME]];
             let shape = shapes[*draft.pick(&[0, 1, 1, 2, 3, 3, 4])];
-            last = shape.iter().fold(last, |x, all| self.apply(draft, all, &x));
-            updating += u64::from(shape.is_empty());
+            last = shape.iter().fold(last, |x, choices| self.apply(draft, choices, &x));
+            updating_count += u64::from(shape.is_empty());
         }
-        (0..updating).fold(last, |x, _| self.apply(draft, UPDATING, &x))
+        (0..updating_count).fold(last, |x, _| self.apply(draft, UPDATING, &x))
     }
 }
 
@@ -345,16 +345,15 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     let mut script = Script::default();
     records::draw_times(draft);
     for (name, topic) in ["a", "b", "c"].into_iter().zip(records::draw(draft)) {
-        let all = [("none", 2), ("csv", 1), ("json", 2), ("debezium-json", 1), ("database", 5)]
+        let formats = [("none", 2), ("csv", 1), ("json", 2), ("debezium-json", 1), ("database", 5)]
             .map(|(name, weight)| (name, weight, name));
         // The other topics would lie in the database of `input`.
         let may_be_database = topic != "input" || draft.has(("topics", "one"));
-        let offered = if draft.has(("topics", "one with two sources")) {
-            1
-        } else {
-            4 + usize::from(may_be_database)
+        let offered = match draft.has(("topics", "one with two sources")) {
+            true => 1,
+            false => formats.len() - usize::from(!may_be_database),
         };
-        let format = draft.weighted("format", &all[..offered]);
+        let format = draft.weighted("format", &formats[..offered]);
         let key = records::settings_key(topic);
         if !matches!(format, "none" | "csv") {
             draft.set(&format!("{key}.generator.name"), format!("'{format}'"));

@@ -200,6 +200,7 @@ const CONFLICTS: &[Fragment] = fragments! {
     "nothing", hazard: "disorder" => "ON CONFLICT DO NOTHING";
 };
 
+/// Number of recorded expressions that one script checks.
 const EXPRESSIONS: usize = 30;
 
 /// Draws a fragment with equal weights. Also returns its text with all choices made.
@@ -222,6 +223,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         add_source(draft, &mut script, name);
     }
     let mut inserts = String::new();
+    // The first four queries write to sinks without a key, which are the first three of `SINKS`.
     for number in 1..=7 {
         let (rest, sink) = part(draft, "sink table", if number < 5 { &SINKS[..3] } else { SINKS });
         let (mut query, result) = match number {
@@ -279,13 +281,13 @@ fn topic(generator: &str, records: u64) -> String {
 fn add_source(draft: &mut Draft<'_>, script: &mut Script, name: &str) {
     let kinds = [("events", 1, &[][..]), ("others", 2, SOURCES), ("changes", 2, CHANGES)];
     let kinds = if name == "a" { &kinds[..1] } else { &kinds };
-    let (all, key) = (draft.weighted("source", kinds), format!("topics.{name}"));
+    let (fragments, key) = (draft.weighted("source", kinds), format!("topics.{name}"));
     let time = "ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '0.5' SECOND";
-    let columns = if all.is_empty() {
+    let columns = if fragments.is_empty() {
         records::draw_topic(draft, &key, None);
         format!("v INT, {time})\n    WITH ('connector' = 'kafka', 'format' = 'csv'")
     } else {
-        let (rest, Fragment { generator, property, .. }) = part(draft, "source table", all);
+        let (rest, Fragment { generator, property, .. }) = part(draft, "source table", fragments);
         match generator {
             "" => draft.set(&key, "{ rate = '12/s', rows.count = 72 }"),
             _ if property == Property::SkipsOffsets => draft.set(&key, topic(generator, 60)),
@@ -294,7 +296,7 @@ fn add_source(draft: &mut Draft<'_>, script: &mut Script, name: &str) {
         format!("{time},\n    {rest}")
     };
     script.statements.push(format!("CREATE TABLE {name} (k INT, {columns});"));
-    script.add_table(name, all == CHANGES);
+    script.add_table(name, fragments == CHANGES);
 }
 
 /// Columns of all types. `shown` has their values as Flink casts them to strings.
@@ -322,21 +324,22 @@ const TYPED_FORMATS: &[(&str, &str, &str)] = &[
 fn recorded_values(draft: &mut Draft<'_>) -> String {
     let is_usable =
         |line: &&str| !line.starts_with('#') && !line.contains("U&'") && !line.contains("error: ");
-    let all = Vec::from_iter(
+    let recorded = Vec::from_iter(
         FLINK_EXPRESSIONS.lines().filter(is_usable).filter_map(|line| line.split_once(" => ")),
     );
-    let first = (draft.job.seed % all.len() as u64) as usize * 4;
+    let first = (draft.job.seed % recorded.len() as u64) as usize * 4;
     let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));
     let mut cases = String::new();
-    for (number, (expression, value)) in (1..).zip(all.iter().cycle().skip(first).take(EXPRESSIONS))
+    for (number, (expression, value)) in
+        (1..).zip(recorded.iter().cycle().skip(first).take(EXPRESSIONS))
     {
         let found = format!("COALESCE(CAST(({expression}) AS STRING), 'NULL')");
         cases += &format!("    WHEN {found} <> {} THEN 'expression {number}'\n", quoted(value));
     }
     let (format, more, options) = *draft.pick(TYPED_FORMATS);
-    let fields =
-        Vec::from_iter("btlfxnsydhpzarm".chars().map(|name| format!("CAST({name} AS STRING)")))
-            .join(", ");
+    // Each letter is a column of the table `typed`.
+    let casts = "btlfxnsydhpzarm".chars().map(|name| format!("CAST({name} AS STRING)"));
+    let fields = Vec::from_iter(casts).join(", ");
     draft.set("topics.typed", topic(&format!("typed-{format}"), 9));
     draft.set("expected-rows.wrong", "'none'");
     let options = draft.expand(options);

@@ -9,6 +9,7 @@ use stormglass_topologies::configurable::{
 use super::draft::Draft;
 use super::records;
 
+/// The stages of a pattern, with random choices for [`Draft::expand`].
 const STAGES: &str = "stages = [{ except = 0<<||, repeats = 1>> }, \
     { except = <<0|1>>, after = <<'not-next'|'not-between'|'next'|'any', optional = true\
     |'first', repeats = 9|'next', repeats = 9, between = 'next', optional = true\
@@ -133,7 +134,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     let kinds =
         [("any", 5, (0, 0)), ("order-free", 2, (ORDER_FREE, 0)), ("untimed", 2, (0, TIMED))];
     let (wanted, excluded) = draft.weighted("operators", &kinds);
-    if excluded == 0 {
+    let has_time = excluded != TIMED;
+    if has_time {
         records::draw_times(draft);
     }
     for (number, topic) in (1..).zip(records::draw(draft)) {
@@ -145,12 +147,12 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
             ("with state", 1, "counted"),
         ];
         let watermarks =
-            if excluded == 0 { draft.weighted("watermarks", &strategies) } else { "untimed" };
+            if has_time { draft.weighted("watermarks", &strategies) } else { "untimed" };
         graph.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], watermarks);
         graph.add_stream(name, false);
         graph.spouts += 1;
     }
-    let mut common = u16::MAX;
+    let mut common_flags = u16::MAX;
     for number in 1..=draft.between(3, 10) {
         let weight = |kind: &BoltKind| match kind.hints.weight {
             _ if !kind.has(wanted) || kind.is & excluded != 0 => 0,
@@ -160,25 +162,26 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
             None if kind.has(WIDE) => 2,
             None => 1,
         };
-        let all = OPERATORS.iter().map(|kind| (kind.name, weight(kind), kind));
-        let available = Vec::from_iter(all.filter(|(_, weight, _)| *weight > 0));
+        let weights = OPERATORS.iter().map(|kind| (kind.name, weight(kind), kind));
+        let available = Vec::from_iter(weights.filter(|(_, weight, _)| *weight > 0));
         let operator = draft.weighted("operator", &available);
         graph.add_operator(draft, number, operator);
-        common &= operator.is;
+        common_flags &= operator.is;
     }
     let unread = graph.streams.iter().filter(|stream| !stream.is_read);
     let unread: Vec<String> = unread.map(|stream| stream.name.clone()).collect();
-    let at_once = draft.weighted("sinks", &[("one", 1, unread.len()), ("one a stream", 7, 1)]);
-    for (number, from) in (1..).zip(unread.chunks(at_once)) {
-        let all = [("shuffle", 3), ("fields", 3), ("global", 2), ("all", 1)];
-        let by =
-            draft.weighted("grouping of a sink", &all.map(|(name, weight)| (name, weight, name)));
+    let streams_per_sink =
+        draft.weighted("sinks", &[("one", 1, unread.len()), ("one a stream", 7, 1)]);
+    for (number, from) in (1..).zip(unread.chunks(streams_per_sink)) {
+        let weights = [("shuffle", 3), ("fields", 3), ("global", 2), ("all", 1)];
+        let by = draft
+            .weighted("grouping of a sink", &weights.map(|(name, weight)| (name, weight, name)));
         graph.add(&format!("publish-{number}"), "sink", draft.between(1, 2), from, by);
     }
-    draft.repeats_keys = common & PURE == PURE;
+    draft.repeats_keys = common_flags & PURE == PURE;
     draft.set("topology.name", "'generated'");
     draft.set("topology.settings.components", format!("[\n{}]", graph.components.concat()));
-    if common & ORDER_FREE != 0 {
+    if common_flags & ORDER_FREE != 0 {
         draft.set("topology.settings.commutative-outputs", true);
     }
 }

@@ -56,8 +56,8 @@ impl<'a> Iterator for CsvFile<'a> {
 
     fn next(&mut self) -> Option<CsvRow<'a>> {
         let bytes = Some(self.rest.as_bytes()).filter(|rest| !rest.is_empty())?;
-        let found = memchr::memchr2(b'\n', b'"', bytes);
-        let mut text = found.map_or(self.rest, |at| &self.rest[..=at]);
+        let end_or_quote = memchr::memchr2(b'\n', b'"', bytes);
+        let mut text = end_or_quote.map_or(self.rest, |at| &self.rest[..=at]);
         let (line, mut has_open_quote, has_quote) = (self.next_line, false, text.ends_with('"'));
         // Only a quote can make a row longer than its first line.
         if has_quote {
@@ -125,6 +125,7 @@ impl<'a> CsvFile<'a> {
 
     /// Returns the next row with its line end, or `None` if one of its quotes is not closed.
     fn quoted_row(&mut self) -> Option<&'a str> {
+        // Only the length counts, so the two buffers are overwritten and never read.
         let (mut values, mut ends, mut length) = ([0; 256], [0; 16], 0);
         let build = || ReaderBuilder::new().terminator(Terminator::Any(b'\n')).build();
         let reader = self.reader.get_or_insert_with(build);
@@ -195,23 +196,23 @@ impl<'a> CsvFile<'a> {
                 names.iter().position(|name| name.eq_ignore_ascii_case(column) && is_free(name))
             })
         };
-        let found: Vec<Option<usize>> = columns.iter().map(position).collect();
+        let positions: Vec<Option<usize>> = columns.iter().map(position).collect();
         let help = format!("begin the file with a header that has the names {}", columns.join(","));
         let error = |field, message| Err(self.error_at(self.header, field, message).help(&help));
-        for at in found.iter().flatten() {
+        for at in positions.iter().flatten() {
             if let Some(again) = (at + 1..names.len()).find(|other| names[*other] == names[*at]) {
                 return error(again, format!("the header has the column `{}` twice", names[*at]));
             }
         }
-        let Some(missing) = found.iter().position(Option::is_none) else {
-            return Ok(Some(found.into_iter().flatten().collect()));
+        let Some(missing) = positions.iter().position(Option::is_none) else {
+            return Ok(Some(positions.into_iter().flatten().collect()));
         };
-        let names_none = found.iter().all(Option::is_none);
+        let matches_none = positions.iter().all(Option::is_none);
         let is_value = |name: &String| {
             name.starts_with(|first: char| first.is_ascii_digit() || first == '-')
                 && !name.contains(char::is_alphabetic)
         };
-        if let Some(at) = names.iter().position(is_value).filter(|_| names_none) {
+        if let Some(at) = names.iter().position(is_value).filter(|_| matches_none) {
             return error(at, format!("the header has the value `{}` for a name", names[at]));
         }
         if names.iter().any(|name| name.contains([';', '\t', '\r'])) {
@@ -221,7 +222,7 @@ impl<'a> CsvFile<'a> {
         // A header of one word, such as `record`, names no columns.
         let is_word =
             |name: &String| name.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
-        let is_anonymous = names_none && matches!(&names[..], [only] if is_word(only));
+        let is_anonymous = matches_none && matches!(&names[..], [only] if is_word(only));
         let is_unrelated = |(name, column): &(&String, &String)| {
             let (name, column) = (name.to_lowercase(), column.to_lowercase());
             !name.contains(&column) && !column.contains(&name)
@@ -229,7 +230,7 @@ impl<'a> CsvFile<'a> {
         // One unrelated name among related ones cannot be a swap of two columns.
         let unrelated = names.iter().zip(columns).filter(is_unrelated).count();
         let is_renamed = names.len() == columns.len()
-            && unrelated <= usize::from(!names_none)
+            && unrelated <= usize::from(!matches_none)
             && !names.iter().any(String::is_empty);
         if is_anonymous || is_renamed {
             return Ok(None);

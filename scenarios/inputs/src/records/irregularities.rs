@@ -132,8 +132,9 @@ impl Arrivals {
     #[inline(always)]
     pub(super) fn next(&mut self) -> u64 {
         let denominator = self.rate.records * self.factor;
-        self.nanos += self.gap.0;
-        self.remainder += self.gap.1;
+        let (whole, remainder) = self.gap;
+        self.nanos += whole;
+        self.remainder += remainder;
         if self.remainder >= denominator {
             self.remainder -= denominator;
             self.nanos += 1;
@@ -236,8 +237,8 @@ impl Poison {
             return;
         }
         let letters = text.chars().count().max(1) as u32;
-        let at = Between { min: 0, max: letters - 1 };
-        let at = sample(at, self.seed, "input.poison.at", self.records) as usize;
+        let positions = Between { min: 0, max: letters - 1 };
+        let at = sample(positions, self.seed, "input.poison.at", self.records) as usize;
         let before = text.chars().take(at);
         *text =
             before.chain([UNREADABLE]).chain(text.chars().skip(at + 1)).collect::<String>().into();
@@ -251,19 +252,19 @@ pub(super) fn repeats(
     seed: u64,
 ) -> Vec<Vec<ProducerRetry>> {
     let mut sampler = RecordSampler::new(share, seed, "input.repeats");
-    let after = Between { min: Span::millis(1), max: MAX_REPEAT_DELAY };
-    let mut all = Vec::with_capacity(logs.len());
+    let delays = Between { min: Span::millis(1), max: MAX_REPEAT_DELAY };
+    let mut by_partition = Vec::with_capacity(logs.len());
     for (partition, records) in (0..).zip(logs) {
         let mut repeats = Vec::new();
         for (offset, arrival) in (0..).zip(records.arrivals()) {
             if sampler.next() {
                 let number = partition << 48 | offset;
-                let after = sample(after, seed, "input.repeats.after", number);
+                let after = sample(delays, seed, "input.repeats.after", number);
                 repeats.push(ProducerRetry { at: arrival + after, offset });
             }
         }
         repeats.cold_sort_by_key(|repeat| (repeat.at, repeat.offset));
-        all.push(repeats);
+        by_partition.push(repeats);
     }
-    all
+    by_partition
 }

@@ -37,6 +37,7 @@ impl<'a> TopicTable<'a> {
         let initial = rows.iter().take_while(|row| row.is_initial).count();
         let records = rows.iter().enumerate().map(|(at, row)| {
             let slot = at.checked_sub(initial).map(|at| at * count / (rows.len() - initial));
+            // Initial rows arrive after 1 ns, because `distribute` takes 0 for no arrival time.
             let arrival = Instant(slot.map_or(1, |slot| arrivals[slot]));
             let record = Record::from_value(arrival, row.value.as_deref());
             row.key
@@ -116,7 +117,8 @@ impl RecordParser for TableCsvParser<'_> {
 
 /// Whether a record has a timestamp that does not follow from its arrival.
 fn has_timestamp(record: &Record) -> bool {
-    record.arriving_at(Instant(record.arrival.0 + 1_000_000)).timestamp() == record.timestamp()
+    let one_milli_later = Instant(record.arrival.0 + 1_000_000);
+    record.arriving_at(one_milli_later).timestamp() == record.timestamp()
 }
 
 /// Gives a record without a timestamp the time of its arrival on the clock of a script.

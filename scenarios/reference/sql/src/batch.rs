@@ -211,11 +211,8 @@ impl BatchEvaluator<'_> {
             {
                 let input =
                     (self.scan_slices(&relation.inputs[0], &sliced)?, Some(slicing.end_column));
-                staged(
-                    OverlappingWindows::new(GroupCalls::new(calls, self), slicing, &late),
-                    [input],
-                    settling,
-                )
+                let windows = OverlappingWindows::new(GroupCalls::new(calls, self), slicing, &late);
+                staged(windows, [input], settling)
             }
             Operator::Group { keys, calls, .. } => {
                 let end = window_end(keys);
@@ -387,13 +384,13 @@ impl BatchEvaluator<'_> {
         let arrival = (0..left.width()).find(|at| self.arrivals_in(left, *at).is_some());
         let mut output = Vec::new();
         for row in rows {
-            let table = arrival.and_then(|at| {
-                snapshots.iter().rfind(|snapshot| Value::Int(snapshot.0) <= row[at])
-            });
+            let snapshot = arrival
+                .and_then(|at| snapshots.iter().rfind(|(since, _)| Value::Int(*since) <= row[at]));
             let unknown = BatchEvalError::TimeDependent(
                 "a look-up join reads its table when a row is processed",
             );
-            output.extend(join_rows(&[row], &table.ok_or(unknown)?.1, how, on, widths(join))?);
+            let (_, table) = snapshot.ok_or(unknown)?;
+            output.extend(join_rows(&[row], table, how, on, widths(join))?);
         }
         Ok(output)
     }
@@ -493,6 +490,7 @@ impl BatchEvaluator<'_> {
                         "versions of a row do not arrive in the order of time",
                     ));
                 }
+                // Append the row number.
                 changes.iter_mut().for_each(|(_, row)| row.push(1.into()));
                 Ok(changes)
             }
@@ -548,37 +546,32 @@ impl BatchEvaluator<'_> {
         let mut result = Vec::new();
         for (row, stored) in on_time.chain(late_rows) {
             let mut valid: Option<&(RowKind, Row)> = None;
-            for (version, watermark) in versions.iter().zip(&arrival_watermarks) {
-                let at = &version.1[*version_time];
-                let has_begun = *at != Value::Null && *at <= row[*time];
+            for (change, watermark) in versions.iter().zip(&arrival_watermarks) {
+                let (kind, version) = change;
+                let since = &version[*version_time];
+                let has_begun = *since != Value::Null && *since <= row[*time];
                 let is_visible = match stored {
-                    Some(stored) => version.0.adds() && stored.contains(&version.1),
+                    Some(stored) => kind.adds() && stored.contains(version),
                     None => Value::Int(*watermark) < row[*time],
                 };
                 // Of two changes of a key with the same time, the later one wins.
                 if has_begun
                     && is_visible
-                    && valid.is_none_or(|(_, valid)| valid[*version_time] <= *at)
-                    && holds(&same_key, &[&row[..], &version.1].concat())?
+                    && valid.is_none_or(|(_, valid)| valid[*version_time] <= *since)
+                    && holds(&same_key, &[&row[..], version].concat())?
                 {
-                    valid = Some(version);
+                    valid = Some(change);
                 }
             }
             let valid = valid.filter(|(kind, _)| kind.adds());
-            let mut found = valid.map(|(_, version)| [&row[..], version].concat());
-            if let Some(both) = &found
-                && !holds(&on, both)?
-            {
-                found = None;
-            }
-            match found {
-                Some(both) => result.push(both),
-                None if outer => {
+            match valid.map(|(_, version)| [&row[..], version].concat()) {
+                Some(joined) if holds(&on, &joined)? => result.push(joined),
+                _ if outer => {
                     let mut row = row;
                     row.resize(relation.width(), Value::Null);
                     result.push(row);
                 }
-                None => {}
+                _ => {}
             }
         }
         Ok(result)

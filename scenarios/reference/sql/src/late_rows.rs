@@ -23,10 +23,8 @@ impl LateRows {
     pub fn new(bolts: &[(Relation, String)], late: &[&LateTuple]) -> LateRows {
         let rows_of_bolt = |(operator, bolt): &(Relation, String)| {
             let reports = late.iter().filter(|tuple| tuple.bolt == **bolt);
-            (
-                operator.clone(),
-                reports.filter_map(|tuple| decode_late_row(tuple, operator)).collect(),
-            )
+            let rows = reports.filter_map(|tuple| decode_late_row(tuple, operator));
+            (operator.clone(), rows.collect())
         };
         LateRows(RefCell::new(bolts.iter().map(rows_of_bolt).collect()))
     }

@@ -56,11 +56,13 @@ impl Meaning {
             let is_held = |row: &[Value]| {
                 held.get(&key_of(row)).is_some_and(|held| row.iter().zip(*held).all(is_close))
             };
+            // Expect one row per key, if possible the one that the sink holds.
             expected.sort_by_cached_key(|row| (key_of(row), !is_held(row)));
             expected.dedup_by_key(|row| key_of(row));
         }
         expected.into_iter().for_each(|row| *surplus.entry(row).or_default() -= 1);
         let mut wrong: Vec<_> = surplus.into_iter().filter(|(_, times)| *times != 0).collect();
+        // A missing row and a surplus one cancel if they differ only by rounding.
         let has_floats = |row: &[Value]| row.iter().any(|value| matches!(value, Value::Float(_)));
         for at in 0..wrong.len() {
             let Some(((row, times), later)) = wrong[at..].split_first_mut() else { continue };

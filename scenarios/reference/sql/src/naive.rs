@@ -49,7 +49,7 @@ struct Grid {
 
 impl Grid {
     fn renamed(mut self, names: &[Ident]) -> Grid {
-        self.labels.iter_mut().zip(names).for_each(|(label, new)| label.1.clone_from(&new.name));
+        self.labels.iter_mut().zip(names).for_each(|((_, name), new)| name.clone_from(&new.name));
         self
     }
 }
@@ -122,12 +122,9 @@ impl<'a> Env<'a> {
         if query.limit.is_some() || query.offset > 0 {
             let all = (0..grid.rows.len()).collect();
             // A key that is not selected is unknown here, and must not be taken from an outer row.
-            let order = Env { outer: None, ..self.at(&grid.labels, &[]) }.sorted(
-                &grid.rows,
-                all,
-                &query.order,
-                true,
-            )?;
+            let env = Env { outer: None, ..self.at(&grid.labels, &[]) };
+            let is_strict = true;
+            let order = env.sorted(&grid.rows, all, &query.order, is_strict)?;
             let kept = order.iter().skip(query.offset as usize);
             let kept = kept.take(query.limit.unwrap_or(u32::MAX) as usize);
             grid.rows = kept.map(|(_, at)| grid.rows[*at].clone()).collect();
@@ -175,7 +172,7 @@ impl<'a> Env<'a> {
                 kept.push(row);
             }
         }
-        // Each column of the result is a column of the input, or an expression.
+        // Each column of the result is a column of the input (`Ok`), or an expression (`Err`).
         let (mut result, mut items) = (Grid::default(), Vec::new());
         for item in &select.items {
             let mut add = |name: &str, item| {
@@ -187,8 +184,8 @@ impl<'a> Env<'a> {
                     return unknown("`*` after USING");
                 }
                 SelectItem::Wildcard(table, _) => (labels.iter().enumerate())
-                    .filter(|(_, label)| table.as_ref().is_none_or(|table| table.name == label.0))
-                    .for_each(|(at, label)| add(&label.1, Ok(at))),
+                    .filter(|(_, (own, _))| table.as_ref().is_none_or(|table| table.name == *own))
+                    .for_each(|(at, (_, name))| add(name, Ok(at))),
                 SelectItem::Expr(expr, alias) => {
                     let own =
                         if let ExprKind::Name(path) = &expr.kind { path.last() } else { None };
@@ -285,8 +282,10 @@ impl<'a> Env<'a> {
                 if is_reversed { b[at].cmp(&a[at]) } else { a[at].cmp(&b[at]) }
             });
         }
-        let is_tie =
-            |two: &[(Line, usize)]| two[0].0 == two[1].0 && rows[two[0].1] != rows[two[1].1];
+        let is_tie = |pair: &[(Line, usize)]| {
+            let ((a_key, a), (b_key, b)) = (&pair[0], &pair[1]);
+            a_key == b_key && rows[*a] != rows[*b]
+        };
         if is_strict && keyed.windows(2).any(is_tie) {
             unknown("ties in an order")
         } else {
@@ -305,10 +304,11 @@ impl<'a> Env<'a> {
         let labels = [&left.labels[..], &right.labels].concat();
         let mut using = Vec::new();
         for (at, (_, name)) in right.labels.iter().enumerate() {
+            // A natural join has an empty list of names.
             let is_named =
                 |all: &Vec<Ident>| all.is_empty() || all.iter().any(|other| other.name == *name);
             if clause.using.as_ref().is_some_and(is_named)
-                && let Some(own) = left.labels.iter().position(|label| label.1 == *name)
+                && let Some(own) = left.labels.iter().position(|(_, other)| other == name)
             {
                 using.push([own, left.labels.len() + at]);
             }
@@ -334,11 +334,8 @@ impl<'a> Env<'a> {
                 rows.push([own.clone(), nulls(&right.labels)].concat());
             }
         }
-        let alone = right
-            .rows
-            .iter()
-            .enumerate()
-            .filter(|(at, _)| clause.keeps_right && !matched.contains(at));
+        let numbered = right.rows.iter().enumerate();
+        let alone = numbered.filter(|(at, _)| clause.keeps_right && !matched.contains(at));
         rows.extend(alone.map(|(_, row)| [nulls(&left.labels), row.clone()].concat()));
         // A name without a table finds the first column, which is the merged one.
         for row in &mut rows {
@@ -379,14 +376,14 @@ impl<'a> Env<'a> {
             }
         };
         if let Some(alias) = alias {
-            grid.labels.iter_mut().for_each(|label| label.0.clone_from(&alias.name));
+            grid.labels.iter_mut().for_each(|(owner, _)| owner.clone_from(&alias.name));
         }
         Ok(grid.renamed(&table.columns))
     }
 
     fn named(&self, name: &Ident) -> Known<Rc<Grid>> {
         let (position, local) =
-            (name.location.start, self.with.iter().rfind(|view| view.0 == name.name));
+            (name.location.start, self.with.iter().rfind(|(view, _)| *view == name.name));
         if let Some(grid) = self.cache.borrow().get(&position) {
             return Ok(grid.clone());
         }
@@ -421,7 +418,7 @@ impl<'a> Env<'a> {
         };
         lengths.sort_by_key(|(name, _)| name.as_ref().and_then(place));
         let mut lengths =
-            lengths.iter().map(|length| self.millis(&length.1)).collect::<Known<Vec<_>>>()?;
+            lengths.iter().map(|(_, length)| self.millis(length)).collect::<Known<Vec<_>>>()?;
         let kind = call.name.name.to_ascii_uppercase();
         if kind == "TUMBLE" {
             lengths.insert(0, lengths[0]);
@@ -434,6 +431,7 @@ impl<'a> Env<'a> {
             for at in partition {
                 let time = time_of(&at)?;
                 let floor = |length: i64| time - (time - offset).rem_euclid(length);
+                // For a session, `step` is the gap.
                 let extend =
                     |edge: i64, next: &i64| if (next - edge).abs() <= step { *next } else { edge };
                 for number in 0..(size / step).max(1) {
@@ -456,7 +454,7 @@ impl<'a> Env<'a> {
         }
         let added = ["window_start", "window_end", "window_time"]
             .map(|name| (String::new(), name.to_string()));
-        if input.labels.iter().any(|label| added.iter().any(|new| new.1 == label.1)) {
+        if input.labels.iter().any(|(_, name)| added.iter().any(|(_, new)| new == name)) {
             return unknown("windows over columns of other windows");
         }
         Ok(Grid { labels: [&input.labels[..], &added].concat(), rows })

@@ -247,11 +247,8 @@ impl QueryOracle {
         if input.map(|partition| partition.log.len()).sum::<u64>() > naive::MAX_RECORDS {
             return naive::unknown(format!("more than {} records", naive::MAX_RECORDS));
         }
-        if run
-            .late
-            .iter()
-            .any(|late| self.event_time_operators.iter().any(|operator| late.bolt == operator.1))
-        {
+        let has_late_rows = |bolt: &String| run.late.iter().any(|late| late.bolt == **bolt);
+        if self.event_time_operators.iter().any(|(_, bolt)| has_late_rows(bolt)) {
             return naive::unknown("late rows");
         }
         // Only here do values change their type without a CAST.
@@ -268,12 +265,7 @@ impl QueryOracle {
         }
         match self.meaning(run) {
             Ok(meaning) if !meaning.unstable.is_empty() => return Err(READS_THE_CLOCK.into()),
-            Err(BatchEvalError::StreamOnly)
-                if run
-                    .late
-                    .iter()
-                    .any(|late| self.pattern_bolts.iter().any(|bolt| late.bolt == **bolt)) =>
-            {
+            Err(BatchEvalError::StreamOnly) if self.pattern_bolts.iter().any(has_late_rows) => {
                 return naive::unknown("late rows");
             }
             Ok(_) | Err(BatchEvalError::StreamOnly) => {}
@@ -292,12 +284,12 @@ impl QueryOracle {
         };
         let tables = queries.iter().map(|query| naive::evaluate(query, &read));
         let rows = tables.collect::<Result<Vec<_>, _>>()?.concat();
-        let is_fitted = |(value, column): (&Value, &Column)| match (value, column.ty) {
+        let needs_fitting = |(value, column): (&Value, &Column)| match (value, column.ty) {
             (Value::Str(text), SqlType::Varchar(limit)) => text.chars().count() > limit as usize,
             (Value::Str(text), SqlType::Char(length)) => text.chars().count() != length as usize,
             _ => false,
         };
-        if rows.iter().any(|row| row.iter().zip(&self.relation.columns).any(is_fitted)) {
+        if rows.iter().any(|row| row.iter().zip(&self.relation.columns).any(needs_fitting)) {
             return naive::unknown("strings that the sink trims or pads");
         }
         Ok(rows)

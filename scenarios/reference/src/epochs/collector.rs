@@ -323,9 +323,10 @@ impl<'a> OracleCollector<'a> {
     /// Sends a tuple over the only outlet, to the owner of its key.
     #[inline(never)]
     fn send_by_key(&mut self, field: u16, values: &[Value]) {
-        let Emitter { routing: part, assigner: spread, .. } = self.emitter;
+        let Emitter { routing, assigner, .. } = self.emitter;
         let hash = hash_fields(values, &[field]);
-        self.send_to(owner(spread.group(hash), part.outlets[0].tasks, spread.groups), hash, values);
+        let index = owner(assigner.group(hash), routing.outlets[0].tasks, assigner.groups);
+        self.send_to(index, hash, values);
     }
 
     /// Sends a tuple over the only outlet, which has a shuffle grouping.
@@ -352,8 +353,9 @@ impl<'a> OracleCollector<'a> {
 
     #[inline(always)]
     fn next_child(&mut self) -> Child {
-        let child = self.parent.step(self.next_emission.0);
-        self.next_emission.0 += self.next_emission.1;
+        let (number, step) = &mut self.next_emission;
+        let child = self.parent.step(*number);
+        *number += *step;
         child
     }
 
@@ -382,7 +384,7 @@ impl<'a> OracleCollector<'a> {
         let (root, arity) = (self.root, values.len() as u16);
         let mut reached = false;
         for (nth, outlet) in
-            routing.outlets.iter().enumerate().filter(|outlet| outlet.1.stream == stream)
+            routing.outlets.iter().enumerate().filter(|(_, outlet)| outlet.stream == stream)
         {
             let tuple = SentTuple { root, child, arity, contents, input: outlet.input };
             reached |= self.send_over(nth, outlet, tuple, direct, values);

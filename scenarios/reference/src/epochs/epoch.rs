@@ -77,12 +77,8 @@ impl Scratch {
     fn add_from_spouts(&self, dataflow: &Dataflow, to: &Component, out: &mut Vec<QueuedTuple>) {
         for (from, channel) in self.channels_to(dataflow, to) {
             if dataflow.topology.component_of(from).inputs.is_empty() {
-                out.extend(
-                    channel.sent[channel.carried_over..]
-                        .iter()
-                        .rev()
-                        .filter_map(|tuple| tuple.to_queued()),
-                );
+                let new = &channel.sent[channel.carried_over..];
+                out.extend(new.iter().rev().filter_map(|tuple| tuple.to_queued()));
             }
         }
     }
@@ -296,7 +292,7 @@ impl Oracle {
                         let (results, sink) = (&mut self.results[id], replay.component);
                         outputs
                             .iter()
-                            .for_each(|(key, output)| _ = results.add(sink, *key, output.2));
+                            .for_each(|(key, (.., hash))| _ = results.add(sink, *key, *hash));
                     }
                     self.direct_writes.push(EpochWrites { task: replay.task, outputs, sums });
                 }
@@ -308,7 +304,7 @@ impl Oracle {
                     )?;
                     if replay.dataflow.topology.has_commutative_outputs() {
                         let (results, sink) = (&mut self.results[id], replay.component);
-                        outputs.iter().for_each(|output| _ = results.add(sink, 0, output.2));
+                        outputs.iter().for_each(|(.., hash)| _ = results.add(sink, 0, *hash));
                     }
                     self.outputs.expect((replay.task, generation, replay.checkpoint), outputs);
                 }
@@ -369,7 +365,7 @@ impl EpochReplay<'_> {
     fn replay_spout(
         &self,
         log: &InputLog,
-        SpoutProgress { positions, removed, mut time, state: remembered }: SpoutProgress<'_>,
+        SpoutProgress { positions, removed, mut time, state }: SpoutProgress<'_>,
         out: &mut OracleCollector<'_>,
         spout: &mut dyn Spout,
     ) -> CheckResult<()> {
@@ -378,17 +374,17 @@ impl EpochReplay<'_> {
         let is_end = |at: usize, next: u64| !log.is_unbounded && log.partitions[at].len() <= next;
         // Cache the last partition and whether this task reads it, because records arrive in
         // batches.
-        let mut last = (Partition(0), self.reads_partition(0, positions));
+        let (mut last, mut is_assigned) = (Partition(0), self.reads_partition(0, positions));
         // By partition: the segment that is being read.
         let mut segments = vec![None::<RecordRange>; positions.len()];
         for chunk in self.entry_chunks() {
             for entry in chunk {
                 let (partition, offset) = (entry.root.partition(), entry.root.offset());
                 let at = usize::from(partition.0);
-                if last.0 != partition {
-                    last = (partition, self.reads_partition(at, positions));
+                if last != partition {
+                    (last, is_assigned) = (partition, self.reads_partition(at, positions));
                 }
-                let is_assigned = last.1;
+                // A tick has no record. It marks its partition idle, or seals it at its end.
                 let is_tick = entry.child.is_tick() && time.is_some();
                 if !is_assigned
                     || entry.from != Sender::BROKER
@@ -436,7 +432,7 @@ impl EpochReplay<'_> {
                 if time.as_mut().is_some_and(|time| time.mark_active(task, at)) {
                     out.emit_time_signal(Value::Bool(true));
                 }
-                let partition_state = remembered.get_mut(at..=at).unwrap_or_default();
+                let partition_state = state.get_mut(at..=at).unwrap_or_default();
                 let root = Root::new(partition, offset);
                 let mut execution = Execution::of_record(&mut *out, root, partition_state);
                 let outcome = record.map_or(Ok(()), |record| {
@@ -487,19 +483,14 @@ impl EpochReplay<'_> {
         let mut from = self.task_history.entries.start();
         // Execute up to each state read in turn, and finally up to the snapshot.
         for read in self.task_history.reads_until(self.cut.entries).map(Some).chain([None]) {
-            let until = read.map_or(self.cut.entries, |look| look.entries.max(from));
+            let until = read.map_or(self.cut.entries, |read| read.entries.max(from));
             for mut rest in self.task_history.entries.range(from, until) {
                 while let Some(first) = rest.first() {
                     out.watermark = watermark(self.component, operator_state);
                     if first.root.is_timer() && first.from.task() == Some(self.task) {
                         rest = &rest[1..];
-                        self.on_processing_timer(
-                            first,
-                            table.as_deref_mut(),
-                            operator_state,
-                            out,
-                            bolt,
-                        )?;
+                        let table = table.as_deref_mut();
+                        self.on_processing_timer(first, table, operator_state, out, bolt)?;
                         continue;
                     }
                     let (entries, channel, at) = self.receive(out.emitter.channels, &mut rest)?;
@@ -511,23 +502,17 @@ impl EpochReplay<'_> {
                     if feed.carries_watermarks {
                         for (entry, sent) in inputs {
                             let table = table.as_deref_mut();
-                            self.on_time_signal(
-                                entry,
-                                sent.values(arena),
-                                table,
-                                operator_state,
-                                out,
-                                bolt,
-                            )?;
+                            let values = sent.values(arena);
+                            self.on_time_signal(entry, values, table, operator_state, out, bolt)?;
                         }
                     } else {
                         let lost_watermark =
                             table.as_ref().map_or(BEGINNING, |table| table.lost_watermark);
-                        if let Some(met) = watermarks
+                        if let Some(recorded) = watermarks
                             .as_mut()
                             .filter(|_| out.watermark.max(lost_watermark) > BEGINNING)
                         {
-                            met.extend(inputs.clone().map(|(entry, sent)| {
+                            recorded.extend(inputs.clone().map(|(entry, sent)| {
                                 TupleWatermark::new(
                                     entry.root,
                                     sent.input,
@@ -537,7 +522,7 @@ impl EpochReplay<'_> {
                                 )
                             }));
                         }
-                        shadow.take_if(|twin| twin.is_done());
+                        shadow.take_if(|shadow| shadow.is_done());
                         let table = table.as_deref_mut().filter(|_| feed.is_keyed);
                         table.iter().for_each(|table| {
                             table.prefetch_lists(inputs.clone().map(|(_, sent)| sent.hash()))
@@ -549,7 +534,7 @@ impl EpochReplay<'_> {
                 }
             }
             from = until;
-            read.map_or(Ok(()), |look| self.check_read(table.as_deref(), look))?;
+            read.map_or(Ok(()), |read| self.check_read(table.as_deref(), read))?;
         }
         Ok(())
     }
@@ -608,7 +593,7 @@ impl EpochReplay<'_> {
         shadow: Option<&mut ShadowBolt>,
     ) -> (bool, CheckResult<()>) {
         execution.out.begin_input(entry.tuple(), entry.nondet_count);
-        let result = match shadow.filter(|twin| !twin.is_done()) {
+        let result = match shadow.filter(|shadow| !shadow.is_done()) {
             Some(shadow) => self.execute_twice(entry, tuple, &mut execution, bolt, shadow),
             None => {
                 let outcome =
@@ -626,12 +611,8 @@ impl EpochReplay<'_> {
         tuple: &Tuple<'_>,
     ) -> (StepKind, Option<Vec<Value>>) {
         let input = &self.component.inputs[tuple.input];
-        tuple_step(
-            entry.from.task().unwrap_or_default(),
-            input.stream,
-            &input.grouping,
-            tuple.values,
-        )
+        let from = entry.from.task().unwrap_or_default();
+        tuple_step(from, input.stream, &input.grouping, tuple.values)
     }
 
     /// Executes a tuple on both copies of a bolt, and compares the results.
@@ -762,10 +743,10 @@ impl EpochReplay<'_> {
     }
 
     /// Checks that a state read returned the row that the oracle has now.
-    fn check_read(&self, table: Option<&OracleTable>, look: &StateRead) -> CheckResult<()> {
-        match table.map(|table| table.row_fingerprint(look.hash, look.key)) {
-            Some(row) if row == look.row => Ok(()),
-            _ => Err(self.read_violation(look)),
+    fn check_read(&self, table: Option<&OracleTable>, read: &StateRead) -> CheckResult<()> {
+        match table.map(|table| table.row_fingerprint(read.hash, read.key)) {
+            Some(row) if row == read.row => Ok(()),
+            _ => Err(self.read_violation(read)),
         }
     }
 

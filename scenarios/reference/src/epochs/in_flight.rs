@@ -43,15 +43,15 @@ impl Oracle {
 
     /// Puts the in-flight tuples of the last checkpoint at the front of their channels.
     pub(crate) fn restore_in_flight(&self, scratch: &mut Scratch) {
-        for InFlightTuple { channel: lane, component, sent, values } in &self.in_flight {
+        for InFlightTuple { channel, component, sent, values } in &self.in_flight {
             let arena = &mut scratch.arenas[*component];
             let mut sent = *sent;
             if let TupleContents::Values { at, .. } = &mut sent.contents {
                 *at = arena.len() as u32;
             }
             arena.extend_from_slice(values);
-            scratch.channels[*lane].sent.push(sent);
-            scratch.channels[*lane].carried_over += 1;
+            scratch.channels[*channel].sent.push(sent);
+            scratch.channels[*channel].carried_over += 1;
         }
     }
 
@@ -107,7 +107,7 @@ impl EpochReplay<'_> {
                 .into_iter()
                 .filter_map(|saver| Some((saver, self.history.task(saver)?)))
                 .flat_map(|(saver, task_history)| {
-                    task_history.in_flight(self.checkpoint).map(move |m| (saver, m))
+                    task_history.in_flight(self.checkpoint).map(move |state| (saver, state))
                 })
                 .filter(|(_, state)| (state.from, state.to) == (from, self.task))
                 .collect();
@@ -115,14 +115,10 @@ impl EpochReplay<'_> {
         }
         let stray = self.task_history.in_flight(self.checkpoint).find(|state| {
             let is_endpoint = state.from == self.task || state.to == self.task;
+            let topology = &self.dataflow.topology;
             !is_endpoint
-                || !self.dataflow.topology.component_of(state.to).inputs.iter().any(|input| {
-                    self.dataflow
-                        .topology
-                        .component(input.from)
-                        .tasks()
-                        .any(|task| task == state.from)
-                })
+                || !senders(topology, topology.component_of(state.to))
+                    .any(|task| task == state.from)
         });
         match stray {
             Some(state) => Err(self.no_channel_violation(&state)),
@@ -171,7 +167,7 @@ impl EpochReplay<'_> {
             found,
             expected,
         };
-        self.cut_violation(finding, from, saved.iter().map(|(_, mark)| mark.witness).collect())
+        self.cut_violation(finding, from, saved.iter().map(|(_, state)| state.witness).collect())
     }
 
     #[cold]

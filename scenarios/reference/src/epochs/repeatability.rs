@@ -104,10 +104,8 @@ impl ShadowBolt {
             return None;
         }
         let row = execution.rows().0.and_then(KeyRow::existing).map(copy);
-        Some((
-            ExecutionResult { digest: collector.digest, row, operator_state: own },
-            self.is_survivor,
-        ))
+        let result = ExecutionResult { digest: collector.digest, row, operator_state: own };
+        Some((result, self.is_survivor))
     }
 }
 

@@ -53,8 +53,8 @@ impl EpochReplay<'_> {
         expected: Option<&SentTuple>,
         entry: &ExecutionEntry,
     ) -> Box<Violation> {
-        if let Some(due) = expected {
-            return self.order_violation(entry, OrderViolation::NextTuple(due.tuple()));
+        if let Some(next) = expected {
+            return self.order_violation(entry, OrderViolation::NextTuple(next.tuple()));
         }
         let sender = entry.from.task().and_then(|from| Some((from, self.history.task(from)?)));
         let Some((from, emitter)) = sender else {
@@ -117,6 +117,7 @@ impl EpochReplay<'_> {
         collector: &OracleCollector<'_>,
         undeclared: Option<u16>,
     ) -> CheckResult<()> {
+        // In the mask of an entry, bit 15 stands for all streams from 15 on.
         let high = || u16::from(collector.streams_used >> 15 != 0) << 15;
         let used = || collector.streams_used as u16 & 0x7fff | high();
         let emitted_on_unused = entry.unused_streams != 0 && entry.unused_streams & used() != 0;
@@ -160,14 +161,14 @@ impl EpochReplay<'_> {
 
     /// Builds the violation for a tuple that was sent to a target that its grouping does not allow.
     #[cold]
-    fn routing_violation(&self, entry: &ExecutionEntry, astray: MisroutedTuple) -> Box<Violation> {
+    fn routing_violation(&self, entry: &ExecutionEntry, wrong: MisroutedTuple) -> Box<Violation> {
         let routing = &self.dataflow.routing[usize::from(self.component.id.0)];
-        let outlet = &routing.outlets[usize::from(astray.outlet)];
-        let (grouping, child) = (Name(outlet.grouping.to_string()), astray.child);
+        let outlet = &routing.outlets[usize::from(wrong.outlet)];
+        let (grouping, child) = (Name(outlet.grouping.to_string()), wrong.child);
         let (task, tuple) = (self.task, entry.tuple());
         let target = |index: u16| TaskId(outlet.first_task + index);
         let mut events = vec![self.history.witness(self.task, entry)];
-        let (found, expected) = match astray.error {
+        let (found, expected) = match wrong.error {
             RoutingError::WrongTarget(actual, expected) => (target(actual), target(expected)),
             RoutingError::InvalidIndex(index) => {
                 let (to, tasks) = (ComponentId(outlet.to), outlet.tasks);

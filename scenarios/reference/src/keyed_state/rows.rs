@@ -51,17 +51,17 @@ impl Rows {
     }
     /// Returns the key of a row and the values after it: the cells, then any padding.
     #[inline(always)]
-    pub(super) fn row(&self, at: usize) -> (&[Value], &[Value]) {
-        self.key_and_cells(at).split_at(self.headers[at].key_len.into())
+    pub(super) fn row(&self, row: usize) -> (&[Value], &[Value]) {
+        self.key_and_cells(row).split_at(self.headers[row].key_len.into())
     }
     #[inline(always)]
-    pub(super) fn key_and_cells(&self, at: usize) -> &[Value] {
-        &self.values[at * self.width..][..self.width]
+    pub(super) fn key_and_cells(&self, row: usize) -> &[Value] {
+        &self.values[row * self.width..][..self.width]
     }
     /// Returns the values from a row's first cell on.
     #[inline(always)]
-    pub(super) fn cells_mut(&mut self, at: usize, key_len: usize) -> &mut [Value] {
-        &mut self.values[at * self.width + key_len..]
+    pub(super) fn cells_mut(&mut self, row: usize, key_len: usize) -> &mut [Value] {
+        &mut self.values[row * self.width + key_len..]
     }
 
     #[inline(always)]
@@ -73,17 +73,18 @@ impl Rows {
             if entry == EMPTY_SLOT as usize {
                 return None;
             }
-            if entry ^ mixed <= mask {
-                let at = (entry & mask).wrapping_sub(1);
+            let has_same_high_bits = entry ^ mixed <= mask;
+            if has_same_high_bits {
+                let row = (entry & mask).wrapping_sub(1);
                 let is_match = match key {
                     [only] => {
-                        self.values[at.wrapping_mul(self.width)] == *only
-                            && self.headers[at].key_len == 1
+                        self.values[row.wrapping_mul(self.width)] == *only
+                            && self.headers[row].key_len == 1
                     }
-                    all => self.row(at).0 == all,
+                    _ => self.row(row).0 == key,
                 };
                 if is_match {
-                    return Some(at);
+                    return Some(row);
                 }
             }
             slot = (slot + 1) & mask;
@@ -102,8 +103,8 @@ impl Rows {
         }
         let mut nulls = false;
         for hash in hashes {
-            let at = (self.slots[mix(hash) & mask] as usize & mask).saturating_sub(1);
-            let first = at.wrapping_mul(self.width);
+            let row = (self.slots[mix(hash) & mask] as usize & mask).saturating_sub(1);
+            let first = row.wrapping_mul(self.width);
             if let Some([key, .., cell]) = self.values.get(first..first.wrapping_add(self.width)) {
                 nulls ^= matches!(key, Value::Null) ^ matches!(cell, Value::Null);
             }
@@ -114,14 +115,15 @@ impl Rows {
     /// The numbers of all rows with this hash.
     pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = usize> {
         let slots = self.slots.len();
-        let links = (0..slots).map(move |n| self.slots[(mix(hash) + n) & (slots - 1)]);
-        let rows = links.take_while(|link| *link != EMPTY_SLOT).map(|link| self.row_of_entry(link));
-        rows.filter(move |at| self.headers[*at].hash == hash)
+        let entries = (0..slots).map(move |n| self.slots[(mix(hash) + n) & (slots - 1)]);
+        let rows =
+            entries.take_while(|entry| *entry != EMPTY_SLOT).map(|entry| self.row_of_entry(entry));
+        rows.filter(move |row| self.headers[*row].hash == hash)
     }
 
     /// Inserts a row for a new key. Moves the values out of `cells`, leaving nulls.
     pub(super) fn insert(&mut self, hash: i32, group: u16, key: &[Value], cells: &mut [Value]) {
-        let (at, end) = (self.len(), key.len() + cells.len());
+        let (row, end) = (self.len(), key.len() + cells.len());
         if end > self.width {
             self.widen(end);
         }
@@ -129,12 +131,12 @@ impl Rows {
         let cells = cells.iter_mut().map(|cell| std::mem::replace(cell, Value::Null));
         self.values.extend(cells);
         if end < self.width {
-            self.values.resize((at + 1) * self.width, Value::Null);
+            self.values.resize((row + 1) * self.width, Value::Null);
         }
         self.headers.push(RowHeader { hash, group, key_len: key.len() as u16 });
         match self.slots.len() < 2 * self.len() {
             true => self.rebuild_index(),
-            false => self.index_row(at),
+            false => self.index_row(row),
         }
     }
 
@@ -153,34 +155,34 @@ impl Rows {
         self.slots.len() - 1
     }
     /// Returns the slot at which probing for a row starts.
-    fn home_slot(&self, at: usize) -> usize {
-        mix(self.headers[at].hash) & self.mask()
+    fn home_slot(&self, row: usize) -> usize {
+        mix(self.headers[row].hash) & self.mask()
     }
     /// Returns the slot contents that refer to a row.
-    fn slot_entry(&self, at: usize) -> u32 {
-        (mix(self.headers[at].hash) & !self.mask() | (at + 1)) as u32
+    fn slot_entry(&self, row: usize) -> u32 {
+        (mix(self.headers[row].hash) & !self.mask() | (row + 1)) as u32
     }
     fn row_of_entry(&self, entry: u32) -> usize {
         (entry as usize & self.mask()) - 1
     }
 
-    fn index_row(&mut self, at: usize) {
-        let mut slot = self.home_slot(at);
+    fn index_row(&mut self, row: usize) {
+        let mut slot = self.home_slot(row);
         while self.slots[slot] != EMPTY_SLOT {
             slot = (slot + 1) & self.mask();
         }
-        self.slots[slot] = self.slot_entry(at);
+        self.slots[slot] = self.slot_entry(row);
     }
 
     fn rebuild_index(&mut self) {
         self.slots = vec![EMPTY_SLOT; (2 * self.len()).next_power_of_two().max(MIN_SLOTS)];
-        (0..self.len()).for_each(|at| self.index_row(at));
+        (0..self.len()).for_each(|row| self.index_row(row));
     }
 
     /// Removes a row. The last row takes its number.
-    pub(super) fn remove(&mut self, at: usize) {
+    pub(super) fn remove(&mut self, row: usize) {
         let mask = self.mask();
-        let mut hole = self.slot_of(at);
+        let mut hole = self.slot_of(row);
         let mut next = (hole + 1) & mask;
         // Shift later entries back, but never to before their home slot.
         while self.slots[next] != EMPTY_SLOT {
@@ -193,20 +195,20 @@ impl Rows {
         }
         self.slots[hole] = EMPTY_SLOT;
         let last = self.len() - 1;
-        let moved = (at < last).then(|| self.slot_of(last));
+        let moved = (row < last).then(|| self.slot_of(last));
         for value in 0..self.width {
-            self.values.swap(at * self.width + value, last * self.width + value);
+            self.values.swap(row * self.width + value, last * self.width + value);
         }
         self.values.truncate(last * self.width);
-        self.headers.swap_remove(at);
+        self.headers.swap_remove(row);
         if let Some(slot) = moved {
-            self.slots[slot] = self.slot_entry(at);
+            self.slots[slot] = self.slot_entry(row);
         }
     }
 
-    fn slot_of(&self, at: usize) -> usize {
-        let mut slot = self.home_slot(at);
-        while self.slots[slot] != self.slot_entry(at) {
+    fn slot_of(&self, row: usize) -> usize {
+        let mut slot = self.home_slot(row);
+        while self.slots[slot] != self.slot_entry(row) {
             slot = (slot + 1) & self.mask();
         }
         slot

@@ -74,7 +74,7 @@ impl Checker for DurableFilesChecker {
         let packets = MIB / run.scenario.store.packet.0.max(1) + 1;
         let send_time = network.bandwidth.map_or(Span::ZERO, time_per_mib) + round_trip * packets;
         DurableFilesChecker {
-            // Allow for other users of the disks and the network.
+            // One read, one write and the transfer; tripled for other users of disks and network.
             copy_time_per_mib: (time_per_mib(disk) * 2 + send_time) * 3,
             retained: u64::from(run.scenario.checkpoint.retained),
             repair_delay: monitor_interval + COPY_OVERHEAD,
@@ -162,11 +162,8 @@ impl DurableFilesChecker {
             + self.repair_delay
             + verify_time * (self.retained + 1)
             + self.max_copy_time();
-        let healthy_since = leader
-            .at
-            .max(self.granted_at)
-            .max(snapshot.quorum_since)
-            .max(snapshot.stores_healthy_since);
+        let led_since = leader.at.max(self.granted_at);
+        let healthy_since = led_since.max(snapshot.quorum_since).max(snapshot.stores_healthy_since);
         for (&(checkpoint, task), &since) in self.under_replicated.iter() {
             let waited = snapshot.now.since(since.max(healthy_since));
             if waited > max_wait {

@@ -41,10 +41,10 @@ impl Checker for MemoryChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::MemoryReleased];
 
     fn new(run: &RunDescription) -> Self {
-        let lifetime = run.scenario.acking.message_timeout * 3;
+        let tree_lifetime = run.scenario.acking.message_timeout * 3;
         let upload_lifetime = run.scenario.store.objects.unwrap_or_default().abandoned_after * 2;
         MemoryChecker {
-            tree_lifetime: lifetime,
+            tree_lifetime,
             upload_lifetime,
             clock_ppm: run.clock_ppm,
             ..Default::default()
@@ -112,10 +112,10 @@ impl MemoryChecker {
         while samples.get(1).is_some_and(|(at, _)| *at + lifetime <= now) {
             samples.pop_front();
         }
-        let (since, before) = samples[0];
-        let recent = read - before;
+        let (sampled_at, read_before) = samples[0];
+        let recent = read - read_before;
         let Some(running) = self.running_since else { return };
-        let since = since.max(snapshot.healthy_since(node)).max(running);
+        let since = sampled_at.max(snapshot.healthy_since(node)).max(running);
         if since + lifetime <= now && trees > recent {
             let finding = ClusterFinding::TreesKept { task, trees: trees - recent, lifetime };
             findings.report(Subject::Role(Role::Worker), finding.for_process(node), []);

@@ -121,9 +121,9 @@ impl Checker for TableUpdateChecker {
         }
     }
 
-    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        let Observation::Table(event) = seen.observation else { return };
-        match event {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        let Observation::Table(table_event) = event.observation else { return };
+        match table_event {
             // Sinks do not write rows in batches.
             TableEvent::Written { task, table, key, timestamp, .. }
                 if self
@@ -131,7 +131,7 @@ impl Checker for TableUpdateChecker {
                     .component(task)
                     .is_some_and(|component| component.table == TableAccess::Updates) =>
             {
-                let batch = self.batches.entry((seen.node, task, table, timestamp)).or_default();
+                let batch = self.batches.entry((event.node, task, table, timestamp)).or_default();
                 batch.insert(RowKey { table, key });
             }
             TableEvent::Asked { table, key, .. } => {
@@ -147,10 +147,10 @@ impl Checker for TableUpdateChecker {
             TableEvent::CounterAsked { request, table, key } => {
                 let counter = self.counters.get(&RowKey { table, key }).copied();
                 let least = counter.unwrap_or_default().acknowledged.positive;
-                self.pending.insert((seen.node, request), least);
+                self.pending.insert((event.node, request), least);
             }
             TableEvent::CounterRead { request, table, key, value } => {
-                let Some(least) = self.pending.remove(&(seen.node, request)) else { return };
+                let Some(least) = self.pending.remove(&(event.node, request)) else { return };
                 let Counter { sent, .. } =
                     self.counters.get(&RowKey { table, key }).copied().unwrap_or_default();
                 let promises = &self.promises[usize::from(table.0)];
@@ -158,18 +158,18 @@ impl Checker for TableUpdateChecker {
                 let (found, most) = (value, sent.positive);
                 if !(least..=most).contains(&found) {
                     let finding = ClusterFinding::CounterOff { table, key, found, least, most };
-                    seen.report(promises.subject.clone(), finding.for_process(seen.node), []);
+                    event.report(promises.subject.clone(), finding.for_process(event.node), []);
                 }
             }
             TableEvent::ConditionalWrite { request, table, key, from, to } => {
                 let row = self.registers.entry(RowKey { table, key }).or_default();
                 row.is_ambiguous |=
                     row.predecessors.insert(to, from).is_some_and(|other| other != from);
-                self.pending.insert((seen.node, request), row.latest_version);
+                self.pending.insert((event.node, request), row.latest_version);
             }
             TableEvent::ConditionalAnswer { request, table, key, value } => {
                 let row = self.registers.entry(RowKey { table, key }).or_default();
-                let Some(min_version) = self.pending.remove(&(seen.node, request)) else { return };
+                let Some(min_version) = self.pending.remove(&(event.node, request)) else { return };
                 if row.is_ambiguous {
                     return;
                 }
@@ -178,7 +178,7 @@ impl Checker for TableUpdateChecker {
                 if version.is_none_or(|version| version < min_version) {
                     let finding = ClusterFinding::ConditionIgnored { table, key };
                     let subject = self.promises[usize::from(table.0)].subject.clone();
-                    seen.report(subject, finding.for_process(seen.node), []);
+                    event.report(subject, finding.for_process(event.node), []);
                 }
             }
             _ => {}
@@ -200,9 +200,9 @@ impl Checker for TableUpdateChecker {
         let looked_up = &self.looked_up;
         self.batches.retain(|(.., table, timestamp), batch| {
             let promises = &self.promises[usize::from(table.0)];
-            let is_here = |node: NodeId| self.services.service_of(node) == promises.service;
+            let is_replica = |node: NodeId| self.services.service_of(node) == promises.service;
             let (mut replicas, mut complete_replicas) = (0, 0);
-            for (node, rows) in snapshot.tables.iter().filter(|(node, _)| is_here(*node)) {
+            for (node, rows) in snapshot.tables.iter().filter(|(node, _)| is_replica(*node)) {
                 replicas += 1;
                 let timestamp_of = |row: &RowKey| rows.get(*row).map(|cell| cell.written.timestamp);
                 let up_to_date =
@@ -216,6 +216,7 @@ impl Checker for TableUpdateChecker {
                     findings.report(promises.subject.clone(), finding.for_process(*node), []);
                 }
             }
+            // Keep the batch while a replica can still apply a part of it.
             batch.len() > 1 && complete_replicas < replicas.max(1) && batch.is_disjoint(looked_up)
         });
     }

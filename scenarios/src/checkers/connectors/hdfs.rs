@@ -54,10 +54,10 @@ impl Checker for GrowingFilesChecker {
         | GrowingFileEvent::Completed { folder, .. }
         | GrowingFileEvent::FoundComplete { folder, .. }) = file_event;
         let state = self.folders.entry(folder).or_default();
-        let FolderState { lease: newest, end, completed_end: complete } = *state;
-        let lost = |found, before| {
-            let lost = ClusterFinding::AppendedLost { folder, end: found, before };
-            (found < before).then_some(lost)
+        let FolderState { lease: newest, end, completed_end } = *state;
+        let check_loss = |found, before| {
+            let finding = ClusterFinding::AppendedLost { folder, end: found, before };
+            (found < before).then_some(finding)
         };
         let finding = match file_event {
             GrowingFileEvent::Leased { lease, .. } => {
@@ -75,16 +75,16 @@ impl Checker for GrowingFilesChecker {
             GrowingFileEvent::Recovered { end: found, .. } => {
                 state.end = found;
                 // A new temporary file replaces the last one, perhaps just before a crash.
-                let is_replaced = self.renames && found == complete;
-                lost(found, end).filter(|_| !is_replaced)
+                let is_replaced = self.renames && found == completed_end;
+                check_loss(found, end).filter(|_| !is_replaced)
             }
             GrowingFileEvent::Located { task, to, .. } => {
-                let end = if self.renames { complete } else { end };
+                let end = if self.renames { completed_end } else { end };
                 (to > end).then_some(ClusterFinding::ReadTooEarly { task, folder, to, end })
             }
             GrowingFileEvent::Created { lease, from, .. } => {
                 (state.lease, state.end) = (lease, from);
-                lost(from, complete)
+                check_loss(from, completed_end)
             }
             GrowingFileEvent::Completed { lease, to, .. } => {
                 state.completed_end = to;
@@ -93,8 +93,9 @@ impl Checker for GrowingFilesChecker {
             }
             GrowingFileEvent::FoundComplete { end: found, .. } => {
                 state.completed_end = found;
-                let finding = ClusterFinding::RenameLost { folder, end: found, before: complete };
-                (found < complete).then_some(finding)
+                let finding =
+                    ClusterFinding::RenameLost { folder, end: found, before: completed_end };
+                (found < completed_end).then_some(finding)
             }
         };
         if let Some(finding) = finding {

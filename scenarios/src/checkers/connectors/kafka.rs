@@ -32,13 +32,13 @@ impl Checker for BrokerChecker {
         BrokerChecker { committed: SortedMap::new(), leaders: SortedMap::new() }
     }
 
-    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        let Observation::Input(event) = seen.observation else { return };
-        let broker = seen.node;
-        let (partition, epoch) = match event {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        let Observation::Input(input_event) = event.observation else { return };
+        let broker = event.node;
+        let (partition, epoch) = match input_event {
             InputEvent::Committed { partition, epoch, end } => {
                 if self.committed.get(&partition).is_none_or(|(known, _)| *known < end) {
-                    self.committed.insert(partition, (end, **seen));
+                    self.committed.insert(partition, (end, **event));
                 }
                 (partition, epoch)
             }
@@ -50,7 +50,7 @@ impl Checker for BrokerChecker {
                     && end < committed
                 {
                     let finding = ClusterFinding::CommittedMissing { partition, end, committed };
-                    seen.report(BROKER, finding.for_process(broker), [witness]);
+                    event.report(BROKER, finding.for_process(broker), [witness]);
                 }
                 (partition, epoch)
             }
@@ -59,7 +59,7 @@ impl Checker for BrokerChecker {
         match self.leaders.get(&partition).copied() {
             Some((newest, leader)) if newest == epoch && leader != broker => {
                 let finding = ClusterFinding::TwoBrokersLead { partition, epoch };
-                seen.report(BROKER, finding.for_process(broker), []);
+                event.report(BROKER, finding.for_process(broker), []);
             }
             Some((newest, _)) if newest >= epoch => {}
             _ => drop(self.leaders.insert(partition, (epoch, broker))),

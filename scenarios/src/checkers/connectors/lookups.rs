@@ -139,17 +139,17 @@ impl Checker for TableChecker {
         }
     }
 
-    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        self.on_database_row(&seen.observation);
-        let Observation::Table(event) = seen.observation else { return };
-        match event {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        self.on_database_row(&event.observation);
+        let Observation::Table(table_event) = event.observation else { return };
+        match table_event {
             TableEvent::Written { table, key, timestamp, print, .. } => {
                 self.written.insert((RowKey { table, key }, timestamp, print));
             }
             TableEvent::Acknowledged { table, key, timestamp } => {
                 let row = RowKey { table, key };
                 if self.acknowledged.get(&row).is_none_or(|(last, _)| *last < timestamp) {
-                    self.acknowledged.insert(row, (timestamp, seen.at));
+                    self.acknowledged.insert(row, (timestamp, event.at));
                 }
                 if self.promises_of(table).reads_see_writes {
                     self.mark_visible(row, timestamp);
@@ -166,21 +166,21 @@ impl Checker for TableChecker {
                     .and_then(|component| component.service);
                 let visible = self.visible.get(&RowKey { table, key }).copied();
                 let min_timestamp = visible.filter(|_| service == self.promises_of(table).service);
-                self.pending_lookups.insert((seen.node, number), min_timestamp);
+                self.pending_lookups.insert((event.node, number), min_timestamp);
             }
             TableEvent::Found { number, table, key, timestamp, print } => {
                 let row = RowKey { table, key };
                 let subject = self.promises_of(table).subject.clone();
-                let min_timestamp = self.pending_lookups.remove(&(seen.node, number)).flatten();
+                let min_timestamp = self.pending_lookups.remove(&(event.node, number)).flatten();
                 if timestamp.or(self.deleted.get(&row).copied()) < min_timestamp {
-                    let finding = ClusterFinding::StaleRow { table, key }.for_process(seen.node);
-                    seen.report(subject.clone(), finding, []);
+                    let finding = ClusterFinding::StaleRow { table, key }.for_process(event.node);
+                    event.report(subject.clone(), finding, []);
                 }
                 let Some(timestamp) = timestamp else { return };
                 if !self.written.contains(&(row, timestamp, print)) {
                     let finding =
-                        ClusterFinding::UnwrittenRow { table, key }.for_process(seen.node);
-                    seen.report(subject, finding, []);
+                        ClusterFinding::UnwrittenRow { table, key }.for_process(event.node);
+                    event.report(subject, finding, []);
                 }
                 if self.promises_of(table).reads_are_monotonic {
                     self.mark_visible(row, timestamp);

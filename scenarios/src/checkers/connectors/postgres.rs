@@ -45,7 +45,7 @@ struct View {
     versions: Option<BTreeMap<u64, (Generation, u32)>>,
 }
 
-/// Executes the application's statements on a map.
+/// Executes the application's statements on a map. The first column of a row is its key.
 fn final_rows(log: &InputLog, partitions: &[(usize, Vec<String>)]) -> BTreeMap<u64, (u64, bool)> {
     let mut rows: BTreeMap<Value, (Vec<Value>, bool)> = BTreeMap::new();
     for record in partitions.iter().flat_map(|(at, _)| log.partitions[*at].origin().records()) {
@@ -67,8 +67,9 @@ fn copied_row(event: &str, columns: &[String]) -> Option<Vec<Value>> {
     let row = event["after"].as_object().or(event["before"].as_object())?;
     let mut fields: Vec<_> = row.iter().collect();
     fields.cold_sort_by_key(|(name, _)| columns.iter().position(|column| column == *name));
-    let value = |(at, (_, json)): (usize, (_, &serde_json::Value))| match json.as_str() {
-        _ if at > 0 && event["after"].is_null() => Value::Null,
+    let value = |(index, (_, json)): (usize, (_, &serde_json::Value))| match json.as_str() {
+        // A deletion keeps only the key.
+        _ if index > 0 && event["after"].is_null() => Value::Null,
         Some(text) => text.into(),
         None => json.as_i64().map_or(Value::Null, Value::Int),
     };
@@ -83,12 +84,12 @@ impl Checker for DatabaseViewChecker {
         let views = (0..).map(ServiceId).zip(topology.services()).filter_map(|(id, service)| {
             let name = service.settings::<DebeziumSettings>()?.view.as_ref()?;
             let sink = topology.sinks().find(|sink| sink.name == name.as_str())?;
-            let all = (0..run.log.partitions.len() as u16).map(Partition);
-            let tables = all.filter(|partition| is_read_from(topology, id, *partition));
+            let inputs = (0..run.log.partitions.len() as u16).map(Partition);
+            let captured = inputs.filter(|partition| is_read_from(topology, id, *partition));
             let table = |partition: Partition| {
                 (usize::from(partition.0), topology.record_columns(partition).unwrap_or_default())
             };
-            let partitions: Vec<_> = tables.map(table).collect();
+            let partitions: Vec<_> = captured.map(table).collect();
             let writers = sink.tasks().map(|task| task.0).collect();
             let tables = final_rows(&run.log, &partitions);
             let versions = last_write_wins(topology, sink).then(BTreeMap::new);
@@ -119,8 +120,8 @@ impl DatabaseViewChecker {
     /// the events before these offsets.
     pub(crate) fn inherit(&mut self, log: &InputLog, positions: Vec<u64>) {
         for View { partitions, copy, .. } in &mut self.views {
-            for (at, columns) in partitions {
-                let events = log.partitions[*at].records().take(positions[*at] as usize);
+            for (table, columns) in partitions {
+                let events = log.partitions[*table].records().take(positions[*table] as usize);
                 let rows = events.filter_map(|event| copied_row(&event.text, columns));
                 copy.extend(rows.map(|row| (fingerprint(&row[..1]), fingerprint(&row))));
             }

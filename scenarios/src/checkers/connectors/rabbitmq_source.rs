@@ -65,9 +65,9 @@ impl Checker for InputQueueChecker {
                 let queue: &mut QueueState = queues.entry(queue_id(spout, partition)).or_default();
                 let records = (0..).zip(run.log.partitions[usize::from(partition.0)].arrivals());
                 queue.settings = broker.queue;
-                queue
-                    .waiting
-                    .extend(records.map(|(at, arrival)| (arrival, Root::new(partition, at))));
+                queue.waiting.extend(
+                    records.map(|(offset, arrival)| (arrival, Root::new(partition, offset))),
+                );
             }
         }
         let (dataflow, services) = (Arc::clone(&run.dataflow), run.services.clone());

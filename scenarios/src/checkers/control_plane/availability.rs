@@ -22,6 +22,7 @@ const LEADER_SEARCH: Span = Span::secs(2);
 pub(crate) struct AvailabilityChecker {
     /// Maximum election timeout.
     timeout: Span,
+    /// Highest committed index, and the time of its commit.
     last_commit: (Index, Instant),
     /// Time at which a candidate last started an election.
     last_campaign: Instant,
@@ -54,12 +55,14 @@ impl Checker for AvailabilityChecker {
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         // A client that was hit by a fault may have lost its request.
-        let is_waiting = |asked: &&Witness| snapshot.healthy_since(asked.node) < asked.at;
-        let Some(oldest) = self.pending.values().filter(is_waiting).min_by_key(|asked| asked.at)
+        let is_waiting = |request: &&Witness| snapshot.healthy_since(request.node) < request.at;
+        let Some(oldest) =
+            self.pending.values().filter(is_waiting).min_by_key(|request| request.at)
         else {
             return;
         };
-        let since = oldest.at.max(self.last_commit.1).max(snapshot.quorum_since);
+        let (_, committed_at) = self.last_commit;
+        let since = oldest.at.max(committed_at).max(snapshot.quorum_since);
         let waited = snapshot.now.since(since);
         let since_campaign = snapshot.now.since(since.max(self.last_campaign));
         if since_campaign > self.timeout * 3 + LEADER_SEARCH

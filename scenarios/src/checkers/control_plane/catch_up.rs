@@ -41,7 +41,7 @@ impl Checker for CatchUpChecker {
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         let Observation::Raft(point) = event.observation else { return };
-        for (node, own, since) in &mut self.replicas {
+        for (node, commit_index, since) in &mut self.replicas {
             let is_election =
                 matches!(point, RaftPoint::Campaigned { .. } | RaftPoint::MembershipChanged { .. });
             let advances = *node == event.node
@@ -52,14 +52,14 @@ impl Checker for CatchUpChecker {
                         | RaftPoint::Recovered { .. }
                         | RaftPoint::Persisted { .. }
                 );
-            if advances || *own >= self.committed || is_election {
+            if advances || *commit_index >= self.committed || is_election {
                 *since = event.at;
             }
             if let RaftPoint::Committed { index, .. } | RaftPoint::SnapshotInstalled { index, .. } =
                 point
                 && *node == event.node
             {
-                *own = index.max(*own);
+                *commit_index = index.max(*commit_index);
             }
         }
         let indices = self.replicas.iter().map(|(_, index, _)| *index);
@@ -69,15 +69,17 @@ impl Checker for CatchUpChecker {
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let Some(limit) = self.limit else { return };
         // Each replica must count all as voters, with no change of the membership in progress.
-        let full = (self.replicas.len() as u16, false);
+        let is_joint = false;
+        let full = (self.replicas.len() as u16, is_joint);
         let agreeing = snapshot.memberships.iter().filter(|(_, membership)| *membership == full);
         if agreeing.count() != self.replicas.len() {
             return;
         }
         let healthy = self.replicas.iter().map(|(node, ..)| snapshot.healthy_since(*node));
-        let calm = healthy.fold(Instant::ZERO, Ord::max);
-        for &(node, own, since) in &self.replicas {
-            let (entries, waited) = (self.committed.0 - own.0, snapshot.now.since(since.max(calm)));
+        let healthy_since = healthy.fold(Instant::ZERO, Ord::max);
+        for &(node, commit_index, since) in &self.replicas {
+            let (entries, waited) =
+                (self.committed.0 - commit_index.0, snapshot.now.since(since.max(healthy_since)));
             if entries > 0 && waited > limit {
                 let finding = ClusterFinding::CoordinatorLags { entries, waited };
                 findings.report(Subject::COORDINATOR, finding.for_process(node), []);

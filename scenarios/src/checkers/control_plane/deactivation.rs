@@ -51,11 +51,11 @@ impl Checker for ActivityChecker {
     }
 
     #[inline]
-    fn on_executed(&mut self, _: Instant, _: NodeId, all: &[Observation], _: &mut Findings) {
+    fn on_executed(&mut self, _: Instant, _: NodeId, batch: &[Observation], _: &mut Findings) {
         if self.inactive.is_none() {
             return;
         }
-        if let Some(Observation::Executed { task, from, generation, .. }) = all.last()
+        if let Some(Observation::Executed { task, from, generation, .. }) = batch.last()
             && (self.killed_at.is_some() || *from == Sender::BROKER)
         {
             self.forbidden_execution = Some((*task, *generation));
@@ -66,8 +66,8 @@ impl Checker for ActivityChecker {
         let previous_check = std::mem::replace(&mut self.last_checked, snapshot.now);
         let Some((decision, decided_generation)) = self.inactive else { return };
         let Some((task, generation)) = self.forbidden_execution.take() else { return };
-        let calm_since = snapshot.all_healthy_since.max(decision.at);
-        if generation > decided_generation || previous_check >= calm_since + GRACE_PERIOD {
+        let healthy_since = snapshot.all_healthy_since.max(decision.at);
+        if generation > decided_generation || previous_check >= healthy_since + GRACE_PERIOD {
             let killed = self.killed_at.is_some();
             let finding = ClusterFinding::RunsInactive { task, generation, killed };
             findings.report(Subject::COORDINATOR, finding.for_process(decision.node), [decision]);

@@ -36,12 +36,12 @@ impl Checker for SuspicionChecker {
 
     fn new(run: &RunDescription) -> Self {
         let cluster = &run.scenario.cluster;
-        let patience = match cluster.detector {
+        let min_silence = match cluster.detector {
             DetectorKind::Fixed => cluster.heartbeat_timeout,
             DetectorKind::Phi => cluster.heartbeat_interval,
         };
         SuspicionChecker {
-            min_silence: patience,
+            min_silence,
             clock_ppm: run.clock_ppm,
             deploy_timeout: cluster.deploy_timeout,
             ..Default::default()

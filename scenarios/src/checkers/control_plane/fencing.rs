@@ -2,8 +2,7 @@
 //!
 //! * Generations increase.
 //! * The broker, enough stores and (if there is a sink) the receiver know of a generation before
-//!   any of its tasks starts with restored state.
-//!   So does one process of each service that is fenced.
+//!   any of its tasks starts with restored state. So does one process of each fenced service.
 //! * From then on, no service accepts requests of an older generation, except from spared tasks.
 //! * No process accepts a generation that it has fenced itself.
 //!
@@ -76,8 +75,8 @@ impl Checker for FencingChecker {
         }
         let (fences, running_generation) = (Vec::new(), Generation(0));
         let services = dataflow.topology.services().iter().zip(run.services.0.iter());
-        let services =
-            services.filter(|(service, _)| service.is_fenced).map(|(_, at)| at.clone()).collect();
+        let fenced = services.filter(|(service, _)| service.is_fenced);
+        let services = fenced.map(|(_, nodes)| nodes.clone()).collect();
         FencingChecker {
             dataflow,
             services,

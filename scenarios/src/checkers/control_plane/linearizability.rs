@@ -90,13 +90,13 @@ impl Checker for LinearizabilityChecker {
     fn finish(&mut self, findings: &mut Findings) {
         let mut first: Option<(Instant, u16, usize)> = None;
         for (key, calls) in self.registers.iter() {
-            let ops: Vec<Op> = calls.iter().map(|asked| asked.op).collect();
+            let ops: Vec<Op> = calls.iter().map(|recorded| recorded.op).collect();
             match search(&ops, Some(0)) {
                 Linearizability::Holds => {}
-                Linearizability::Broken(at, _) => {
-                    let when = calls[at].responded.map_or(Instant::ZERO, |seen| seen.at);
+                Linearizability::Broken(culprit, _) => {
+                    let when = calls[culprit].responded.map_or(Instant::ZERO, |seen| seen.at);
                     if first.is_none_or(|(earliest, ..)| when < earliest) {
-                        first = Some((when, *key, at));
+                        first = Some((when, *key, culprit));
                     }
                 }
                 Linearizability::Undecided => {
@@ -105,9 +105,9 @@ impl Checker for LinearizabilityChecker {
                 }
             }
         }
-        if let Some((when, key, at)) = first {
+        if let Some((when, key, culprit)) = first {
             let calls = &self.registers[&key];
-            let (finding, events) = describe(key, calls, &minimize(calls, at));
+            let (finding, events) = describe(key, calls, &minimize(calls, culprit));
             findings.raise(Violation { subject: CLIENT, finding, at: when, events });
         }
     }
@@ -121,17 +121,17 @@ impl LinearizabilityChecker {
     fn on_response(&mut self, operation: OperationId, value: u64, event: &mut CheckedEvent<'_>) {
         let position = self.positions.get(&operation);
         let call = position.and_then(|(key, at)| self.registers.get_mut(key)?.get_mut(*at));
-        let Some(asked) = call else {
+        let Some(recorded) = call else {
             return event.report(CLIENT, Finding::AnswerUnasked { operation }, []);
         };
-        match asked.op.reply {
+        match recorded.op.reply {
             None => {
-                asked.op.reply = Some((self.clock, value));
-                asked.responded = Some(**event);
+                recorded.op.reply = Some((self.clock, value));
+                recorded.responded = Some(**event);
             }
             Some((_, first)) if first != value => {
                 let finding = Finding::AnswersDiffer { operation, first, second: value };
-                event.report(CLIENT, finding, asked.responded);
+                event.report(CLIENT, finding, recorded.responded);
             }
             Some(_) => {}
         }
@@ -142,22 +142,22 @@ impl LinearizabilityChecker {
 /// Operations that were still open at `from` are included without their replies.
 fn window(calls: &[RecordedCall], from: u64, to: u64) -> (Vec<usize>, Vec<Op>) {
     let (mut indexes, mut ops) = (Vec::new(), Vec::new());
-    for (at, RecordedCall { op, .. }) in calls.iter().enumerate() {
+    for (index, RecordedCall { op, .. }) in calls.iter().enumerate() {
         let open = op.reply.is_none_or(|(when, _)| when > from);
         if op.invoked > to || !open {
             continue;
         }
         let answered = op.reply.filter(|_| op.invoked > from);
-        indexes.push(at);
+        indexes.push(index);
         ops.push(Op { reply: answered, ..*op });
     }
     (indexes, ops)
 }
 
-/// Minimizes a contradiction. Finds the shortest window before the reply of operation `at` that has
-/// no linearization from any initial value, then drops the reads that are not needed.
-fn minimize(calls: &[RecordedCall], at: usize) -> Contradiction {
-    let to = calls[at].op.reply.map_or(u64::MAX, |(when, _)| when);
+/// Minimizes a contradiction. Finds the shortest window before the reply of `culprit` that has no
+/// linearization from any initial value, then drops the reads that are not needed.
+fn minimize(calls: &[RecordedCall], culprit: usize) -> Contradiction {
+    let to = calls[culprit].op.reply.map_or(u64::MAX, |(when, _)| when);
     let contradicts =
         |ops: &[Op], start: Option<u64>| matches!(search(ops, start), Linearizability::Broken(..));
     let fails = |from: u64| contradicts(&window(calls, from, to).1, None);
@@ -179,6 +179,7 @@ fn minimize(calls: &[RecordedCall], at: usize) -> Contradiction {
     }
     let (mut bad, start) = match bad {
         Some(bad) => (bad, None),
+        // Only the whole history contradicts itself, given that registers start at 0.
         None => (0, Some(0)),
     };
     while start.is_none() && bad + 1 < good {
@@ -191,10 +192,10 @@ fn minimize(calls: &[RecordedCall], at: usize) -> Contradiction {
     }
     let (mut indexes, mut ops) = window(calls, reply_times[bad], to);
     let mut index = 0;
-    // Drop each read without which the contradiction remains.
+    // Drop each read without which the contradiction remains. Long windows cost too many searches.
     while index < ops.len() && ops.len() <= 64 {
         let without = [&ops[..index], &ops[index + 1..]].concat();
-        let is_read = ops[index].call == RegisterOp::Read && indexes[index] != at;
+        let is_read = ops[index].call == RegisterOp::Read && indexes[index] != culprit;
         if is_read && contradicts(&without, start) {
             ops = without;
             indexes.remove(index);
@@ -203,7 +204,7 @@ fn minimize(calls: &[RecordedCall], at: usize) -> Contradiction {
         }
     }
     let replied = indexes.into_iter().zip(&ops).filter(|(_, op)| op.reply.is_some());
-    Contradiction { ops: replied.map(|(at, _)| at).collect(), start, culprit: at }
+    Contradiction { ops: replied.map(|(index, _)| index).collect(), start, culprit }
 }
 
 fn describe(
@@ -212,24 +213,24 @@ fn describe(
     contradiction: &Contradiction,
 ) -> (Finding, Vec<Witness>) {
     let mut listed: Vec<&RecordedCall> = contradiction.ops.iter().map(|at| &calls[*at]).collect();
-    listed.cold_sort_by_key(|asked| asked.op.invoked);
+    listed.cold_sort_by_key(|recorded| recorded.op.invoked);
     let surplus = listed.len().saturating_sub(MAX_LISTED);
     // Keep the last operations, which are closest to the contradiction.
     listed.drain(..surplus);
     if !contradiction.ops.contains(&contradiction.culprit) {
         listed.push(&calls[contradiction.culprit]);
     }
-    let operations = listed.iter().map(|asked| finding::RegisterCall {
-        operation: asked.operation,
-        call: asked.op.call,
-        answer: asked.op.reply.map(|(_, value)| value),
-        invoked_at: asked.invoked.at,
-        replied_at: asked.responded.map(|seen| seen.at),
+    let operations = listed.iter().map(|recorded| finding::RegisterCall {
+        operation: recorded.operation,
+        call: recorded.op.call,
+        answer: recorded.op.reply.map(|(_, value)| value),
+        invoked_at: recorded.invoked.at,
+        replied_at: recorded.responded.map(|seen| seen.at),
     });
     let (operations, earlier) = (operations.collect(), surplus as u64);
     let finding = Finding::NoOrder { register, start: contradiction.start, operations, earlier };
-    let mut events: Vec<Witness> = listed.iter().map(|asked| asked.invoked).collect();
-    events.extend(listed.iter().filter_map(|asked| asked.responded));
+    let mut events: Vec<Witness> = listed.iter().map(|recorded| recorded.invoked).collect();
+    events.extend(listed.iter().filter_map(|recorded| recorded.responded));
     events.cold_sort_by_key(|event| event.at);
     (finding, events)
 }

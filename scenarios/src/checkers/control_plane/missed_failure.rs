@@ -82,8 +82,8 @@ impl Checker for DetectionChecker {
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let (Some(max_silence), Some(leader)) = (self.max_silence, self.leader) else { return };
         // Allow for a leader clock that runs slow.
-        let patience = max_silence.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
-        let max_silence = patience * if self.is_inherited { 2 } else { 1 };
+        let with_drift = max_silence.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
+        let max_silence = with_drift * if self.is_inherited { 2 } else { 1 };
         let healthy_since = snapshot.healthy_since(leader).max(snapshot.quorum_since);
         let silent = self.last_heartbeat.iter().find(|(_, last)| {
             let since = last.at.max(healthy_since);

@@ -177,7 +177,8 @@ impl RaftChecker {
         match term {
             Some(term) => {
                 if self.memberships.insert((index, term), membership).is_none() {
-                    self.check_late_membership(index, term, membership.0, event);
+                    let (voters, _) = membership;
+                    self.check_late_membership(index, term, voters, event);
                 }
             }
             None => replica.pending_membership = Some((index, membership)),
@@ -192,7 +193,7 @@ impl RaftChecker {
 
     /// Whether any leader has declared this index committed.
     fn is_committed(&self, index: Index) -> bool {
-        self.commit_by_term.values().any(|told| *told >= index)
+        self.commit_by_term.values().any(|commit| *commit >= index)
     }
 
     fn on_recovered(&mut self, term: Term, last: Index, event: &mut CheckedEvent<'_>) {
@@ -210,6 +211,7 @@ impl RaftChecker {
         }
     }
 
+    /// Records a vote. `to` is `None` if a candidate votes for itself.
     fn on_vote(&mut self, term: Term, to: Option<ReplicaId>, event: &mut CheckedEvent<'_>) {
         let Some(to) = to.or_else(|| self.replica_id(event.node)) else { return };
         let replica = self.replicas.entry(event.node).or_default();
@@ -227,13 +229,8 @@ impl RaftChecker {
         replica.leader_term = Some(term);
         let Replica { logs, is_untracked, .. } = replica.clone();
         self.elections.entry(term).or_insert(Election { witness: **event, logs, is_untracked });
-        let earlier = self
-            .commit_by_term
-            .iter()
-            .filter(|(told, _)| **told < term)
-            .map(|(_, index)| *index)
-            .max();
-        if let Some(upto) = earlier {
+        let earlier = self.commit_by_term.iter().filter(|(commit_term, _)| **commit_term < term);
+        if let Some(upto) = earlier.map(|(_, index)| *index).max() {
             self.check_leader_completeness(term, upto, event);
         }
     }
@@ -270,8 +267,8 @@ impl RaftChecker {
             let source = if log.is_in_snapshot(*index) { &self.committed } else { log };
             *index == Index(0) || source.term_at(*index) == Some(*term)
         });
-        let all = u16::try_from(self.coordinators.len()).ok()?;
-        Some(newest.map_or((all, false), |(_, membership)| *membership))
+        let coordinators = u16::try_from(self.coordinators.len()).ok()?;
+        Some(newest.map_or((coordinators, false), |(_, membership)| *membership))
     }
 
     /// Checks that the leader of `term` was elected with all committed entries up to `upto`.
@@ -288,8 +285,9 @@ impl RaftChecker {
         let lacking = election.logs.possible()[0].first_mismatch(&self.committed, upto);
         let Some(index) = lacking else { return };
         let entry_term = self.committed.term_at(index).unwrap_or_default();
-        let mut committers = self.commit_by_term.iter().filter(|(t, i)| **t < term && **i >= index);
-        let commit_term = committers.next().map_or(entry_term, |(teller, _)| *teller);
+        let commits = self.commit_by_term.iter();
+        let mut committers = commits.filter(|(earlier, last)| **earlier < term && **last >= index);
+        let commit_term = committers.next().map_or(entry_term, |(earlier, _)| *earlier);
         let entry = LogEntry { index, term: entry_term };
         let finding = RaftFinding::LeaderLacksEntry { term, entry, committed_in: commit_term }
             .for_replica(leader);

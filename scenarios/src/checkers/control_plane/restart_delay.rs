@@ -58,9 +58,9 @@ struct AllowedDecision {
 
 impl AllowedDecision {
     /// Creates the decision of a strategy that allows at most `restarts` restarts.
-    fn limited(number: u32, restarts: Option<u32>, delay: (Span, Span)) -> AllowedDecision {
-        let may_restart = restarts.is_none_or(|most| number <= most);
-        AllowedDecision { failure_count: number, delay: may_restart.then_some(delay) }
+    fn limited(failure_count: u32, restarts: Option<u32>, delay: (Span, Span)) -> AllowedDecision {
+        let may_restart = restarts.is_none_or(|most| failure_count <= most);
+        AllowedDecision { failure_count, delay: may_restart.then_some(delay) }
     }
 
     fn allows(&self, found: Option<Span>) -> bool {
@@ -128,15 +128,15 @@ impl RestartStrategyChecker {
         let failure = (from, event.at);
         let allowed = self.allowed_decisions(&strategy, failure);
         let matching = allowed.iter().filter(|decision| decision.allows(found));
-        let right: Vec<u32> = matching.map(|decision| decision.failure_count).collect();
-        if right.is_empty() {
+        let counts: Vec<u32> = matching.map(|decision| decision.failure_count).collect();
+        if counts.is_empty() {
             let expected =
                 allowed.first().and_then(|decision| decision.delay).map(|(least, _)| least);
             let generation = self.generation;
             let finding = ClusterFinding::StrategyIgnored { generation, found, expected };
             event.report(Subject::COORDINATOR, finding.for_process(event.node), self.cause);
         }
-        self.possible_counts = right;
+        self.possible_counts = counts;
         self.failures.push(failure);
         (self.delay, self.decision) = (found.unwrap_or_default(), Some(**event));
         if found.is_none() {
@@ -159,12 +159,12 @@ impl RestartStrategyChecker {
             let least = from.since(last).as_nanos().saturating_sub(slack.as_nanos());
             (Span::nanos(least), to.since(first) + slack)
         };
-        let numbers = self.possible_counts.iter().map(|number| number + 1);
+        let next_counts = self.possible_counts.iter().map(|count| count + 1);
         match *strategy {
             RestartStrategy::NoRestart {} => {
                 vec![AllowedDecision { failure_count: 1, delay: None }]
             }
-            RestartStrategy::FixedDelay { attempts, delay } => numbers
+            RestartStrategy::FixedDelay { attempts, delay } => next_counts
                 .map(|n| AllowedDecision::limited(n, Some(attempts), (delay, delay)))
                 .collect(),
             RestartStrategy::FailureRate {
@@ -175,8 +175,8 @@ impl RestartStrategyChecker {
                 let ages = || self.failures.iter().map(|failure| time_since(*failure));
                 let certain = ages().filter(|(_, longest)| *longest <= interval).count() as u32;
                 let possible = ages().filter(|(least, _)| *least <= interval).count() as u32;
-                let all = certain + 1..=possible + 1;
-                all.map(|n| AllowedDecision::limited(n, Some(most), (delay, delay))).collect()
+                let counts = certain + 1..=possible + 1;
+                counts.map(|n| AllowedDecision::limited(n, Some(most), (delay, delay))).collect()
             }
             RestartStrategy::ExponentialDelay {
                 initial_backoff,
@@ -191,7 +191,7 @@ impl RestartStrategyChecker {
                 };
                 let since_restart = self.failures.last().map(restart);
                 let (least, longest) = since_restart.unwrap_or_default();
-                let continues = numbers.filter(|_| least < threshold);
+                let continues = next_counts.filter(|_| least < threshold);
                 let resets = (longest >= threshold).then_some(1);
                 let decision = |n: u32| {
                     let growth = (1..n).map(|_| backoff_multiplier).product::<f64>();

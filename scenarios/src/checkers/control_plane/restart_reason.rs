@@ -59,7 +59,7 @@ impl Checker for RestartReasonChecker {
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
             Observation::Suspected { node, .. } => {
-                self.has_reason |= self.assigned.as_ref().is_none_or(|all| all.contains(&node))
+                self.has_reason |= self.assigned.as_ref().is_none_or(|nodes| nodes.contains(&node))
             }
             Observation::JobFailed { .. } | Observation::CheckpointUnreadable { .. } => {
                 self.has_reason = true
@@ -67,7 +67,7 @@ impl Checker for RestartReasonChecker {
             Observation::Leads { .. } => self.is_inherited = true,
             Observation::CheckpointTriggered { .. } => self.is_inherited = false,
             Observation::Assigned { node, .. } => {
-                self.assigned.iter_mut().for_each(|all| _ = all.insert(node))
+                self.assigned.iter_mut().for_each(|nodes| _ = nodes.insert(node))
             }
             Observation::Granted { generation, workers, .. } => {
                 let spreads = self.may_spread && workers > self.workers;
@@ -79,7 +79,7 @@ impl Checker for RestartReasonChecker {
                     event.report(Subject::COORDINATOR, finding, []);
                 }
                 (self.has_reason, self.is_inherited, self.workers) = (false, false, workers);
-                self.assigned.iter_mut().for_each(|all| *all = SortedSet::new());
+                self.assigned.iter_mut().for_each(|nodes| *nodes = SortedSet::new());
             }
             _ => {}
         }

@@ -20,7 +20,8 @@ pub(crate) struct LateReports {
 impl LateReports {
     pub(crate) fn add(&mut self, task: TaskId, execution: (Root, Child, u32), tuple: &LateTuple) {
         if self.reported.insert((task, execution)) {
-            self.entries.push(Arc::new((execution.0, tuple.clone())));
+            let (root, ..) = execution;
+            self.entries.push(Arc::new((root, tuple.clone())));
         }
     }
 }

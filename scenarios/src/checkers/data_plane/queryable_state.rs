@@ -61,17 +61,18 @@ impl Checker for QueryChecker {
                 self.replies.entry((operation.client, operation.number)).or_default().push(reply);
             }
             Observation::QueryAnswered { operation, question, generation, row } => {
-                let replies = self.replies.get(&(operation.client, question)).into_iter().flatten();
+                let mut replies =
+                    self.replies.get(&(operation.client, question)).into_iter().flatten();
                 let is_match =
                     |reply: &&OwnerReply| (reply.generation, reply.row) == (generation, row);
-                check_result(replies.into_iter().find(is_match).copied(), generation, event);
+                check_result(replies.find(is_match).copied(), generation, event);
                 self.drop_replies(operation.client);
             }
             Observation::QueryRefused { operation } => self.drop_replies(operation.client),
             Observation::StateRead { task, generation, question, row } => {
                 let replies = self.replies.remove(&(event.node, question)).unwrap_or_default();
-                if !replies.iter().any(|given| (given.generation, given.row) == (generation, row)) {
-                    let events: Vec<Witness> = replies.iter().map(|given| given.witness).collect();
+                if !replies.iter().any(|reply| (reply.generation, reply.row) == (generation, row)) {
+                    let events: Vec<Witness> = replies.iter().map(|reply| reply.witness).collect();
                     let subject = self.dataflow.subject(task);
                     event.report(subject, Finding::ReadInvented { task, generation }, events);
                 }
@@ -90,12 +91,12 @@ impl QueryChecker {
 
 /// Checks a result that a client received against the matching reply of the owner, if any.
 fn check_result(reply: Option<OwnerReply>, generation: Generation, event: &mut CheckedEvent<'_>) {
-    let Some(given) = reply else {
+    let Some(reply) = reply else {
         let subject = Subject::Role(Role::QueryClient);
         return event.report(subject, Finding::ValueInvented { generation }, []);
     };
-    if let Some((newer, granted)) = given.newer_grant {
+    if let Some((newer, granted)) = reply.newer_grant {
         let finding = Finding::ValueOutdated { generation, newer };
-        event.report(Subject::COORDINATOR, finding, [granted, given.witness]);
+        event.report(Subject::COORDINATOR, finding, [granted, reply.witness]);
     }
 }

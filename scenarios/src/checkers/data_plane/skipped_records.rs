@@ -181,7 +181,7 @@ impl PoisonInputChecker {
         let fails_on_whole_input = || {
             let is_due = failure.times == PERMANENT_AFTER || failure.times.is_power_of_two();
             let is_same_component =
-                |(at, _): (usize, ComponentError)| at == usize::from(component.id.0);
+                |(failing, _): (usize, ComponentError)| failing == usize::from(component.id.0);
             is_due && fails_on_input(dataflow, log).is_some_and(is_same_component)
         };
         failure.times >= PERMANENT_AFTER
@@ -283,10 +283,10 @@ impl PoisonInputChecker {
 
     /// The records on which a component returned an error, the most frequent first.
     pub(crate) fn errors(&self) -> Vec<ErrorFacts> {
-        let mut all: Vec<_> = self.failures.iter().collect();
-        all.cold_sort_by_key(|(_, (times, _))| Reverse(*times));
-        all.truncate(MAX_REPORTED_ERRORS);
-        let facts = all.into_iter().map(|(&(component, root), (times, error))| ErrorFacts {
+        let mut failures: Vec<_> = self.failures.iter().collect();
+        failures.cold_sort_by_key(|(_, (times, _))| Reverse(*times));
+        failures.truncate(MAX_REPORTED_ERRORS);
+        let facts = failures.into_iter().map(|(&(component, root), (times, error))| ErrorFacts {
             component: self.dataflow.topology.component(component).name.to_string(),
             record: self.dataflow.topology.record_name(root),
             text: self.text_prefix(root),

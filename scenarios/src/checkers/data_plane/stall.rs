@@ -88,7 +88,8 @@ impl Checker for StallChecker {
         }
         let Some(running) = self.running else { return };
         self.check_tasks(running, snapshot, findings);
-        let since = self.last_progress.1.max(running.at).max(snapshot.all_healthy_since);
+        let (_, progressed_at) = self.last_progress;
+        let since = progressed_at.max(running.at).max(snapshot.all_healthy_since);
         let waited = snapshot.now.since(since);
         if waited > self.max_job_idle {
             let finding = ClusterFinding::NothingExecuted { tasks: snapshot.stalled_tasks, waited };
@@ -107,7 +108,7 @@ impl StallChecker {
     ) {
         let before = std::mem::take(&mut self.runnable);
         for runnable in
-            snapshot.runnable.iter().filter(|free| !self.aligning.contains_key(&free.task))
+            snapshot.runnable.iter().filter(|status| !self.aligning.contains_key(&status.task))
         {
             let unchanged =
                 before.get(&runnable.task).filter(|(executed, _)| *executed == runnable.executed);

@@ -296,12 +296,12 @@ impl AckingChecker {
         if !self.shares_queue(task) {
             return self.already_read.insert(key);
         }
-        let times = self.delivered.get_mut(&key).filter(|times| **times > 0);
-        let is_due = match self.assigned.get_mut(&(task, root.partition())) {
+        let deliveries = self.delivered.get_mut(&key).filter(|deliveries| **deliveries > 0);
+        let is_allowed = match self.assigned.get_mut(&(task, root.partition())) {
             Some(read) => read.insert(root.offset()),
-            None => times.map(|times| *times -= 1).is_some(),
+            None => deliveries.map(|deliveries| *deliveries -= 1).is_some(),
         };
-        is_due && (!self.at_most_once || self.already_read.insert(key))
+        is_allowed && (!self.at_most_once || self.already_read.insert(key))
     }
 
     fn shares_queue(&self, task: TaskId) -> bool {
@@ -309,15 +309,15 @@ impl AckingChecker {
             == SourceKind::SharedQueue
     }
 
-    fn on_queue_event(&mut self, queueing: QueueBrokerEvent) {
-        match queueing {
+    fn on_queue_event(&mut self, queue_event: QueueBrokerEvent) {
+        match queue_event {
             QueueBrokerEvent::Delivered { task, root, .. } => {
                 let key = (self.component_of(task), root);
                 *self.delivered.entry(key).or_default() += 1;
             }
             // A dead-lettered record need not take effect anywhere.
             QueueBrokerEvent::Died { root, .. } => {
-                self.effects.iter_mut().for_each(|book| book.exempt.insert(root));
+                self.effects.iter_mut().for_each(|effects| effects.exempt.insert(root));
                 self.required.on_dead_letter(root);
                 self.has_dead_letters = true;
             }
@@ -325,7 +325,7 @@ impl AckingChecker {
             QueueBrokerEvent::Found { task, root, child } => {
                 let component = usize::from(self.component_of(task));
                 let effects = &mut self.effects[component];
-                if effects.applied.first_mut().is_some_and(|done| done.insert(root, child)) {
+                if effects.applied.first_mut().is_some_and(|applied| applied.insert(root, child)) {
                     effects.total += 1;
                 }
             }
@@ -357,10 +357,8 @@ impl AckingChecker {
     }
 
     fn is_sink(&self, task: TaskId) -> bool {
-        matches!(
-            self.dataflow.topology.component(ComponentId(self.component_of(task))).kind,
-            ComponentKind::Sink(_)
-        )
+        let component = self.dataflow.topology.component(ComponentId(self.component_of(task)));
+        matches!(component.kind, ComponentKind::Sink(_))
     }
 
     /// Decrements the pending count of a source task. Saturates, because the record may be from an
@@ -453,9 +451,10 @@ impl AckingChecker {
     ) {
         let task_updates = &mut self.tasks[usize::from(task.0)];
         if let (StateVersionChange::Prepared, Some(prepared)) = (step, version) {
-            let mut all = task_updates.prepared.take().map_or(Vec::new(), |(_, updates)| updates);
-            all.append(&mut task_updates.updates);
-            task_updates.prepared = Some((prepared, all));
+            let mut uncommitted =
+                task_updates.prepared.take().map_or(Vec::new(), |(_, updates)| updates);
+            uncommitted.append(&mut task_updates.updates);
+            task_updates.prepared = Some((prepared, uncommitted));
             self.fingerprints.insert((task, version), fingerprint);
             return;
         }
@@ -506,8 +505,8 @@ impl AckingChecker {
             for partition in (0..self.ends.len() as u16).map(Partition) {
                 let end = self.min_committed_offset(component, partition);
                 let effects = &mut self.effects[usize::from(component.0)];
-                let all = (0..end).map(|offset| Root::new(partition, offset));
-                let lost: Vec<Root> = all
+                let committed = (0..end).map(|offset| Root::new(partition, offset));
+                let lost: Vec<Root> = committed
                     .filter(|root| !effects.applied.is_empty() && !effects.accounts_for(*root))
                     .collect();
                 effects.lost += lost.len() as u64;
@@ -536,10 +535,11 @@ impl AckingChecker {
     /// Whether a record has had no effect on a component, or not all that are required.
     fn lacks_effect(&self, component: ComponentId, root: Root) -> bool {
         let effects = &self.effects[usize::from(component.0)];
-        let has_any = effects.applied.iter().any(|done| done.children(root).next().is_some());
+        let has_any = effects.applied.iter().any(|applied| applied.children(root).next().is_some());
         let is_exempt =
             || effects.exempt.0[usize::from(root.partition().0)].contains(root.offset());
-        let is_missing = |child| !effects.applied.iter().any(|done| done.contains(root, child));
+        let is_missing =
+            |child| !effects.applied.iter().any(|applied| applied.contains(root, child));
         !has_any && !is_exempt() || self.required.at_component(component, root).any(is_missing)
     }
 
@@ -551,8 +551,8 @@ impl AckingChecker {
         event: &mut CheckedEvent<'_>,
     ) {
         let (dataflow, partition) = (Arc::clone(&self.dataflow), next.partition());
-        let all = dataflow.topology.in_order().map(|component| component.id);
-        let tracked = all.filter(|id| !self.effects[usize::from(id.0)].applied.is_empty());
+        let components = dataflow.topology.in_order().map(|component| component.id);
+        let tracked = components.filter(|id| !self.effects[usize::from(id.0)].applied.is_empty());
         let before: Vec<_> =
             tracked.map(|id| (id, self.min_committed_offset(id, partition))).collect();
         let committed = self.committed_offsets.entry((reader, partition)).or_default();
@@ -677,7 +677,7 @@ impl RecoveryChecker for AckingChecker {
                 self.assigned.remove(&(task, partition));
             }
             Observation::Acking(acking) => self.on_acking(acking, event),
-            Observation::Queue(queueing) => self.on_queue_event(queueing),
+            Observation::Queue(queue_event) => self.on_queue_event(queue_event),
             _ => {}
         }
     }
@@ -701,8 +701,9 @@ impl RecoveryChecker for AckingChecker {
     fn pending(&self) -> Option<Pending> {
         for spout in self.dataflow.topology.spouts() {
             let ends = (0..).map(Partition).zip(&self.ends);
-            for (partition, &records) in ends.filter(|(at, _)| spout.partitions.contains(&at.0)) {
-                let replayed = self.replay.iter().map(|replay| replay.range(spout.id, partition).1);
+            for (partition, &records) in ends.filter(|(id, _)| spout.partitions.contains(&id.0)) {
+                let ranges = self.replay.iter().map(|replay| replay.range(spout.id, partition));
+                let replayed = ranges.map(|(_, next)| next);
                 let done = replayed.fold(self.offset_of(spout.id, partition), u64::min);
                 if done < records {
                     return Some(Pending::Acknowledgements { partition, done, records });

@@ -226,8 +226,9 @@ impl BarrierChecker {
         self.direct.sums.is_incomparable = true;
         match retained.fall_back(checkpoint) {
             Some(before) => {
-                self.lineage.roll_back(&before.0);
-                self.oracle.roll_back(&before.1, checkpoint);
+                let (lineage, oracle) = &*before;
+                self.lineage.roll_back(lineage);
+                self.oracle.roll_back(oracle, checkpoint);
             }
             // No checkpoint is left to restore.
             None => {
@@ -328,8 +329,8 @@ impl BarrierChecker {
         let mut spouts = self.oracle.positions.iter().zip(&self.oracle.removed);
         let behind = spouts.find_map(|(positions, removed)| {
             let ends = self.log.partitions.iter().map(|partition| partition.len());
-            let mut all = (0..).map(Partition).zip(positions.iter().copied().zip(ends));
-            let (partition, (covered, records)) = all.find(|&(partition, (next, end))| {
+            let mut ranges = (0..).map(Partition).zip(positions.iter().copied().zip(ends));
+            let (partition, (covered, records)) = ranges.find(|&(partition, (next, end))| {
                 (next..end).any(|offset| !removed.contains(&Root::new(partition, offset)))
             })?;
             Some(Pending::Records { partition, covered, records })
@@ -412,9 +413,9 @@ impl RecoveryChecker for BarrierChecker {
                 self.staging.seal((task, generation, checkpoint), records);
                 self.expiry.on_pre_committed((task, generation, checkpoint), event.at);
             }
-            Observation::TransactionAborted { task, generation, checkpoint: Some(c), .. } => {
-                self.staging.abort((task, generation, c));
-                self.expiry.on_finished((task, generation, c));
+            Observation::TransactionAborted { task, generation, checkpoint: Some(id), .. } => {
+                self.staging.abort((task, generation, id));
+                self.expiry.on_finished((task, generation, id));
             }
             Observation::Published { task, generation, checkpoint, records, commit } => {
                 self.on_published((task, generation, checkpoint), records, commit, event);
@@ -427,9 +428,9 @@ impl RecoveryChecker for BarrierChecker {
                 self.oracle.removed[usize::from(component.0)].insert(root);
             }
             Observation::Queue(QueueBrokerEvent::Settled { component, root }) => {
-                let at = usize::from(component.0);
-                let covered = self.oracle.positions[at][usize::from(root.partition().0)];
-                if root.offset() >= covered && !self.oracle.removed[at].contains(&root) {
+                let spout = usize::from(component.0);
+                let covered = self.oracle.positions[spout][usize::from(root.partition().0)];
+                if root.offset() >= covered && !self.oracle.removed[spout].contains(&root) {
                     let finding = Finding::AcknowledgedEarly { root, component };
                     event.report(self.dataflow.subject_of(component), finding, []);
                 }
@@ -475,8 +476,7 @@ impl RecoveryChecker for BarrierChecker {
         let now = findings.now;
         self.expiry.finish(dataflow, now, findings);
         if self.retained.all_lost {
-            // Faults destroyed all checkpoints. Skip the checks; the final verdict reports the
-            // loss.
+            // Faults destroyed all checkpoints. The final verdict reports the loss.
             for check in
                 [CheckKind::NoLoss, CheckKind::NoDuplicate, CheckKind::State, CheckKind::Outputs]
             {
@@ -497,7 +497,7 @@ impl RecoveryChecker for BarrierChecker {
         };
         findings.record_check(CheckKind::State, oracle_status.clone());
         findings.record_check(CheckKind::Outputs, oracle_status.clone());
-        let any_order = oracle_status.and_then(|()| {
+        let order_check = oracle_status.and_then(|()| {
             self.oracle.outputs.finish(&self.dataflow, findings);
             if self.uncovered().is_some() {
                 return Err(Skipped::Unfinished);
@@ -514,7 +514,7 @@ impl RecoveryChecker for BarrierChecker {
             let reversed = reversed.as_deref();
             order_free::compare(dataflow, log, reversed, tables, results, watermarks, findings)
         });
-        findings.record_order_check(&self.dataflow.topology, any_order);
+        findings.record_order_check(&self.dataflow.topology, order_check);
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
@@ -535,7 +535,7 @@ impl RecoveryChecker for BarrierChecker {
 
     fn committed_offset(&self, partition: Partition) -> u64 {
         let spouts = self.oracle.positions.iter();
-        spouts.filter_map(|at| at.get(usize::from(partition.0)).copied()).min().unwrap_or(0)
+        spouts.filter_map(|next| next.get(usize::from(partition.0)).copied()).min().unwrap_or(0)
     }
 
     fn in_flight(&self) -> u64 {

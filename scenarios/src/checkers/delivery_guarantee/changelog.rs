@@ -171,21 +171,21 @@ impl ChangelogChecker {
         let is_bolt = matches!(kind, ComponentKind::Bolt(_));
         let consumed: Vec<ConsumedTuple> = inbox.consumed.drain(..new).collect();
         if is_bolt {
-            let tuples = (first..).zip(&consumed).map(|(position, record)| {
+            let inputs = (first..).zip(&consumed).map(|(position, record)| {
                 let answers =
                     inbox.newest.and_then(|(_, node)| inbox.answers.remove(&(position, node)));
                 (record.tuple, answers.unwrap_or_default())
             });
-            if let Some(tuple) = self.oracle.run_bolt(task, tuples) {
+            if let Some(tuple) = self.oracle.run_bolt(task, inputs) {
                 let finding = Finding::NeverSent { task, tuple };
                 event.report(self.dataflow.subject(task), finding, []);
             }
             inbox.answers.retain(|(position, _), _| *position > inbox.committed);
         }
-        for ConsumedTuple { tuple, from, is_keyed: keyed } in consumed {
+        for ConsumedTuple { tuple, from, is_keyed } in consumed {
             let effects = &mut self.effects[component];
-            let counts = keyed && !effects.applied.is_empty();
-            if !counts {
+            let is_update = is_keyed && !effects.applied.is_empty();
+            if !is_update {
                 // A broadcast updates only each task's broadcast state.
                 effects.exempt.insert(tuple.root);
             } else if !effects.applied[usize::from(from)].insert(tuple.root, tuple.child) {
@@ -218,7 +218,7 @@ impl ChangelogChecker {
             event.report(self.dataflow.subject(task), finding, []);
         }
         let effects = &mut self.effects[component];
-        if effects.applied.first_mut().is_some_and(|done| !done.insert(tuple.root, tuple.child)) {
+        if effects.applied.first_mut().is_some_and(|set| !set.insert(tuple.root, tuple.child)) {
             effects.duplicates += 1;
             let finding = Finding::CommittedTwice { task, tuple };
             event.report(self.dataflow.subject(task), finding, []);
@@ -253,7 +253,7 @@ impl ChangelogChecker {
     fn uncommitted_input(&self) -> Option<Pending> {
         for spout in self.dataflow.topology.spouts() {
             let logs = (0..).map(Partition).zip(self.log.partitions.iter());
-            for (partition, log) in logs.filter(|(at, _)| spout.partitions.contains(&at.0)) {
+            for (partition, log) in logs.filter(|(id, _)| spout.partitions.contains(&id.0)) {
                 let committed = *self.committed_offsets.get(&(spout.id, partition)).unwrap_or(&0);
                 if committed < log.len() {
                     return Some(Pending::Committed { partition, committed, records: log.len() });
@@ -277,7 +277,7 @@ impl ChangelogChecker {
                 let roots = (0..end).filter(|offset| !exempt.contains(*offset));
                 let roots = roots.map(|offset| Root::new(partition, offset));
                 lost.extend(roots.filter(|root| {
-                    !effects.applied.iter().any(|done| done.children(*root).next().is_some())
+                    !effects.applied.iter().any(|applied| applied.children(*root).next().is_some())
                 }));
             }
             if !lost.is_empty() {

@@ -86,27 +86,27 @@ impl OffsetSet {
                 chunks[at] = Chunk::Partial(Box::new([0; CHUNK_WORDS]));
                 self.insert(offset)
             }
-            OffsetSet::Sparse(few)
-                if few.last() >= Some(&offset) && few.binary_search(&offset).is_ok() =>
+            OffsetSet::Sparse(sorted)
+                if sorted.last() >= Some(&offset) && sorted.binary_search(&offset).is_ok() =>
             {
                 false
             }
-            OffsetSet::Sparse(few) if few.len() < MAX_INLINE.max(offset as usize / 64) => {
-                let at = few.iter().rposition(|other| *other < offset).map_or(0, |at| at + 1);
-                few.insert(at, offset);
+            OffsetSet::Sparse(sorted) if sorted.len() < MAX_INLINE.max(offset as usize / 64) => {
+                let at = sorted.iter().rposition(|other| *other < offset).map_or(0, |at| at + 1);
+                sorted.insert(at, offset);
                 true
             }
-            OffsetSet::Sparse(few) => {
-                let few = std::mem::take(few);
+            OffsetSet::Sparse(sorted) => {
+                let sorted = std::mem::take(sorted);
                 *self = OffsetSet::Bitmap(Vec::new());
-                few.into_iter().chain([offset]).for_each(|offset| _ = self.insert(offset));
+                sorted.into_iter().chain([offset]).for_each(|offset| _ = self.insert(offset));
                 true
             }
         }
     }
     pub(crate) fn contains(&self, offset: u64) -> bool {
         let chunks = match self {
-            OffsetSet::Sparse(few) => return few.binary_search(&offset).is_ok(),
+            OffsetSet::Sparse(sorted) => return sorted.binary_search(&offset).is_ok(),
             OffsetSet::Bitmap(chunks) => chunks,
         };
         match chunks.get((offset / CHUNK_OFFSETS) as usize) {
@@ -120,16 +120,16 @@ impl OffsetSet {
     /// Adds the offsets to a flat bitmap, ignoring those beyond its end.
     pub(crate) fn add_to(&self, bitmap: &mut [u64]) {
         let chunks = match self {
-            OffsetSet::Sparse(few) => {
-                let in_range = few.iter().filter(|offset| **offset / 64 < bitmap.len() as u64);
-                let there: SmallVec<[u64; MAX_INLINE]> = in_range.copied().collect();
-                there.iter().for_each(|at| bitmap[(at / 64) as usize] |= 1 << (at % 64));
+            OffsetSet::Sparse(sorted) => {
+                let in_range = sorted.iter().filter(|offset| **offset / 64 < bitmap.len() as u64);
+                let in_range: SmallVec<[u64; MAX_INLINE]> = in_range.copied().collect();
+                in_range.iter().for_each(|at| bitmap[(at / 64) as usize] |= 1 << (at % 64));
                 return;
             }
             OffsetSet::Bitmap(chunks) => chunks,
         };
-        for (chunk, plain) in chunks.iter().zip(bitmap.chunks_mut(CHUNK_WORDS)) {
-            for (at, word) in plain.iter_mut().enumerate() {
+        for (chunk, target) in chunks.iter().zip(bitmap.chunks_mut(CHUNK_WORDS)) {
+            for (at, word) in target.iter_mut().enumerate() {
                 *word |= match chunk {
                     Chunk::Empty => 0,
                     Chunk::Partial(words) => words[at],
@@ -194,24 +194,24 @@ impl TupleSet {
         vec![TupleSet::default(); count]
     }
     pub(crate) fn contains(&self, root: Root, child: Child) -> bool {
-        let Some(marks) = self.partitions.get(usize::from(root.partition().0)) else {
+        let Some(tuples) = self.partitions.get(usize::from(root.partition().0)) else {
             return false;
         };
-        let offsets = match &marks.first {
+        let offsets = match &tuples.first {
             Some((first, offsets)) if *first == child => Some(offsets),
-            _ => marks.others.get(&(child, 0)),
+            _ => tuples.others.get(&(child, 0)),
         };
         offsets.is_some_and(|offsets| offsets.contains(root.offset()))
     }
     pub(crate) fn children(&self, root: Root) -> impl Iterator<Item = Child> {
-        let marks = self.partitions.get(usize::from(root.partition().0)).into_iter();
-        let children = marks.flat_map(PartitionTuples::children);
+        let tuples = self.partitions.get(usize::from(root.partition().0)).into_iter();
+        let children = tuples.flat_map(PartitionTuples::children);
         children.filter(move |(_, offsets)| offsets.contains(root.offset())).map(|(child, _)| child)
     }
     /// Adds the records of a partition that have any tuple in the set to a flat bitmap.
     pub(crate) fn add_to(&self, partition: Partition, bitmap: &mut [u64]) {
-        let marks = self.partitions.get(usize::from(partition.0)).into_iter();
-        marks.flat_map(PartitionTuples::children).for_each(|(_, offsets)| offsets.add_to(bitmap));
+        let tuples = self.partitions.get(usize::from(partition.0)).into_iter();
+        tuples.flat_map(PartitionTuples::children).for_each(|(_, offsets)| offsets.add_to(bitmap));
     }
     pub(crate) fn clear(&mut self) {
         self.partitions.clear();
@@ -223,8 +223,8 @@ impl TupleSet {
     /// Adds a tuple. Returns false if it has already occurred as often as allowed.
     #[inline]
     pub(crate) fn insert(&mut self, root: Root, child: Child) -> bool {
-        if let Some(marks) = self.partitions.get_mut(usize::from(root.partition().0))
-            && let Some((first, offsets)) = &mut marks.first
+        if let Some(tuples) = self.partitions.get_mut(usize::from(root.partition().0))
+            && let Some((first, offsets)) = &mut tuples.first
             && *first == child
             && offsets.insert(root.offset())
         {
@@ -248,6 +248,7 @@ impl TupleSet {
         if is_first && offsets.insert(root.offset()) {
             return true;
         }
+        // Layer 0 of the first child is not in `others`, and has just been tried.
         (u32::from(is_first)..=self.allowed_repeats)
             .any(|layer| others.entry((child, layer)).or_default().insert(root.offset()))
     }

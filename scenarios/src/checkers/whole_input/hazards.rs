@@ -22,13 +22,14 @@ pub(super) fn finding(
     let example = wrong.first().cloned().map(OutputRow);
     let is_allowed =
         |hazard: &RunHazard| scenario.allow_hazards.iter().any(|name| name == hazard.name);
-    let Some(found @ RunHazard { name, offset, cause }) =
+    // `false` sorts first, so a hazard that is not allowed takes precedence.
+    let Some(blamed @ RunHazard { name, offset, cause }) =
         hazards.iter().min_by_key(|hazard| is_allowed(hazard))
     else {
         return Ok(Finding::TableDiffers { component, rows, example });
     };
     let (hazard, rows) = (Name(name.to_string()), wrong_count as u64);
-    if is_allowed(found) {
+    if is_allowed(blamed) {
         return Err(Skipped::HazardAllowed { hazard, rows });
     }
     let place = match scenario.origin.script() {

@@ -307,18 +307,18 @@ impl SinkRecorder {
     ) -> SinkRecorder {
         let (mut inputs, mut fields) = (Vec::new(), Vec::<RowField>::new());
         for input in &sink.inputs {
-            let all = RowField::for_input(topology, input);
+            let all_fields = RowField::for_input(topology, input);
             let has_changes = RowField::has_changes(topology, input);
             let shown = match delivery {
-                Delivery::Aggregating => sum_fields(&all, &input.key),
-                _ => all[usize::from(has_changes)..].to_vec(),
+                Delivery::Aggregating => sum_fields(&all_fields, &input.key),
+                _ => all_fields[usize::from(has_changes)..].to_vec(),
             };
             for field in shown {
                 if fields.iter().all(|known| known.name != field.name) {
                     fields.push(field);
                 }
             }
-            inputs.push((all[..].into(), has_changes.then(|| all[1..].into())));
+            inputs.push((all_fields[..].into(), has_changes.then(|| all_fields[1..].into())));
         }
         let upsert_key = topology.whole_input_of(sink).and_then(|whole| whole.upsert_key());
         SinkRecorder {
@@ -346,26 +346,26 @@ impl SinkRecorder {
     }
 
     fn on_tuple(&mut self, id: OutputId, input: usize, key: &[u16], values: &[Value]) {
-        let (all, without_kind) = &self.inputs[input];
+        let (all_fields, without_kind) = &self.inputs[input];
         if self.delivery == Delivery::Aggregating {
             let values = key_and_last(values, key);
             self.sums.entry(fingerprint(&values[..key.len()])).or_insert_with(|| PublishedRow {
                 values: values.into(),
-                fields: sum_fields(all, key).into(),
+                fields: sum_fields(all_fields, key).into(),
             });
             return;
         }
         let kind = values.first().and_then(Value::as_str).and_then(RowKind::named);
         // A `change` field that holds no valid change kind is an ordinary field.
-        if kind.is_none() && without_kind.is_some() && !self.rows.fields.contains(&all[0]) {
-            self.rows.fields.insert(0, all[0].clone());
+        if kind.is_none() && without_kind.is_some() && !self.rows.fields.contains(&all_fields[0]) {
+            self.rows.fields.insert(0, all_fields[0].clone());
         }
         self.executed.entry(id).or_insert_with(|| {
             let key = self.delivery.is_keyed().then_some(key).or(self.upsert_key.as_deref());
             let key = key.map(|key| fingerprint(&project(values, key)));
             let (kind, values, fields) = match (kind, without_kind) {
                 (Some(kind), Some(fields)) => (Some(kind), &values[1..], fields),
-                _ => (None, values, all),
+                _ => (None, values, all_fields),
             };
             let row = PublishedRow { values: values.into(), fields: Arc::clone(fields) };
             ExecutedTuple { kind, key, row }
@@ -396,7 +396,7 @@ impl SinkRecorder {
     /// Returns an executed output with this value fingerprint, if there is one.
     fn find_output(&self, values_hash: u64) -> Option<OutputId> {
         let (id, _) = self.executed.range((values_hash, Root(0), Child(0))..).next()?;
-        Some(*id).filter(|id| id.0 == values_hash)
+        Some(*id).filter(|(print, ..)| *print == values_hash)
     }
 
     /// Makes an appended output visible. With changelogs, keyed sinks also report appends.
@@ -421,7 +421,7 @@ impl SinkRecorder {
     }
 
     fn current(&self, key: u64) -> Option<&VisibleChange> {
-        self.latest.get(&key).map(|at| &self.rows.changes[*at])
+        self.latest.get(&key).map(|index| &self.rows.changes[*index])
     }
 
     fn kind_of_write(&self, key: Option<u64>) -> RowKind {
@@ -460,6 +460,7 @@ impl SinkRecorder {
     fn on_table_event(&mut self, at: Instant, event: TableEvent) {
         match event {
             TableEvent::Written { key, timestamp, print, .. } => {
+                // A tombstone has the fingerprint 0, and is known by its key.
                 self.pending_writes.insert((key, timestamp), if print == 0 { key } else { print });
             }
             TableEvent::Acknowledged { key, timestamp, .. } => {
@@ -503,16 +504,16 @@ impl SinkRecorder {
 }
 
 /// Returns the row of an aggregating sink: the key of a tuple and its last field.
-fn key_and_last<T: Clone>(all: &[T], key: &[u16]) -> Vec<T> {
-    project(all, key).into_iter().chain(all.last().cloned()).collect()
+fn key_and_last<T: Clone>(row: &[T], key: &[u16]) -> Vec<T> {
+    project(row, key).into_iter().chain(row.last().cloned()).collect()
 }
 
-fn sum_fields(all: &[RowField], key: &[u16]) -> Vec<RowField> {
+fn sum_fields(fields: &[RowField], key: &[u16]) -> Vec<RowField> {
     RowField::from_columns(
-        key_and_last(all, key).into_iter().map(|field| (field.name, field.sql_type)),
+        key_and_last(fields, key).into_iter().map(|field| (field.name, field.sql_type)),
     )
 }
 
-fn project<T: Clone>(all: &[T], positions: &[u16]) -> Vec<T> {
-    positions.iter().map(|at| all[usize::from(*at)].clone()).collect()
+fn project<T: Clone>(row: &[T], positions: &[u16]) -> Vec<T> {
+    positions.iter().map(|position| row[usize::from(*position)].clone()).collect()
 }

@@ -43,6 +43,7 @@ pub(super) fn cluster(
     let joining = scenario.joining_supervisors();
     let supervisors = (1..).zip(layout.nodes(Role::Supervisor));
     let initial = supervisors.filter(|(number, _)| !joining.contains(number));
+    let (packet, _) = scenario.simulated_packets();
     Cluster {
         topology: Arc::clone(topology),
         partitions: log.partitions.len() as u16,
@@ -66,7 +67,7 @@ pub(super) fn cluster(
         checkpoint: scenario.checkpoint,
         state: state(scenario),
         barriers: barriers(&scenario.barriers),
-        store: StoreSettings { packet: scenario.simulated_packets().0, ..scenario.store },
+        store: StoreSettings { packet, ..scenario.store },
         flow: scenario.simulated_flow(),
         wire: scenario.wire,
         // A fixed key is enough, because the simulation has no eavesdropper.
@@ -87,7 +88,8 @@ pub(super) fn cluster(
 fn zones(layout: &ClusterLayout, scenario: &Scenario) -> SortedMap<MachineId, u16> {
     let machines = layout.machines().chain(layout.shared_machines());
     let machines = machines.filter(|_| scenario.cluster.zones > 1);
-    machines.filter_map(|machine| Some((machine, layout.rack_and_zone(machine)?.1))).collect()
+    let with_zone = |machine| layout.rack_and_zone(machine).map(|(_, zone)| (machine, zone));
+    machines.filter_map(with_zone).collect()
 }
 
 fn input_files(scenario: &Scenario, log: &InputLog) -> InputFiles {
@@ -218,7 +220,7 @@ pub(super) fn script(
             let number = planned.operation.supervisor().expect("a scenario names it by number");
             layout.node(Role::Supervisor, number).expect("a scenario names one of its own")
         };
-        let asked = match &planned.operation {
+        let request = match &planned.operation {
             Operation::Rebalance { workers, executors } => {
                 let executors = executors.iter().filter_map(|(component, executors)| {
                     Some((topology.find(component)?.id, *executors))
@@ -248,7 +250,7 @@ pub(super) fn script(
                 ClientOperation::Membership { voters, learners: learners.iter().map(id).collect() }
             }
         };
-        ClientStep { at: planned.at, request: asked, timeout: planned.patience }
+        ClientStep { at: planned.at, request, timeout: planned.patience }
     });
     steps.collect()
 }

@@ -67,21 +67,23 @@ impl FileInspector {
         faults: &FaultInjector,
         checkpoint: CheckpointId,
         task: TaskId,
-        at: Attempt,
+        attempt: Attempt,
     ) {
         let Some(metadata) = cluster.newest_metadata() else { return };
-        let (generation, attempt) = (metadata.generation(), at);
+        let generation = metadata.generation();
         let stores = cluster.layout.nodes(Role::Store);
         for number in 0.. {
             let id = FileId::Snapshot { checkpoint, generation, attempt, task, number };
             let path = path_of(id);
-            let has = |node: &&NodeId| cluster.world.cached_file(node.machine, &path).is_some();
-            let holders: Vec<NodeId> = stores.iter().filter(has).copied().collect();
-            let lacks = |node: &&NodeId| {
+            let has_file =
+                |node: &&NodeId| cluster.world.cached_file(node.machine, &path).is_some();
+            let holders: Vec<NodeId> = stores.iter().filter(has_file).copied().collect();
+            let is_volatile = |node: &&NodeId| {
                 cluster.world.durable_file(node.machine, &path).is_none()
                     && !faults.may_have_lost_data(cluster, **node)
             };
-            let volatile: Vec<_> = holders.iter().filter(lacks).map(|at| (id, *at)).collect();
+            let volatile: Vec<_> =
+                holders.iter().filter(is_volatile).map(|node| (id, *node)).collect();
             self.volatile.extend(volatile);
             if holders.is_empty() {
                 return;
@@ -105,19 +107,19 @@ impl FileInspector {
             if let Some(store) = file.replicas.iter().map(|at| stores[usize::from(at)]).find(lacks)
                 && let Some((task, _)) = file.id.writer()
             {
-                let found = FileDefect::Missing(completed.checkpoint, task, store);
-                cluster.world.watcher_mut().checkers.check_file(&found);
+                let defect = FileDefect::Missing(completed.checkpoint, task, store);
+                cluster.world.watcher_mut().checkers.check_file(&defect);
             }
         }
         for (id, store) in std::mem::take(&mut self.volatile) {
-            let named = |file: &&FileRef| {
+            let lists_store = |file: &FileRef| {
                 file.id == id && file.replicas.iter().any(|at| stores[usize::from(at)] == store)
             };
-            if files_of(&completed).any(|file| named(&file))
+            if files_of(&completed).any(lists_store)
                 && let Some((task, _)) = id.writer()
             {
-                let found = FileDefect::NotDurable(completed.checkpoint, task, store);
-                cluster.world.watcher_mut().checkers.check_file(&found);
+                let defect = FileDefect::NotDurable(completed.checkpoint, task, store);
+                cluster.world.watcher_mut().checkers.check_file(&defect);
             }
         }
     }
@@ -207,16 +209,16 @@ fn check_file(
     let gone = (copies == 0)
         .then(|| loss_proofs::file_loss_proof(cluster, faults, completed.checkpoint, file))
         .flatten();
-    let short = FileDefect::UnderReplicated(file.id.checkpoint()?, file.id.writer()?.0);
-    Some(gone.map_or(short, FileDefect::Lost))
+    let (checkpoint, (task, _)) = (file.id.checkpoint()?, file.id.writer()?);
+    Some(gone.map_or(FileDefect::UnderReplicated(checkpoint, task), FileDefect::Lost))
 }
 
 pub(crate) fn retained_file_count(cluster: &SimulatedCluster) -> u64 {
-    let kept = |metadata: &Metadata| {
+    let count = |metadata: &Metadata| {
         let kept = metadata.retained().iter().chain(metadata.savepoints());
         kept.map(|completed| files_of(completed).count() as u64).sum()
     };
-    cluster.newest_metadata().map_or(0, kept)
+    cluster.newest_metadata().map_or(0, count)
 }
 
 fn files_of(completed: &CompletedCheckpoint) -> impl Iterator<Item = &FileRef> {

@@ -72,13 +72,13 @@ pub(crate) fn sample(
 }
 
 pub(crate) fn resources(load: &LoadSampler, cluster: &SimulatedCluster) -> ResourceFacts {
-    let mut all = ResourceFacts { peak_memory_bytes: load.peak_memory, ..Default::default() };
+    let mut total = ResourceFacts { peak_memory_bytes: load.peak_memory, ..Default::default() };
     for usage in cluster.layout.machines().filter_map(|machine| cluster.world.usage(machine)) {
-        all.cpu += usage.cpu;
-        all.network_bytes += usage.network;
-        all.disk_bytes += usage.disk;
+        total.cpu += usage.cpu;
+        total.network_bytes += usage.network;
+        total.disk_bytes += usage.disk;
     }
-    all
+    total
 }
 
 /// Returns the reason if the job is overloaded. With an explicit `phases.lull`, a finished job
@@ -96,14 +96,14 @@ pub(crate) fn overload_reason(
     let scale = cluster.setup.scenario.effective_scale();
     let service = cluster.setup.scenario.sink.service * scale;
     let too_slow = metrics.overloaded_component(cluster.world.now(), finished, service, scale);
-    let busy = || {
-        let refused = state_too_large(cluster);
-        let busy = refused.or_else(|| saturated_machine(load, cluster));
-        busy.or_else(|| store_rate_limited(load, cluster))
+    let obstacle = || {
+        state_too_large(cluster)
+            .or_else(|| saturated_machine(load, cluster))
+            .or_else(|| store_rate_limited(load, cluster))
             .or_else(|| checkpoints_too_slow(load, cluster))
             .or_else(|| restore_too_slow(cluster))
     };
-    too_slow.or_else(|| busy().filter(|_| !finished))
+    too_slow.or_else(|| obstacle().filter(|_| !finished))
 }
 
 /// Returns the number of requests that the object store has accepted; 0 without one.

@@ -39,22 +39,23 @@ pub(crate) fn tables(cluster: &SimulatedCluster) -> Option<Vec<ComponentTable>> 
         return None;
     };
     let topology = &*cluster.setup.topology;
-    let mut all = Vec::new();
+    let mut tables = Vec::new();
     for component in topology.components() {
-        let (at, name) = (usize::from(component.id.0), component.name.to_string());
-        if let Some(table) = &checker.oracle.tables[at] {
-            let timers = component.timing.timer_slot.map(usize::from);
-            let is_state = |(at, _): &(usize, &Value)| Some(*at) != timers;
-            let cells = component.cells.iter().enumerate();
-            let cells = cells.filter(|(at, _)| Some(*at) != timers);
-            let cells = cells.map(|(_, cell)| cell.name.to_string());
-            let columns = key_columns(topology, component).into_iter().chain(cells).collect();
-            let row = |(key, cells): (&[Value], &[Value])| {
-                let cells = cells.iter().enumerate().filter(is_state).map(|(_, cell)| cell);
-                key.iter().chain(cells).cloned().collect()
-            };
-            all.push(ComponentTable { name, columns, rows: table.rows().map(row).collect() });
-        }
+        let Some(table) = &checker.oracle.tables[usize::from(component.id.0)] else { continue };
+        let mut columns = key_columns(topology, component);
+        let states = without_timers(component, component.cells.iter());
+        columns.extend(states.map(|state| state.name.to_string()));
+        let row = |(key, cells): (&[Value], &[Value])| -> Vec<Value> {
+            key.iter().chain(without_timers(component, cells.iter())).cloned().collect()
+        };
+        let rows = table.rows().map(row).collect();
+        tables.push(ComponentTable { name: component.name.to_string(), columns, rows });
     }
-    Some(all)
+    Some(tables)
+}
+
+/// Leaves out the cell in which a component keeps its timers.
+fn without_timers<I: Iterator>(component: &Component, cells: I) -> impl Iterator<Item = I::Item> {
+    let timer_slot = component.timing.timer_slot.map(usize::from);
+    cells.enumerate().filter(move |(slot, _)| Some(*slot) != timer_slot).map(|(_, cell)| cell)
 }

@@ -58,7 +58,7 @@ impl Upstream {
 impl Setup {
     fn set_input(&mut self, input: TopicInput) {
         let end = PartitionEnd::Sealed;
-        self.published = input.uncompacted.map(|all| with_topic(&self.log, all, end));
+        self.published = input.uncompacted.map(|records| with_topic(&self.log, records, end));
         self.log = with_topic(&self.log, input.records, end);
         self.topic = Some(input.facts);
     }
@@ -93,6 +93,7 @@ impl Run {
 
     /// Runs until the job at `index` of the chain is over, and returns what it has published.
     fn read(mut self, index: usize, upstream: &Upstream) -> TopicInput {
+        // Job 0 is `first`. The others are in `submitted`, at their index minus one.
         let is_over = |run: &Run| index > 0 && run.submitted.has_ended(index - 1);
         let panicked = catch_unwind(AssertUnwindSafe(|| {
             while !is_over(&self) && self.advance(self.now() + SAMPLE_INTERVAL) {}

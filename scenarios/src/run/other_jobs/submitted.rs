@@ -248,11 +248,11 @@ impl SubmittedRun {
         let observer = &mut world.watcher_mut().submitted[index].observer;
         std::mem::swap(observer, run.cluster.world.watcher_mut());
         world.swap(&mut run.cluster.world);
-        let done = catch_unwind(AssertUnwindSafe(|| act(run)));
+        let result = catch_unwind(AssertUnwindSafe(|| act(run)));
         world.swap(&mut run.cluster.world);
         let observer = &mut world.watcher_mut().submitted[index].observer;
         std::mem::swap(observer, run.cluster.world.watcher_mut());
-        done.unwrap_or_else(|panic| resume_unwind(panic))
+        result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
     /// Adds the facts of a submitted topology to the outcome of the first.
@@ -301,10 +301,10 @@ impl SubmittedRun {
                 let places = run.cluster.layout.clone();
                 let topology = Arc::clone(&run.cluster.setup.topology);
                 let owner = FindingTopology { name, places, topology };
-                let found = violations.into_iter().map(|violation| owner.attach(violation));
+                let attached = violations.into_iter().map(|violation| owner.attach(violation));
                 match &mut outcome.verdict {
-                    Verdict::Broken { violations } => violations.extend(found),
-                    verdict => *verdict = Verdict::Broken { violations: found.collect() },
+                    Verdict::Broken { violations } => violations.extend(attached),
+                    verdict => *verdict = Verdict::Broken { violations: attached.collect() },
                 }
             }
             Verdict::CouldNotJudge(unjudged) if outcome.verdict == Verdict::Holds => {

@@ -326,6 +326,7 @@ pub(crate) fn relative_loader<'a>(
 }
 
 /// Returns the sink with this name, or the only sink if no name is given.
+/// An error has a message and a help text.
 fn find_sink<'a>(
     topology: &'a Topology,
     name: Option<&str>,

@@ -25,10 +25,10 @@ pub(crate) fn compare(
     new: &Topology,
     ignores_unclaimed: bool,
 ) -> Vec<UpgradedState> {
-    let mut all = Vec::new();
+    let mut states = Vec::new();
     let mut add =
         |component: &Component, state: &str, (effect, reason): (UpgradeEffect, String)| {
-            all.push(UpgradedState {
+            states.push(UpgradedState {
                 component: component.name.to_string(),
                 state: state.to_string(),
                 effect,
@@ -60,8 +60,8 @@ pub(crate) fn compare(
         replays[usize::from(component.id.0)] = replay;
         let twice = replay.map(|spout| {
             let reason = format!("`{spout}` reads the records before the savepoint again");
-            let unless = component.timing.watermark_slot.map_or("", |_| "; they may be late");
-            (UpgradeEffect::CountedTwice, reason + unless)
+            let caveat = component.timing.watermark_slot.map_or("", |_| "; they may be late");
+            (UpgradeEffect::CountedTwice, reason + caveat)
         });
         if is_spout {
             add(component, OFFSETS, offsets_effect(saved, component, was_read));
@@ -92,7 +92,7 @@ pub(crate) fn compare(
             add(component, cell.name, harm.unwrap_or(restored));
         }
     }
-    all
+    states
 }
 
 /// Describes the first stored value that has another meaning. A column that is pruned has none.
@@ -149,10 +149,8 @@ fn cells(component: &Component) -> impl Iterator<Item = &Cell> {
 }
 
 fn state_names(component: &Component) -> Vec<&'static str> {
-    cells(component)
-        .map(|cell| cell.name)
-        .chain(component.inputs.is_empty().then_some(OFFSETS))
-        .collect()
+    let offsets = component.inputs.is_empty().then_some(OFFSETS);
+    cells(component).map(|cell| cell.name).chain(offsets).collect()
 }
 
 /// Returns the effect on the offsets of a spout. `was_read` is set if the old job read its topic.

@@ -16,16 +16,15 @@ use crate::run::setup::Setup;
 
 /// Exports each retained checkpoint, oldest first.
 pub(crate) fn retained(cluster: &SimulatedCluster) -> Vec<Result<Arc<Savepoint>, Diagnostic>> {
-    let all = cluster.metadata().max_by_key(|metadata| metadata.latest().map(|c| c.checkpoint));
-    let all = all.map_or(&[][..], Metadata::retained).iter();
-    all.map(|completed| {
+    let retained = cluster.newest_metadata().map_or(&[][..], Metadata::retained);
+    let exported = retained.iter().map(|completed| {
         if !cluster.setup.scenario.recovery.takes_checkpoints() {
             let why = "the records after it are those whose trees are open, and only this \
                            run's sources know them";
             return Err(not_restorable(completed.checkpoint, why));
         }
-        let known = cluster.world.watcher().checkers.recovery.snapshot_at(completed.checkpoint);
-        let known = known.map_err(|why| {
+        let snapshot = cluster.world.watcher().checkers.recovery.snapshot_at(completed.checkpoint);
+        let snapshot = snapshot.map_err(|why| {
             let why = match why {
                 SnapshotUnavailable::Unknown => "the run does not know what it covers".to_string(),
                 SnapshotUnavailable::Unpublished(task) => {
@@ -35,16 +34,16 @@ pub(crate) fn retained(cluster: &SimulatedCluster) -> Vec<Result<Arc<Savepoint>,
             };
             not_restorable(completed.checkpoint, &why)
         })?;
-        export(cluster, completed, known)
-    })
-    .collect()
+        export(cluster, completed, snapshot)
+    });
+    exported.collect()
 }
 
 /// Returns the savepoint with which the job has stopped, if any.
 pub(crate) fn final_savepoint(cluster: &SimulatedCluster) -> Option<Arc<Savepoint>> {
-    let known = cluster.world.watcher().checkers.recovery.final_snapshot()?;
+    let snapshot = cluster.world.watcher().checkers.recovery.final_snapshot()?;
     let ending = cluster.metadata().filter_map(Metadata::final_savepoint).last()?;
-    let mut savepoint = export(cluster, ending, known).ok()?;
+    let mut savepoint = export(cluster, ending, snapshot).ok()?;
     let Savepoint { rows, complete_sinks, .. } = Arc::make_mut(&mut savepoint);
     *rows = cluster.rows();
     let sinks = rows.iter().map(|rows| rows.sink.clone());
@@ -55,9 +54,9 @@ pub(crate) fn final_savepoint(cluster: &SimulatedCluster) -> Option<Arc<Savepoin
 fn export(
     cluster: &SimulatedCluster,
     completed: &CompletedCheckpoint,
-    known: CheckerSnapshot,
+    snapshot: CheckerSnapshot,
 ) -> Result<Arc<Savepoint>, Diagnostic> {
     let read = |file: &FileRef| cluster.intact_copies(file).next();
     let Setup { topology, log, .. } = &*cluster.setup;
-    Savepoint::new(completed, topology, log, known, read).map(Arc::new)
+    Savepoint::new(completed, topology, log, snapshot, read).map(Arc::new)
 }

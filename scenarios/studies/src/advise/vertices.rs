@@ -41,6 +41,7 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
     let rate = |id| {
         (facts(id).all.executed * scale) as f64 / outcome.input.duration.as_secs_f64().max(1e-3)
     };
+    // Four significant digits.
     let round = |value: f64| format!("{value:.3e}").parse().unwrap_or(value);
     for key in CLUSTER_KEYS.split(' ') {
         if let Some(value) = scenario.origin.document().and_then(|tree| tree.find(key)) {
@@ -87,8 +88,8 @@ pub fn measure_vertices(mut setup: Setup) -> Result<Scenario, Diagnostic> {
         }
         if vertex.inputs.values().any(|input| *input == Exchange::Hash) {
             let busiest = facts(id).by_task.iter().map(|task| task.executed).max().unwrap_or(0);
-            let all = facts(id).all.executed.max(1);
-            vertex.skew = round((busiest * u64::from(tasks)) as f64 / all as f64).max(1.0);
+            let total = facts(id).all.executed.max(1);
+            vertex.skew = round((busiest * u64::from(tasks)) as f64 / total as f64).max(1.0);
         }
         match component.kind {
             ComponentKind::Sink(delivery) => vertex.sink = Some(delivery),

@@ -102,7 +102,7 @@ impl Case {
             }),
             shrunk: None,
             story: None,
-            answers: Some(outcome.children.answers()).filter(|all| !all.is_empty()),
+            answers: Some(outcome.children.answers()).filter(|answers| !answers.is_empty()),
             set_rules: scenario.origin.script().map(|_| SET_RULES),
         })
     }

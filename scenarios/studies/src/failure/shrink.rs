@@ -15,8 +15,8 @@
 //! Shrinking is deterministic: the same case and budget give the same result for any number of
 //! parallel jobs.
 //!
-//! In reading order: `lists` (removing elements), `numbers` (lowering counts), `rounding`
-//! (simplifying triggers and rounding), `text` (editing a scenario's keys).
+//! In reading order: `lists` (removing elements), `job` (removing parts of a job), `numbers`
+//! (lowering counts), `rounding` (simplifying triggers and times), `text` (editing keys).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -294,7 +294,7 @@ impl Shrinker<'_> {
         let records: Pass<'_> = ("records", Shrinker::shrink_records);
         // A smaller input, a smaller cluster or other settings change the metrics, so the run would
         // miss a threshold for another reason. A smaller input also changes the expected rows.
-        // These two kinds of limits hold for every part of a job.
+        // But a limit on failures, or an empty expected result, also holds for any part of a job.
         let limits_failures = scenario.thresholds.iter().all(|limit| limit.limits_failures());
         let expects_no_rows = scenario.expected_rows.values().all(|rows| rows == NO_ROWS);
         match self.search.failure.reason.invariant {

@@ -23,9 +23,9 @@ const MAX_SEARCHED: usize = 1_000;
 #[derive(Debug, Default)]
 pub(super) struct KeyHistory {
     pub(super) steps: Vec<usize>,
-    /// The event-time timers that had an effect, with their times.
+    /// Time and step of each event-time timer that had an effect.
     timers: BTreeSet<(i64, usize)>,
-    /// The tuples that name their timers, with the time of the first.
+    /// For each tuple that names its timers: the time of the first timer, and the step.
     feeders: BTreeSet<(i64, usize)>,
 }
 
@@ -174,6 +174,7 @@ impl KeyHistory {
         let score = |(at, input)| (shared_values(trace, [at, result]), at, input);
         let mut scored = Vec::from_iter(stored.into_iter().map(score));
         scored.sort();
+        // The map keeps the last score of each input, which is the highest.
         let best = BTreeMap::from_iter(scored.iter().map(|(score, _, input)| (*input, *score)));
         scored.retain(|(score, _, input)| best[input] == *score);
         scored.iter().rev().take(limit).map(|(_, at, _)| *at).collect()

@@ -136,17 +136,17 @@ impl BugProgress {
             return;
         }
         self.seeds += 1;
-        let Some(at) = row.tries.iter().position(|tried| tried.bug == self.bug.name) else {
+        let Some(index) = row.tries.iter().position(|tried| tried.bug == self.bug.name) else {
             self.events += row.events;
             self.cpu += times.clean;
             return;
         };
-        let trial = &row.tries[at];
+        let trial = &row.tries[index];
         self.reached += 1;
         self.events += trial.events;
-        self.cpu += times.tries.get(at).copied().unwrap_or_default();
+        self.cpu += times.tries.get(index).copied().unwrap_or_default();
         let Some(invariant) = &trial.invariant else { return };
-        let found = BugCatch {
+        let catch = BugCatch {
             invariant: invariant.clone(),
             seed: row.number,
             scenario: row.scenario.clone(),
@@ -154,8 +154,8 @@ impl BugProgress {
             seeds_tried: self.seeds,
         };
         match self.bug.checker.expects(invariant) {
-            true => self.caught = Some(found),
-            false => self.caught_by_other = self.caught_by_other.take().or(Some(found)),
+            true => self.caught = Some(catch),
+            false => self.caught_by_other = self.caught_by_other.take().or(Some(catch)),
         }
     }
 }
@@ -164,7 +164,9 @@ impl ExpectedCheck {
     /// Whether the invariant with this name is expected to catch the bug.
     pub(super) fn expects(self, invariant: &str) -> bool {
         match self {
-            ExpectedCheck::Invariants(due) => due.iter().any(|due| due.name() == invariant),
+            ExpectedCheck::Invariants(expected) => {
+                expected.iter().any(|one| one.name() == invariant)
+            }
             ExpectedCheck::CheckFork => invariant == FORK_CHECK,
         }
     }
@@ -187,14 +189,14 @@ pub fn search(
     hooks: SearchHooks<'_>,
     mut on_row: impl FnMut(&SeedRow, &CpuTimes, &[BugProgress]) -> Next,
 ) -> Result<(), Diagnostic> {
-    let bugs: Vec<&'static Bug> = progress.iter().map(|standing| standing.bug).collect();
+    let bugs: Vec<&'static Bug> = progress.iter().map(|entry| entry.bug).collect();
     let open: Vec<AtomicBool> = progress.iter().map(|s| AtomicBool::new(s.is_open())).collect();
     let work = |seed: u64| {
         let wanted = bugs.iter().zip(&open).filter(|(_, open)| open.load(Ordering::Relaxed));
         let wanted: Vec<&Bug> = wanted.map(|(bug, _)| *bug).collect();
         run_seed(corpus, block, seed, &wanted, hooks)
     };
-    if progress.iter().all(|standing| !standing.is_open()) {
+    if !progress.iter().any(BugProgress::is_open) {
         return Ok(());
     }
     let mut stopped = false;
@@ -213,7 +215,7 @@ pub fn search(
             entry.record(&row, &times);
             open.store(entry.is_open(), Ordering::Relaxed);
         }
-        let is_done = progress.iter().all(|standing| !standing.is_open());
+        let is_done = !progress.iter().any(BugProgress::is_open);
         stopped = on_row(&row, &times, progress) == Next::Stop || is_done;
         if stopped { Next::Stop } else { Next::Continue }
     })
@@ -318,6 +320,7 @@ fn try_fork(bug: &Bug, buggy: &Setup, clean: &RunOutcome, hooks: SearchHooks<'_>
     let differs = check_fork(buggy).err();
     BugTrial {
         bug: bug.name.to_string(),
+        // The check takes three runs.
         events: 3 * clean.flow.kernel_events,
         invariant: differs.as_ref().map(|_| FORK_CHECK.to_string()),
         sentence: differs.map_or(String::new(), |fork| (hooks.describe)(BugEvidence::Fork(&fork))),

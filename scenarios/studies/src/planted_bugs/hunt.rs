@@ -152,17 +152,12 @@ impl Bug {
         let mut seeds = hunt.result.failing_seed().map_or(seeds, |seed| seed..seed + 1);
         let key = |seed| (self.scenario, self.settings, seed);
         let known = Vec::from_iter(seeds.clone().filter(|seed| clean.0.contains_key(&key(*seed))));
+        let is_unknown = |seed: u64| !known.contains(&seed);
         let run_clean = |seed: u64| setup(seed).map(Setup::run);
-        campaign::run(
-            &run_clean,
-            jobs,
-            seeds.clone(),
-            &|seed| !known.contains(&seed),
-            |outcome| {
-                clean.0.insert(key(outcome.seed), outcome.violations().is_empty());
-                Next::Continue
-            },
-        )?;
+        campaign::run(&run_clean, jobs, seeds.clone(), &is_unknown, |outcome| {
+            clean.0.insert(key(outcome.seed), outcome.violations().is_empty());
+            Next::Continue
+        })?;
         Ok(Hunt { clean_passes: seeds.all(|seed| clean.0[&key(seed)]), ..hunt })
     }
 

@@ -136,6 +136,7 @@ fn weighted_round(scenarios: Vec<Arc<Scenario>>) -> Vec<Arc<Scenario>> {
     let mut turns = Vec::new();
     for scenario in &scenarios {
         let weight = weight(scenario);
+        // Each turn is in the middle of one of `weight` equal parts of the range 0..2000.
         turns.extend((0..weight).map(|turn| ((2 * turn + 1) * 1_000 / weight, scenario)));
     }
     turns.sort_by_key(|(place, _)| *place);

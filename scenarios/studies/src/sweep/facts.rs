@@ -321,8 +321,10 @@ impl Measure {
     pub fn samples(self, facts: &SweepFacts) -> Vec<f64> {
         let seconds = |ns: u64| ns as f64 / 1e9;
         let hours = seconds(facts.ended_ns) / 3_600.0;
-        let if_any = |any: u64, value: f64| if any > 0 { vec![value] } else { Vec::new() };
+        let if_any = |count: u64, value: f64| if count > 0 { vec![value] } else { Vec::new() };
         let share = |part: u64, whole: u64| if_any(whole, part as f64 / whole as f64);
+        let [deaths, noticed_p50, ..] = facts.noticed;
+        let [outputs, latency_p50, latency_p95, latency_p99, _] = facts.latency;
         match self {
             Measure::UsefulWork => vec![facts.useful_ppm as f64 / 1e6],
             Measure::Overhead => vec![1.0 - facts.useful_ppm as f64 / 1e6],
@@ -335,21 +337,22 @@ impl Measure {
             | Measure::Down
             | Measure::Arrears => {
                 let both = facts.recovery.zip(self.phases());
-                both.map(|(all, phases)| seconds(all[phases].iter().sum())).into_iter().collect()
+                Vec::from_iter(both.map(|(nanos, phases)| seconds(nanos[phases].iter().sum())))
             }
             Measure::InFlight => {
                 if_any(facts.triggered, facts.in_flight_bytes as f64 / facts.triggered as f64)
             }
-            Measure::Noticed => if_any(facts.noticed[0], seconds(facts.noticed[1])),
+            Measure::Noticed => if_any(deaths, seconds(noticed_p50)),
             Measure::FalseSuspicions => {
                 if_any(facts.ended_ns, facts.wrong_suspicions as f64 / hours)
             }
-            Measure::LatencyMedian => if_any(facts.latency[0], seconds(facts.latency[1])),
-            Measure::Latency95 => if_any(facts.latency[0], seconds(facts.latency[2])),
-            Measure::Latency99 => if_any(facts.latency[0], seconds(facts.latency[3])),
+            Measure::LatencyMedian => if_any(outputs, seconds(latency_p50)),
+            Measure::Latency95 => if_any(outputs, seconds(latency_p95)),
+            Measure::Latency99 => if_any(outputs, seconds(latency_p99)),
             Measure::CheckpointDuration => {
                 let has_median = 2 * facts.expired < facts.triggered;
-                if_any(facts.checkpoint[0] * u64::from(has_median), seconds(facts.checkpoint[1]))
+                let [count, median, ..] = facts.checkpoint;
+                if has_median { if_any(count, seconds(median)) } else { Vec::new() }
             }
             Measure::Expired => share(facts.expired, facts.triggered),
             Measure::Completed => if_any(facts.ended_ns, facts.completed as f64 / hours),

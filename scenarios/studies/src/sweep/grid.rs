@@ -252,22 +252,22 @@ fn parse_range(text: &str) -> Option<(Quantity, Quantity)> {
 /// three significant digits.
 fn spaced_values(from: Quantity, to: Quantity, count: u64, is_log: bool) -> Vec<AxisValue> {
     let (low, high) = (from.base as f64, to.base as f64);
-    let interpolate = |at: u64| {
-        let fraction = at as f64 / (count - 1) as f64;
+    let interpolate = |step: u64| {
+        let fraction = step as f64 / (count - 1) as f64;
         let value = match is_log {
             true => low * libm::pow(high / low, fraction),
             false => low + (high - low) * fraction,
         };
         round(value)
     };
-    let all = (0..count).map(|at| match at {
+    let values = (0..count).map(|step| match step {
         0 => from.base,
-        at if at == count - 1 => to.base,
-        at => interpolate(at),
+        step if step == count - 1 => to.base,
+        step => interpolate(step),
     });
-    let mut all: Vec<u64> = all.collect();
-    all.dedup();
-    all.into_iter().map(|base| Quantity { kind: from.kind, base }.value()).collect()
+    let mut values: Vec<u64> = values.collect();
+    values.dedup();
+    values.into_iter().map(|base| Quantity { kind: from.kind, base }.value()).collect()
 }
 
 /// Rounds to three significant digits.
@@ -304,6 +304,7 @@ enum Dimension {
     Time,
     Bandwidth,
     Size,
+    /// Stored in records per minute.
     Rate,
     Share,
     /// No unit; stored in thousandths.
@@ -345,11 +346,11 @@ impl Quantity {
         let text = text.trim();
         let quantity =
             |kind: Dimension, base: Option<u64>| base.map(|base| Quantity { kind, base });
-        let rate = |rate: Rate| rate.records * (60_000_000_000 / rate.per.as_nanos());
+        let per_minute = |rate: Rate| rate.records * (60_000_000_000 / rate.per.as_nanos());
         quantity(Dimension::Time, Span::parse(text).ok().map(Span::as_nanos))
             .or_else(|| quantity(Dimension::Bandwidth, Bandwidth::parse(text).ok().map(|b| b.0)))
             .or_else(|| quantity(Dimension::Size, Size::parse(text).ok().map(|size| size.0)))
-            .or_else(|| quantity(Dimension::Rate, Rate::parse(text).ok().map(rate)))
+            .or_else(|| quantity(Dimension::Rate, Rate::parse(text).ok().map(per_minute)))
             .or_else(|| {
                 quantity(Dimension::Share, Share::parse(text).ok().map(|share| share.0.into()))
             })

@@ -30,15 +30,15 @@ impl Summary {
             return Summary::default();
         };
         let (mean, error) = mean(samples);
-        let at = |percent: f64| quantile(&sorted, percent / 100.0);
+        let percentile = |percent: f64| quantile(&sorted, percent / 100.0);
         Summary {
             samples: samples.len() as u64,
             mean,
             error,
             min: *min,
-            p5: at(5.0),
-            p50: at(50.0),
-            p95: at(95.0),
+            p5: percentile(5.0),
+            p50: percentile(50.0),
+            p95: percentile(95.0),
             max: *max,
         }
     }
@@ -60,8 +60,8 @@ pub fn mean(samples: &[f64]) -> (f64, f64) {
 
 /// Returns a quantile of sorted samples, with linear interpolation between the two nearest.
 pub(crate) fn quantile(sorted: &[f64], fraction: f64) -> f64 {
-    let at = fraction * (sorted.len() - 1) as f64;
-    let (below, rest) = (at as usize, at - libm::floor(at));
+    let rank = fraction * (sorted.len() - 1) as f64;
+    let (below, rest) = (rank as usize, rank - libm::floor(rank));
     let above = sorted[(below + 1).min(sorted.len() - 1)];
     sorted[below] + (above - sorted[below]) * rest
 }
@@ -111,6 +111,7 @@ fn sign_test_cutoff(n: usize) -> Option<usize> {
         weight *= heads as f64 / (n - heads + 1) as f64;
     }
     let half: f64 = weights.iter().sum();
+    // The coefficients are symmetric. For an even `n`, both halves share the middle one.
     let total = if n.is_multiple_of(2) { 2.0 * half - 1.0 } else { 2.0 * half };
     let mut sum = 0.0;
     let unlikely = weights.iter().rev().take_while(|weight| {

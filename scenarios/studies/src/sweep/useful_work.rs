@@ -78,21 +78,21 @@ pub(super) fn model_ppm(outcome: &RunOutcome, scenario: &Scenario) -> Option<u64
         return None;
     }
     let available = outcome.useful_work.available.as_secs_f64();
-    let (mut from, mut done) = (0.0, 0.0);
+    let (mut resumed, mut useful) = (0.0, 0.0);
     let fault_times = outcome.faults.iter().filter_map(|fault| fault.at).map(Instant::as_secs_f64);
     for at in fault_times.filter(|at| *at <= available) {
-        if at >= from {
-            done += libm::floor((at - from) / interval) * (interval - cost);
-            from = at + restart;
+        if at >= resumed {
+            useful += libm::floor((at - resumed) / interval) * (interval - cost);
+            resumed = at + restart;
         }
     }
-    if available > from {
+    if available > resumed {
         // No failure ends the last period, so its partial work counts.
-        let periods = libm::floor((available - from) / interval);
-        let rest = available - from - periods * interval;
-        done += periods * (interval - cost) + libm::fmin(rest, interval - cost);
+        let periods = libm::floor((available - resumed) / interval);
+        let rest = available - resumed - periods * interval;
+        useful += periods * (interval - cost) + libm::fmin(rest, interval - cost);
     }
-    (available > 0.0).then(|| libm::round(done / available * 1e6) as u64)
+    (available > 0.0).then(|| libm::round(useful / available * 1e6) as u64)
 }
 
 /// Measured and predicted useful work at one checkpoint interval.
@@ -146,13 +146,14 @@ pub fn compare(
         let (measured, error) = mean(&point.samples(Measure::UsefulWork));
         let models: Vec<f64> =
             facts().filter_map(|facts| facts.model_ppm).map(|ppm| ppm as f64 / 1e6).collect();
+        let (model, _) = mean(&models);
         UsefulWorkComparison {
             interval: *interval,
             failures: facts().map(|facts| facts.faults).sum(),
             measured,
             error,
             formula: assumptions.useful_work(*interval),
-            model: mean(&models).0,
+            model,
             gap: estimate_gap(assumptions, *interval, &facts().collect::<Vec<_>>()),
         }
     };
@@ -165,19 +166,18 @@ fn estimate_gap(
     facts: &[&SweepFacts],
 ) -> FormulaGap {
     let FormulaParameters { cost, mtbf, restart } = assumptions;
-    let mean_over_runs = |metric: fn(&SweepFacts) -> f64| {
-        mean(&facts.iter().map(|f| metric(f)).collect::<Vec<_>>()).0
-    };
-    let checkpoint = mean_over_runs(|facts| facts.checkpoint[1] as f64 / 1e9);
-    let failures: u64 = facts.iter().map(|facts| facts.downtime.0).sum();
-    let down: f64 = facts.iter().map(|facts| facts.downtime.1 as f64 / 1e9).sum();
+    let medians = facts.iter().map(|run| run.checkpoint).map(|[_, p50, ..]| p50 as f64 / 1e9);
+    let (checkpoint_time, _) = mean(&Vec::from_iter(medians));
+    let downtimes = || facts.iter().map(|run| run.downtime);
+    let failures: u64 = downtimes().map(|(failures, _)| failures).sum();
+    let total_downtime: f64 = downtimes().map(|(_, nanos)| nanos as f64 / 1e9).sum();
     // Each extra cost is paid once per failure cycle, and is weighted by the share of time that
     // would have been useful.
     let share = (interval - cost).max(0.0) / interval;
     let cycle = mtbf + restart;
-    let extra_downtime = (down / failures.max(1) as f64 - restart).max(0.0);
+    let extra_downtime = (total_downtime / failures.max(1) as f64 - restart).max(0.0);
     FormulaGap {
-        during_checkpoint: (checkpoint - cost).max(0.0) * share / cycle,
+        during_checkpoint: (checkpoint_time - cost).max(0.0) * share / cycle,
         extra_downtime: extra_downtime * assumptions.useful_work(interval) / cycle,
     }
 }

@@ -162,8 +162,9 @@ impl Bolt for CustomBolt {
                 }
             }
             CustomBolt::Silence => {
-                if let Some(due) = cx.get(LAST).and_then(Value::as_int) {
-                    cx.delete_timer(due / 100);
+                // `LAST` packs the timer's time and, in its last two digits, the value.
+                if let Some(packed) = cx.get(LAST).and_then(Value::as_int) {
+                    cx.delete_timer(packed / 100);
                 }
                 let due = time.clamp(0, 1 << 50) + 300;
                 cx.put(LAST, Value::Int(due * 100 + value.rem_euclid(100)));
@@ -171,8 +172,8 @@ impl Bolt for CustomBolt {
             }
             CustomBolt::Reminder => {
                 cx.put(LAST, value.into());
-                let now = cx.stamp() / 1_000_000;
-                cx.set_processing_timer(now + 400);
+                let now_ms = cx.stamp() / 1_000_000;
+                cx.set_processing_timer(now_ms + 400);
             }
         }
         Ok(())

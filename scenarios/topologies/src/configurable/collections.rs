@@ -34,7 +34,7 @@ impl Bolt for CheckedCollections {
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (value, now) = (Value::Int(event(tuple)[1]), cx.stamp());
         let mut model = match MODEL.get(cx) {
-            Some(Value::List(all)) => all.to_vec(),
+            Some(Value::List(items)) => items.to_vec(),
             _ => Vec::new(),
         };
         let expiry = Some(now - TTL.as_nanos() as i64);
@@ -68,23 +68,28 @@ impl Bolt for CheckedCollections {
 }
 
 fn compare(model: &[Value], value: &Value, cx: &mut dyn BoltContext) {
-    let all = model.as_chunks().0.iter().map(|[time, value]| (value, time));
+    let events = model.as_chunks().0.iter().map(|[time, value]| (value, time));
     let is_alive = |(_, time): &(&Value, &Value)| **time != Value::Null;
-    let alive = all.clone().filter(is_alive).map(|(value, _)| value);
+    let alive = events.clone().filter(is_alive).map(|(value, _)| value);
     assert!(LIST.get(cx).eq(alive), "the list differs");
     let mut map = std::collections::BTreeMap::new();
-    map.extend(all.clone());
+    map.extend(events.clone());
     map.retain(|_, time| **time != Value::Null);
     assert_eq!(MAP.get(cx, value), map.get(value).copied(), "an entry of the map differs");
     assert!(MAP.entries(cx).eq(map), "the map differs");
-    let latest = all.clone().next_back().filter(is_alive).map(|(value, _)| value);
+    let latest = events.clone().next_back().filter(is_alive).map(|(value, _)| value);
     assert_eq!(LATEST.get(cx), latest, "the value differs");
+    // Both ways of reading must renew the entry, so the value selects one of them.
     let is_renewed = match value.as_int() < Some(5) {
         true => RENEWED.entries(cx).len() == 1,
         false => RENEWED.get(cx, &Value::Null).is_some(),
     };
     assert_eq!(is_renewed, latest.is_some(), "reads renew another time to live");
-    assert_eq!(HIGHEST.get(cx), all.clone().map(|(value, _)| value).max(), "the maximum differs");
+    assert_eq!(
+        HIGHEST.get(cx),
+        events.clone().map(|(value, _)| value).max(),
+        "the maximum differs"
+    );
     let count = NUMBER.get(cx).and_then(|value| value.as_int()).unwrap_or(0);
-    assert_eq!(count, all.len() as i64, "the count differs");
+    assert_eq!(count, events.len() as i64, "the count differs");
 }

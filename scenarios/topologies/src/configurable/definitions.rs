@@ -225,10 +225,10 @@ fn evaluate(
     stream: &str,
     inputs: &[Vec<Event>],
 ) -> Option<Vec<TimedRow>> {
-    let all = inputs.concat();
+    let merged = inputs.concat();
     let aggregated =
-        |windows, max_age| aggregates(&all, windows, max_age, vertex.aggregate, has_quarters);
-    let events = all.iter().copied();
+        |windows, max_age| aggregates(&merged, windows, max_age, vertex.aggregate, has_quarters);
+    let events = merged.iter().copied();
     let rekeyed =
         |event: Event, by| Event { key: (event.key + event.value + by) % 5, ..event }.row();
     let timed = |time, values| TimedRow { time, values };
@@ -247,13 +247,13 @@ fn evaluate(
         ("flat-map", _) => events
             .flat_map(|event| (0..event.value % 3).map(move |by| rekeyed(event, by)))
             .collect(),
-        ("tumbling" | "lateness", _) => aggregated(windows(&all, 1_000, 1_000, 0), i64::MAX),
-        ("offset", _) => aggregated(windows(&all, 1_000, 1_000, 300), i64::MAX),
-        ("sliding", _) => aggregated(windows(&all, 2_000, 1_000, 0), i64::MAX),
-        ("evicting", _) => aggregated(windows(&all, 1_000, 1_000, 0), 400),
-        ("session", _) => aggregated(sessions(&all, 400), i64::MAX),
-        ("pattern", _) => pattern_rows(vertex, all)?,
-        ("sequence", _) => rises(all),
+        ("tumbling" | "lateness", _) => aggregated(windows(&merged, 1_000, 1_000, 0), i64::MAX),
+        ("offset", _) => aggregated(windows(&merged, 1_000, 1_000, 300), i64::MAX),
+        ("sliding", _) => aggregated(windows(&merged, 2_000, 1_000, 0), i64::MAX),
+        ("evicting", _) => aggregated(windows(&merged, 1_000, 1_000, 0), 400),
+        ("session", _) => aggregated(sessions(&merged, 400), i64::MAX),
+        ("pattern", _) => pattern_rows(vertex, merged)?,
+        ("sequence", _) => rises(merged),
         ("window-join", [left, right]) => window_join(left, right, false),
         ("full-window-join", [left, right]) => window_join(left, right, true),
         ("interval-join", [left, right]) => interval_join(left, right, true),
@@ -280,6 +280,7 @@ fn interval_join(left: &[Event], right: &[Event], is_outer: bool) -> Vec<TimedRo
     for &Event { key, value, time } in left {
         let joined = |at, other| TimedRow::new(at, &[key, at], &[Some(value), other]);
         let before = rows.len();
+        // From 100 ms before the event to 200 ms after it, both inclusive.
         let partners = KeyWindow { key, start: time - 100, end: time + 201 }.select(right);
         rows.extend(partners.map(|partner| joined(time.max(partner.time), Some(partner.value))));
         if is_outer && rows.len() == before {
@@ -310,14 +311,14 @@ fn windows(events: &[Event], size: i64, slide: i64, offset: i64) -> BTreeSet<Key
 
 /// Returns the sessions. Those that touch are one.
 fn sessions(events: &[Event], gap: i64) -> BTreeSet<KeyWindow> {
-    let mut all = Vec::<KeyWindow>::new();
+    let mut sessions = Vec::<KeyWindow>::new();
     for (key, time) in BTreeSet::from_iter(events.iter().map(|event| (event.key, event.time))) {
-        match all.last_mut() {
+        match sessions.last_mut() {
             Some(last) if last.key == key && time <= last.end => last.end = time + gap,
-            _ => all.push(KeyWindow { key, start: time, end: time + gap }),
+            _ => sessions.push(KeyWindow { key, start: time, end: time + gap }),
         }
     }
-    all.into_iter().collect()
+    sessions.into_iter().collect()
 }
 
 /// Aggregates the events of each window that are less than `max_age` older than its newest.

@@ -9,6 +9,7 @@ use super::definitions::Event;
 
 /// A match takes less than this time, in milliseconds.
 const WITHIN: i64 = 700;
+const UNLIMITED_REPEATS: u8 = 9;
 
 /// A stage of a pattern.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -64,7 +65,7 @@ pub(super) fn build(stages: &[PatternStage], skip: Skip) -> PatternBolt {
         };
         let pattern = match stage.repeats {
             0 => pattern,
-            9.. => pattern.one_or_more(),
+            UNLIMITED_REPEATS.. => pattern.one_or_more(),
             more => pattern.times_between(1, 1 + usize::from(more)),
         };
         let pattern = match stage.between {
@@ -119,7 +120,7 @@ fn repeat(
     found: &mut Vec<FoundMatch>,
 ) {
     let PatternStage { repeats, between, .. } = stages[0];
-    if repeats >= 9 || path.stages[path.stages.len() - 1].len() <= repeats.into() {
+    if repeats >= UNLIMITED_REPEATS || path.stages[path.stages.len() - 1].len() <= repeats.into() {
         take(stages, between, events.len(), events, &path, found);
     }
     advance(&stages[1..], events.len(), events, path, found);
@@ -136,11 +137,12 @@ fn advance(
     let Some(stage) = stages.first() else { return found.push(path) };
     if stage.is_negation() {
         let forbidden = events.iter().position(|event| stage.takes(event.value));
-        let is_next = stage.after == Succession::NotNext;
-        // As in Flink, a forbidden event can itself complete a match.
-        let end = forbidden
-            .filter(|at| *at == 0 || !is_next)
-            .map_or(end, |at| at + usize::from(!is_next && stages.len() == 2));
+        let end = match (forbidden, stage.after) {
+            (Some(0), Succession::NotNext) => 0,
+            // As in Flink, a forbidden event can itself complete a match, in the last stage.
+            (Some(index), Succession::NotBetween) => index + usize::from(stages.len() == 2),
+            _ => end,
+        };
         return advance(&stages[1..], end, events, path, found);
     }
     path.stages.push(Vec::new());

@@ -66,6 +66,7 @@ fn edge_event(seed: u64, at: Root) -> String {
 fn spread_event(seed: u64, at: Root) -> String {
     let mut random = RandomStream::new(seed, &[fingerprint(b"many keys"), at.0]);
     let (key, value) = (random.below(2) * random.below(90), random.below(200));
+    // The XOR reverses the times within each four records.
     let ms = 10_000 + (at.offset() ^ 3) * STEP + u64::from(at.partition().0);
     format_event(key as i64, value as i64, ms)
 }
@@ -121,6 +122,7 @@ fn statement(seed: u64, at: Root) -> String {
 pub(super) fn parse(text: &str) -> Option<[i64; 3]> {
     let mut numbers = text.rsplit([',', ' ', ':', '.']).map(|part| part.parse::<i64>().ok());
     let (milli, second, minute) = (numbers.next()??, numbers.next()??, numbers.next()??);
+    // Skip the hour and the date.
     let (value, key) = (numbers.nth(2)??, numbers.next()??);
     Some([key, value, (minute * 60 + second) * 1_000 + milli])
 }

@@ -42,14 +42,13 @@ pub fn run_twice(runner: &Runner, case: &ProtocolCase) -> Result<Option<RunDiffe
     let differing = || [one, other].into_iter().filter_map(|entries| entries.get(index));
     let event = differing().map(|entry| entry.event).min();
     let [mine, theirs] = [one, other].map(|entries| {
-        let mut all = Vec::from_iter(
-            entries.iter().filter(|entry| Some(entry.event) == event).map(unordered),
-        );
-        all.sort();
-        all
+        let of_event = entries.iter().filter(|entry| Some(entry.event) == event);
+        let mut sorted = Vec::from_iter(of_event.map(unordered));
+        sorted.sort();
+        sorted
     });
     let is_timeout = differing().all(|entry| entry.kind == EntryKind::SetsTimer)
-        || mine.len() != theirs.len() && mine.iter().any(|entry| entry.0 == EntryKind::Timer);
+        || mine.len() != theirs.len() && mine.iter().any(|(kind, ..)| *kind == EntryKind::Timer);
     let cause = match event {
         Some(_) if mine == theirs => LikelyCause::Order,
         Some(_) if is_timeout => LikelyCause::Timeout,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_sim::world::causality::CausalKind;
 
 use crate::fault::FaultKind;
-use crate::outcome::{FailureEvidence, ProtocolOutcome};
+use crate::outcome::{CheckFailure, FailureEvidence, ProtocolOutcome};
 use crate::trace::{EntryKind, JournalEntry};
 
 /// Maximum number of events in the chain of causes.
@@ -22,159 +22,185 @@ const MAX_PER_EVENT: usize = 8;
 /// to the failure, with their copies. The handlers of the events `also` are shown in full.
 pub fn select(outcome: &ProtocolOutcome, also: &[u64]) -> BTreeSet<usize> {
     let Some(failure) = &outcome.failure else { return BTreeSet::new() };
-    let (entries, causes) = (&outcome.journal.entries, &outcome.journal.causes);
-    let end = entries
-        .iter()
-        .rposition(|entry| entry.at <= failure.at || entry.event == failure.event)
-        .map_or(0, |at| at + 1);
-    let last = |count: usize, test: &dyn Fn(&JournalEntry) -> bool| {
-        Vec::from_iter((0..end).rev().filter(|at| test(&entries[*at])).take(count))
-    };
-    let is_fault =
-        |entry: &JournalEntry| matches!(entry.kind, EntryKind::Fault | EntryKind::FaultEnds);
-    let is_first_start =
-        |entry: &JournalEntry| entry.kind == EntryKind::Starts && entry.number == 1;
-    let is_note =
-        |entry: &JournalEntry| matches!(entry.kind, EntryKind::Note | EntryKind::Observes);
-    let mut chosen = BTreeSet::from_iter(last(usize::MAX, &|entry| {
-        is_fault(entry) && outcome.effects[entry.number as usize].took_effect
-    }));
-    chosen.extend(last(MAX_LANDMARKS, &|entry| {
-        entry.kind.is_landmark() && !is_fault(entry) && !is_first_start(entry)
-    }));
-    chosen.extend(last(RECENT, &is_note));
+    let entries = &outcome.journal.entries;
+    let is_before = |entry: &JournalEntry| entry.at <= failure.at || entry.event == failure.event;
+    let end = entries.iter().rposition(is_before).map_or(0, |last| last + 1);
+    let past = &entries[..end];
+    let whole = BTreeSet::from_iter(also.iter().copied());
+    let mut story = Selection { outcome, failure, past, chosen: BTreeSet::new(), whole };
+    story.add_landmarks();
+    story.add_fault_context();
+    story.add_restart_notes();
 
-    // Handlers that are shown in full.
-    let mut whole = BTreeSet::from_iter(also.iter().copied());
     let mut received = BTreeSet::new();
-    let copies = Vec::from_iter(entries[..end].iter().filter(|entry| {
-        entry.kind == EntryKind::Receives && entry.number > 0 && !received.insert(entry.number)
-    }));
-    // A monitor often rejects the second of two equal observations.
-    for own in last(1, &|entry| entry.kind == EntryKind::Observes && entry.event == failure.event) {
-        chosen.extend(last(2, &|entry| entry.text == entries[own].text));
-    }
-    for (fault, effect) in outcome.case.plan().iter().zip(&outcome.effects) {
-        let Some(at) = effect.at.filter(|at| *at <= failure.at) else { continue };
-        whole.extend(effect.event);
-        if matches!(fault.kind, FaultKind::ClockAhead | FaultKind::ClockBehind) {
-            // The wrong time may be stored, and used much later.
-            let is_during = |entry: &JournalEntry| {
-                effect.processes.contains(&entry.process)
-                    && (at..at + fault.duration).contains(&entry.at)
-            };
-            whole.extend(
-                last(1, &|entry| is_during(entry) && entry.kind == EntryKind::Sends)
-                    .iter()
-                    .map(|at| entries[*at].event),
-            );
-        }
-        for process in effect
-            .processes
-            .iter()
-            .take(3)
-            .filter(|_| fault.kind.kills() || fault.kind == FaultKind::Pause)
-        {
-            let is_before = |entry: &JournalEntry| entry.process == *process && entry.at <= at;
-            chosen.extend(last(1, &|entry| is_before(entry) && is_note(entry)));
-            let unsynced = last(usize::from(effect.loses_data), &|entry| {
-                is_before(entry) && entry.kind == EntryKind::Disk
-            });
-            whole.extend(unsynced.iter().map(|at| entries[*at].event));
-        }
-    }
-    let restarts = BTreeSet::from_iter(
-        chosen
-            .iter()
-            .map(|at| &entries[*at])
-            .filter(|entry| entry.kind == EntryKind::Starts)
-            .map(|entry| entry.event),
-    );
-    chosen.extend(last(RECENT, &|entry| restarts.contains(&entry.event) && is_note(entry)));
-
-    // Without progress there is no guilty event: show what the process, or any, did last.
-    let is_own = |entry: &JournalEntry| {
-        failure.process.is_none_or(|own| own == entry.process || entry.peer == Some(own))
-    };
+    let is_copy = |entry: &&JournalEntry| is_message(entry) && !received.insert(entry.number);
+    let copies = Vec::from_iter(past.iter().filter(is_copy));
     let mut chain = Vec::new();
-    match &failure.evidence {
+    match failure.evidence {
         FailureEvidence::Stuck(_)
         | FailureEvidence::Unsettled(..)
-        | FailureEvidence::EventLimit(_) => {
-            chosen.extend(last(1, &|entry| is_own(entry) && entry.kind == EntryKind::Completes));
-            chosen.extend(last(RECENT, &|entry| {
-                is_own(entry)
-                    && matches!(
-                        entry.kind,
-                        EntryKind::Sends | EntryKind::Receives | EntryKind::Stream
-                    )
-            }));
-            let faults_end =
-                last(1, &|entry| entry.kind.is_landmark()).first().map(|at| entries[*at].at);
-            chosen.extend(last(2, &|entry| {
-                entry.kind == EntryKind::Sends
-                    && Some(entry.at) <= faults_end
-                    && !received.contains(&entry.number)
-            }));
-        }
-        evidence => {
-            if let FailureEvidence::NotLinearizable { operation, .. } = evidence {
-                let invoked = last(1, &|entry| {
-                    (entry.kind, entry.at, entry.process)
-                        == (EntryKind::Invokes, operation.invoked, operation.process)
-                });
-                whole.extend(invoked.iter().map(|at| entries[*at].event));
-            }
-            whole.insert(failure.event);
-            // A timer that a timer has set is periodic, and explains nothing.
-            let is_timer =
-                |event: u64| causes.get(event).is_some_and(|cause| cause.kind == CausalKind::Timer);
-            let cause = |event: &u64| {
-                causes.get(*event)?.cause.filter(|cause| !is_timer(*event) || !is_timer(*cause))
-            };
-            let begins = |event: &u64| {
-                entries
-                    .iter()
-                    .any(|entry| entry.event == *event && entry.kind == EntryKind::Invokes)
-            };
-            chain.extend(
-                std::iter::successors(Some(failure.event), |event| {
-                    cause(event).filter(|_| !begins(event))
-                })
-                .take(MAX_CAUSES),
-            );
+        | FailureEvidence::EventLimit(_) => story.add_last_activity(&received),
+        _ => {
+            story.add_failed_handlers();
+            chain = causal_chain(outcome, failure.event);
         }
     }
     if !copies.iter().any(|entry| chain.contains(&entry.event)) {
-        whole.extend(copies.iter().rev().take(RECENT / 2).map(|entry| entry.event));
+        story.whole.extend(copies.iter().rev().take(RECENT / 2).map(|entry| entry.event));
     }
-    let mut shown = BTreeMap::<u64, usize>::new();
-    let mut messages = BTreeSet::new();
-    for (index, entry) in entries[..end].iter().enumerate().rev() {
-        let is_shown = match entry.kind {
-            EntryKind::SetsTimer => false,
-            EntryKind::Timer
-                if entries.get(index + 1).is_some_and(|next| next.kind == EntryKind::Invokes) =>
-            {
-                false
-            }
-            EntryKind::Sends | EntryKind::Disk => whole.contains(&entry.event),
-            _ => whole.contains(&entry.event) || chain.contains(&entry.event),
-        };
-        if is_shown
-            && (*shown.entry(entry.event).and_modify(|n| *n += 1).or_insert(1) <= MAX_PER_EVENT
-                || entry.kind == EntryKind::Receives)
-        {
-            chosen.insert(index);
-            messages.extend(
-                (entry.kind == EntryKind::Receives && entry.number > 0).then_some(entry.number),
-            );
+    story.add_handler_entries(&chain);
+    story.chosen
+}
+
+fn is_note(entry: &JournalEntry) -> bool {
+    matches!(entry.kind, EntryKind::Note | EntryKind::Observes)
+}
+
+/// Whether a message arrives. Bytes of a stream have no number.
+fn is_message(entry: &JournalEntry) -> bool {
+    entry.kind == EntryKind::Receives && entry.number > 0
+}
+
+struct Selection<'a> {
+    outcome: &'a ProtocolOutcome,
+    failure: &'a CheckFailure,
+    /// The journal up to the failure.
+    past: &'a [JournalEntry],
+    /// Indices of the entries to show.
+    chosen: BTreeSet<usize>,
+    /// Events whose handlers are shown in full.
+    whole: BTreeSet<u64>,
+}
+
+impl Selection<'_> {
+    fn add_last(&mut self, count: usize, test: &dyn Fn(&JournalEntry) -> bool) {
+        let past = self.past;
+        self.chosen.extend((0..past.len()).rev().filter(|index| test(&past[*index])).take(count));
+    }
+
+    fn add_last_handler(&mut self, test: &dyn Fn(&JournalEntry) -> bool) {
+        self.whole.extend(self.past.iter().rfind(|entry| test(entry)).map(|entry| entry.event));
+    }
+
+    fn add_landmarks(&mut self) {
+        let Selection { outcome, failure, past, .. } = *self;
+        let is_fault = |kind| matches!(kind, EntryKind::Fault | EntryKind::FaultEnds);
+        self.add_last(usize::MAX, &|entry| {
+            is_fault(entry.kind) && outcome.effects[entry.number as usize].took_effect
+        });
+        self.add_last(MAX_LANDMARKS, &|entry| {
+            let is_first_start = entry.kind == EntryKind::Starts && entry.number == 1;
+            entry.kind.is_landmark() && !is_fault(entry.kind) && !is_first_start
+        });
+        self.add_last(RECENT, &is_note);
+        // A monitor often rejects the second of two equal observations.
+        let mut observations = past.iter().filter(|entry| entry.kind == EntryKind::Observes);
+        if let Some(rejected) = observations.rfind(|entry| entry.event == failure.event) {
+            self.add_last(2, &|entry| entry.text == rejected.text);
         }
     }
-    chosen.extend(last(usize::MAX, &|entry| {
-        entry.kind == EntryKind::Receives && messages.contains(&entry.number)
-    }));
-    chosen
+
+    /// Adds the work of the targets at the time of each fault.
+    fn add_fault_context(&mut self) {
+        let Selection { outcome, failure, .. } = *self;
+        for (fault, effect) in outcome.case.plan().iter().zip(&outcome.effects) {
+            let Some(at) = effect.at.filter(|at| *at <= failure.at) else { continue };
+            self.whole.extend(effect.event);
+            if matches!(fault.kind, FaultKind::ClockAhead | FaultKind::ClockBehind) {
+                // The wrong time may be stored, and used much later.
+                self.add_last_handler(&|entry| {
+                    effect.processes.contains(&entry.process)
+                        && (at..at + fault.duration).contains(&entry.at)
+                        && entry.kind == EntryKind::Sends
+                });
+            }
+            if !fault.kind.kills() && fault.kind != FaultKind::Pause {
+                continue;
+            }
+            for process in effect.processes.iter().take(3) {
+                let precedes = |entry: &JournalEntry| entry.process == *process && entry.at <= at;
+                self.add_last(1, &|entry| precedes(entry) && is_note(entry));
+                if effect.loses_data {
+                    self.add_last_handler(&|entry| {
+                        precedes(entry) && entry.kind == EntryKind::Disk
+                    });
+                }
+            }
+        }
+    }
+
+    fn add_restart_notes(&mut self) {
+        let chosen = self.chosen.iter().map(|index| &self.past[*index]);
+        let starts = chosen.filter(|entry| entry.kind == EntryKind::Starts);
+        let restarts = BTreeSet::from_iter(starts.map(|entry| entry.event));
+        self.add_last(RECENT, &|entry| restarts.contains(&entry.event) && is_note(entry));
+    }
+
+    /// Adds the last actions and lost messages, because no single event causes a lack of progress.
+    fn add_last_activity(&mut self, received: &BTreeSet<u64>) {
+        use EntryKind::{Completes, Receives, Sends, Stream};
+        let process = self.failure.process;
+        let is_own = |entry: &JournalEntry| {
+            process.is_none_or(|own| own == entry.process || entry.peer == Some(own))
+        };
+        self.add_last(1, &|entry| is_own(entry) && entry.kind == Completes);
+        self.add_last(RECENT, &|entry| {
+            is_own(entry) && matches!(entry.kind, Sends | Receives | Stream)
+        });
+        let last_landmark = self.past.iter().rfind(|entry| entry.kind.is_landmark());
+        let faults_end = last_landmark.map(|entry| entry.at);
+        self.add_last(2, &|entry| {
+            entry.kind == Sends && Some(entry.at) <= faults_end && !received.contains(&entry.number)
+        });
+    }
+
+    fn add_failed_handlers(&mut self) {
+        if let FailureEvidence::NotLinearizable { operation, .. } = &self.failure.evidence {
+            let invocation = (EntryKind::Invokes, operation.invoked, operation.process);
+            self.add_last_handler(&|entry| (entry.kind, entry.at, entry.process) == invocation);
+        }
+        self.whole.insert(self.failure.event);
+    }
+
+    /// Adds the entries of the events in `whole` and `chain`, and all copies of their messages.
+    fn add_handler_entries(&mut self, chain: &[u64]) {
+        let mut per_event = BTreeMap::<u64, usize>::new();
+        let mut messages = BTreeSet::new();
+        for (index, entry) in self.past.iter().enumerate().rev() {
+            let next_kind = self.outcome.journal.entries.get(index + 1).map(|next| next.kind);
+            let is_shown = match entry.kind {
+                EntryKind::SetsTimer => false,
+                EntryKind::Timer if next_kind == Some(EntryKind::Invokes) => false,
+                EntryKind::Sends | EntryKind::Disk => self.whole.contains(&entry.event),
+                _ => self.whole.contains(&entry.event) || chain.contains(&entry.event),
+            };
+            if !is_shown {
+                continue;
+            }
+            let count = per_event.entry(entry.event).or_default();
+            *count += 1;
+            if *count <= MAX_PER_EVENT || entry.kind == EntryKind::Receives {
+                self.chosen.insert(index);
+                messages.extend(is_message(entry).then_some(entry.number));
+            }
+        }
+        self.add_last(usize::MAX, &|entry| is_message(entry) && messages.contains(&entry.number));
+    }
+}
+
+/// Returns the event `last` and its causes, back to the invocation of an operation.
+fn causal_chain(outcome: &ProtocolOutcome, last: u64) -> Vec<u64> {
+    let (entries, causes) = (&outcome.journal.entries, &outcome.journal.causes);
+    let is_timer = |event: u64| causes.get(event).is_some_and(|own| own.kind == CausalKind::Timer);
+    let cause_of = |&event: &u64| {
+        let cause = causes.get(event)?.cause?;
+        // A timer that a timer has set is periodic, and explains nothing.
+        let is_periodic = is_timer(event) && is_timer(cause);
+        let invokes =
+            |entry: &JournalEntry| entry.event == event && entry.kind == EntryKind::Invokes;
+        (!is_periodic && !entries.iter().any(invokes)).then_some(cause)
+    };
+    std::iter::successors(Some(last), cause_of).take(MAX_CAUSES).collect()
 }
 
 /// Returns the first event in which a process acts on a fault of its clock or its disk, which no
@@ -187,14 +213,12 @@ pub fn first_reaction(
     let kind = outcome.case.plan()[fault].kind;
     let processes = &outcome.effects[fault].processes;
     let [own, other] = [outcome, without].map(|run| {
-        run.journal
-            .entries
-            .iter()
-            .filter(|entry| entry.event > 0 && processes.contains(&entry.process))
+        let entries = run.journal.entries.iter();
+        entries.filter(|entry| entry.event > 0 && processes.contains(&entry.process))
     });
     let differing =
         own.zip(other).find(|(own, other)| (own.kind, &own.text) != (other.kind, &other.text));
     differing
         .filter(|_| !kind.has_peers() && !kind.kills() && kind != FaultKind::Pause)
-        .map(|pair| pair.0.event)
+        .map(|(own, _)| own.event)
 }

@@ -103,6 +103,7 @@ impl Planner<'_> {
         let is_client = strikes_clients && self.percent(35);
         let is_target =
             |member: &Member| kind.has_peers() || !self.budget.spared.contains(&member.group);
+        // The processes of the drawn side, and a fallback in case there are none.
         let candidates = [is_client, !is_client && strikes_clients].map(|is_client| {
             roster.select(|member| member.is_client == is_client && is_target(member))
         });
@@ -120,7 +121,7 @@ impl Planner<'_> {
             fault.at = Instant::ZERO;
         } else if !roster.roles.is_empty() && self.percent(50) {
             fault.target =
-                self.pick(&Vec::from_iter(roster.roles.iter().map(|role| role.0))).to_string();
+                self.pick(&Vec::from_iter(roster.roles.iter().map(|(name, _)| *name))).to_string();
         }
         let (mut duration, mut by) = (self.span(length * 2 / 5), self.span(length / 2));
         match kind {
@@ -192,6 +193,7 @@ impl Planner<'_> {
             }
         }
         if fault.kind == FaultKind::Cut && self.percent(50) {
+            // Reverse the direction: the peers, without the targets, become the senders.
             let rest = fault.target.split(',').map(|name| format!(",-{name}"));
             let senders = fault.peers.clone() + &String::from_iter(rest);
             fault.peers = std::mem::replace(&mut fault.target, senders);

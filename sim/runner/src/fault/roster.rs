@@ -40,13 +40,9 @@ impl Roster {
     pub(crate) fn names(&self) -> Vec<&str> {
         let mut names = vec![ALL];
         names.extend(&self.groups);
-        names.extend(
-            self.members
-                .iter()
-                .filter(|member| member.name != member.group)
-                .map(|member| &*member.name),
-        );
-        names.extend(self.roles.iter().map(|role| role.0));
+        let numbered = self.members.iter().filter(|member| member.name != member.group);
+        names.extend(numbered.map(|member| &*member.name));
+        names.extend(self.roles.iter().map(|(name, _)| *name));
         names
     }
 
@@ -60,27 +56,27 @@ impl Roster {
 
     /// Returns the processes that a target means now.
     pub(crate) fn resolve(&self, target: &str) -> Result<Vec<usize>, String> {
-        let mut all = Vec::new();
+        let mut processes = Vec::new();
         for item in target.split(',') {
-            let found = self.resolve_item(item.strip_prefix('-').unwrap_or(item))?;
-            all.retain(|index| !found.contains(index));
-            all.extend(found.iter().filter(|_| !item.starts_with('-')));
+            let named = self.resolve_item(item.strip_prefix('-').unwrap_or(item))?;
+            processes.retain(|index| !named.contains(index));
+            processes.extend(named.iter().filter(|_| !item.starts_with('-')));
         }
-        Ok(all)
+        Ok(processes)
     }
 
     fn resolve_item(&self, item: &str) -> Result<Vec<usize>, String> {
         let holders =
-            |name: &str| self.roles.iter().find(|role| role.0 == name).map(|role| &role.1);
+            |name: &str| self.roles.iter().find(|(role, _)| *role == name).map(|(_, list)| list);
         if let Some((name, number)) = item.rsplit_once('#') {
             let index = number.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
             let index = index.ok_or(format!("write a number from 1 after the `#` of `{item}`"))?;
-            let all = holders(name)
+            let list = holders(name)
                 .map_or_else(|| self.resolve_item(name), |holders| Ok(holders.clone()))?;
-            if index >= all.len() && self.groups.contains(&name) {
-                return Err(format!("`{item}` does not exist: the group has {}", all.len()));
+            if index >= list.len() && self.groups.contains(&name) {
+                return Err(format!("`{item}` does not exist: the group has {}", list.len()));
             }
-            return Ok(Vec::from_iter(all.get(index).copied()));
+            return Ok(Vec::from_iter(list.get(index).copied()));
         }
         if let Some(name) = item.strip_prefix('!') {
             let own = self.resolve_item(name)?;
@@ -118,7 +114,7 @@ impl Roster {
         }
     }
 
-    /// Replaces the addresses in a user's text by the names of their processes.
+    /// Replaces the addresses, such as `m3:0`, in a user's text by the names of their processes.
     pub(crate) fn with_names(&self, text: &str) -> String {
         let is_separator = |c: char| !c.is_alphanumeric() && c != ':';
         let mut out = String::with_capacity(text.len());

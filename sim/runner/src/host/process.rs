@@ -106,7 +106,7 @@ impl<M: UserMessage> Host<'_, M> {
     fn run_reports(&mut self, is_due: impl Fn(Lane, u64) -> bool) {
         let now = self.reporter();
         while let Some((_, _, event, report)) =
-            self.state.reports.pop_front_if(|report| is_due(report.0, report.2))
+            self.state.reports.pop_front_if(|(lane, _, event, _)| is_due(*lane, *event))
         {
             self.run_report(report, Reporter { event, ..now });
         }
@@ -115,9 +115,10 @@ impl<M: UserMessage> Host<'_, M> {
     fn dispatch(&mut self, event: Event<Wire<M>>, handler: &mut dyn Handler<M>) {
         match event {
             Event::Timer { timer, token } => match self.state.unread.get(&ConnId(token)) {
+                // A timer of `read_later` has its stream as its token.
                 Some((bytes, _, own)) if *own == timer => {
-                    let all = bytes.len() as u64;
-                    let len = if self.below(3) == 0 { 1 + self.below(all) } else { all };
+                    let total = bytes.len() as u64;
+                    let len = if self.below(3) == 0 { 1 + self.below(total) } else { total };
                     self.read(ConnId(token), len as usize, handler);
                 }
                 _ => {

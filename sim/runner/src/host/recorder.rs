@@ -36,12 +36,13 @@ impl Reporter {
 /// Returns `None` for an observation of another type.
 pub(crate) type Monitor = Box<dyn FnMut(&dyn Any, Reporter) -> Option<Result<(), String>>>;
 
-/// Something that the run does between two events. Numbers are indices of faults.
+/// A step of the run between two events. The first three have the index of a fault; `Exit` and
+/// `Restart` have that of a process.
 #[derive(Debug)]
 pub(crate) enum Action {
     /// Looks up the targets, and injects the fault or lets it wait for its point.
     Begin(usize),
-    /// Injects a fault whose point was passed in this event.
+    /// Injects a fault into these targets. Its point was passed in this event.
     Inject(usize, Vec<usize>, u64),
     End(usize),
     Exit(usize),
@@ -68,7 +69,7 @@ pub(crate) struct Load {
     pub(crate) last_completion: Option<Instant>,
 }
 
-/// The cells are read for every message.
+/// State that the run and its hosts share. The cells are apart because every message reads them.
 #[derive(Default)]
 pub(crate) struct Shared {
     pub(crate) is_traced: bool,
@@ -159,9 +160,10 @@ impl Recorder {
 
     pub(crate) fn on_observation(&mut self, by: Reporter, observation: &dyn Any) {
         for index in 0..self.monitors.len() {
-            if let Some(result) = (self.monitors[index].1)(observation, by) {
+            let (name, ref mut monitor) = self.monitors[index];
+            if let Some(result) = monitor(observation, by) {
                 let error = result.err().map(|text| self.roster.with_names(&text));
-                self.check(self.monitors[index].0, by, error.map(FailureEvidence::Rejected));
+                self.check(name, by, error.map(FailureEvidence::Rejected));
             }
         }
     }
@@ -190,7 +192,7 @@ impl Recorder {
     pub(crate) fn awaited_client(&self) -> Option<usize> {
         let members = &self.roster.members;
         let asks = |group| {
-            self.loads.iter().any(|load| load.1.has_asked && members[*load.0].group == group)
+            self.loads.iter().any(|(index, load)| load.has_asked && members[*index].group == group)
         };
         (0..members.len()).find(|at| match self.loads.get(at) {
             Some(load) => load.is_awaited,
@@ -226,12 +228,15 @@ impl Recorder {
 
     /// Takes the roles of a process away, and the entries that its last handler has not reached.
     pub(crate) fn on_death(&mut self, process: usize, now: Instant) {
-        self.roster.roles.iter_mut().for_each(|role| role.1.retain(|holder| *holder != process));
+        for (_, holders) in &mut self.roster.roles {
+            holders.retain(|holder| *holder != process);
+        }
         let mut is_first = true;
         self.entries.retain_mut(|entry| {
             if entry.process != process || entry.at <= now {
                 return true;
             }
+            // Only a disk operation that was in progress stays, marked as interrupted.
             let is_interrupted = std::mem::take(&mut is_first) && entry.kind == EntryKind::Disk;
             (entry.at, entry.kind) = (now, EntryKind::DiskInterrupted);
             is_interrupted

@@ -37,6 +37,7 @@ struct Client<M, S: Model> {
     /// Maximum time between two operations.
     pause: Span,
     server: usize,
+    /// Id, call and timeout of the operation that waits for its reply.
     open: Option<(u64, S::Call, TimerId)>,
 }
 
@@ -79,7 +80,7 @@ impl<M: UserMessage, S: Model> Handler<M> for Client<M, S> {
     fn on_message(&mut self, _: NodeId, message: M, host: &mut Host<M>) {
         let Some((id, reply)) = (self.service.reply)(message) else { return };
         self.history.reply(id, reply, host);
-        if let Some((_, _, timeout)) = self.open.take_if(|open| open.0 == id) {
+        if let Some((_, _, timeout)) = self.open.take_if(|(open_id, ..)| *open_id == id) {
             host.cancel_timer(timeout);
             let pause = Span(host.below(self.pause.0 + 1));
             host.set_timer(pause, 0);

@@ -29,12 +29,9 @@ struct Operations<S: Model> {
 
 impl<S: Model> History<S> {
     pub(crate) fn new(model: S) -> (Self, FinalCheck) {
-        let all = Rc::new(RefCell::new(Operations {
-            last_id: 0,
-            by_id: BTreeMap::new(),
-            times: Vec::new(),
-        }));
-        (History(all.clone()), Box::new(move |recorder| all.borrow().check(&model, recorder)))
+        let empty = Operations { last_id: 0, by_id: BTreeMap::new(), times: Vec::new() };
+        let log = Rc::new(RefCell::new(empty));
+        (History(log.clone()), Box::new(move |recorder| log.borrow().check(&model, recorder)))
     }
 
     /// Returns the id that the next operation gets. Ids start at 1.
@@ -44,37 +41,37 @@ impl<S: Model> History<S> {
 
     /// Begins an operation, and returns its id. Without a reply it may take effect at any time.
     pub fn invoke<M: UserMessage>(&self, call: S::Call, host: &mut Host<M>) -> u64 {
-        let (all, id) = (self.0.clone(), self.next_id());
-        all.borrow_mut().last_id = id;
+        let (log, id) = (self.0.clone(), self.next_id());
+        log.borrow_mut().last_id = id;
         host.report(move |recorder, by| {
-            let all = &mut *all.borrow_mut();
+            let log = &mut *log.borrow_mut();
             recorder.record(by, EntryKind::Invokes, &format!("{call:?} as operation {id}"));
-            all.by_id.insert(id, Invocation { call, invoked: all.times.len() as u64, reply: None });
-            all.times.push(by);
+            log.by_id.insert(id, Invocation { call, invoked: log.times.len() as u64, reply: None });
+            log.times.push(by);
         });
         id
     }
 
     /// Completes an operation. Only its first reply counts.
     pub fn reply<M: UserMessage>(&self, id: u64, reply: S::Reply, host: &mut Host<M>) {
-        let all = self.0.clone();
+        let log = self.0.clone();
         host.always("reply-has-a-request", (1..self.next_id()).contains(&id));
         host.report(move |recorder, by| {
-            let all = &mut *all.borrow_mut();
-            if let Some(open) = all.by_id.get_mut(&id).filter(|call| call.reply.is_none()) {
+            let log = &mut *log.borrow_mut();
+            if let Some(open) = log.by_id.get_mut(&id).filter(|call| call.reply.is_none()) {
                 recorder
                     .on_completion(by, &format!("operation {id}, {:?}, with {reply:?}", open.call));
-                open.reply = Some((all.times.len() as u64, reply));
-                all.times.push(by);
+                open.reply = Some((log.times.len() as u64, reply));
+                log.times.push(by);
             }
         });
     }
 
     /// Removes an open operation that is known to have had no effect, and never to have any.
     pub fn cancel<M: UserMessage>(&self, id: u64, host: &mut Host<M>) {
-        let all = self.0.clone();
+        let log = self.0.clone();
         host.report(move |_, _| {
-            all.borrow_mut()
+            log.borrow_mut()
                 .by_id
                 .extract_if(id..=id, |_, call| call.reply.is_none())
                 .for_each(drop)
@@ -111,13 +108,14 @@ impl<S: Model> Operations<S> {
         possible: &[S::Reply],
     ) -> (Reporter, FailureEvidence) {
         let (replied, reply) = wrong.reply.as_ref().expect("only a reply can be wrong");
-        let end = |call: &Invocation<S>| call.reply.as_ref().map_or(u64::MAX, |call| call.0);
+        let end = |call: &Invocation<S>| call.reply.as_ref().map_or(u64::MAX, |(time, _)| *time);
         let mut others = Vec::from_iter(
             history.iter().filter(|call| call.invoked < *replied && call.invoked != wrong.invoked),
         );
         others.sort_by_key(|call| end(call).min(*replied));
         let latest = || others.iter().rev().copied();
         let writes = || latest().filter(|call| !S::is_read(&call.call));
+        // The last operation and writes before it, concurrent writes, and the source of its reply.
         let related = latest()
             .filter(|call| end(call) < wrong.invoked)
             .take(1)
@@ -127,7 +125,7 @@ impl<S: Model> Operations<S> {
         let related = BTreeMap::from_iter(related.map(|call| (call.invoked, self.show(call))));
         let evidence = FailureEvidence::NotLinearizable {
             operation: self.show(wrong),
-            possible: possible.iter().map(|call| format!("{call:?}")).collect(),
+            possible: possible.iter().map(|reply| format!("{reply:?}")).collect(),
             related: related.into_values().collect(),
         };
         (self.times[*replied as usize], evidence)

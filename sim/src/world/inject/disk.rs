@@ -42,10 +42,10 @@ impl<P: Process> Kernel<P> {
                 self.machine(*machine).disk.arm(now, armed);
                 Ok(Effect { armed: Some(id), ..Effect::default() })
             }
-            Fault::NextPowerLoss { machine, mode: leaves } => {
+            Fault::NextPowerLoss { machine, mode } => {
                 self.check_machine(*machine)?;
                 let id = self.arm(1)?;
-                self.machine(*machine).disk.arm_power_loss(*leaves, id);
+                self.machine(*machine).disk.arm_power_loss(*mode, id);
                 Ok(Effect { armed: Some(id), ..Effect::default() })
             }
             Fault::LoseDisk { machine, duration } => {

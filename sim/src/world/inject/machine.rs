@@ -105,11 +105,7 @@ impl<P: Process> Kernel<P> {
         let slot = owner.slot;
         self.end_process(slot, Exit::Crashed, false);
         self.armed_hits[id.0 as usize] += 1;
-        let at = self
-            .crash_loops
-            .iter()
-            .position(|crash_loop| crash_loop.id == id)
-            .expect("active loop");
+        let at = self.crash_loops.iter().position(|active| active.id == id).expect("active loop");
         let crash_loop = &mut self.crash_loops[at];
         crash_loop.remaining -= 1;
         let restart_at = self.now + crash_loop.restart_delay;
@@ -153,10 +149,10 @@ impl<P: Process> Kernel<P> {
         let unsent = |e: &Envelope<P>| match e {
             Envelope::Datagram {
                 event: Event::Datagram { from, .. },
-                delayed_sender: born,
+                delayed_sender,
                 departs,
                 ..
-            } => *from == node && *born == owner.incarnation && *departs > now,
+            } => *from == node && *delayed_sender == owner.incarnation && *departs > now,
             Envelope::Launch { parent: by, .. }
             | Envelope::Kill { by, .. }
             | Envelope::Exit { owner: by } => *by == owner,
@@ -196,7 +192,7 @@ impl<P: Process> Kernel<P> {
             return Ok(effect_if(start_cancelled));
         }
         let now = self.now;
-        let slots: Vec<u32> = self.machine(id).ports.iter().map(|p| p.1).collect();
+        let slots: Vec<u32> = self.machine(id).ports.iter().map(|&(_, slot)| slot).collect();
         let mut effect = effect_if(true);
         for slot in slots {
             if self.nodes[slot as usize].alive {
@@ -223,7 +219,7 @@ impl<P: Process> Kernel<P> {
         machine.up = true;
         machine.clock.booted = machine.clock.monotonic(now);
         self.on_machine_up(id);
-        let slots: Vec<u32> = self.machine(id).ports.iter().map(|p| p.1).collect();
+        let slots: Vec<u32> = self.machine(id).ports.iter().map(|&(_, slot)| slot).collect();
         for slot in slots {
             if self.nodes[slot as usize].image.is_some() {
                 self.boot_at(slot, self.now);
@@ -246,8 +242,8 @@ impl<P: Process> Kernel<P> {
     fn machines_in(&self, domain: Domain) -> Result<Vec<MachineId>, FaultError> {
         let machines = (0..=u16::MAX).map(MachineId).zip(&self.machines);
         let members = machines.filter(|(_, machine)| domain.contains(&machine.spec));
-        let there: Vec<MachineId> = members.map(|(id, _)| id).collect();
-        if there.is_empty() { Err(FaultError::UnknownDomain(domain)) } else { Ok(there) }
+        let ids: Vec<MachineId> = members.map(|(id, _)| id).collect();
+        if ids.is_empty() { Err(FaultError::UnknownDomain(domain)) } else { Ok(ids) }
     }
 
     fn crash_domain(&mut self, domain: Domain) -> Result<Effect, FaultError> {

@@ -16,8 +16,8 @@ impl<P: Process> Kernel<P> {
     pub(super) fn inject_network(&mut self, fault: &Fault) -> Result<Effect, FaultError> {
         match fault {
             Fault::Cut { links, duration } => self.cut(links, *duration),
-            Fault::Impair { links, impairment: weather, duration } => {
-                self.impair_links(links, weather, *duration)
+            Fault::Impair { links, impairment, duration } => {
+                self.impair_links(links, impairment, *duration)
             }
             Fault::Heal { links } => self.heal_now(links),
             Fault::SlowCard { machine, speed, duration } => {

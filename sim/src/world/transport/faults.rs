@@ -60,11 +60,9 @@ impl<P: Process> Kernel<P> {
                     continue;
                 }
                 let state = &mut conn.pipes[pipe];
-                state
-                    .held
-                    .iter_mut()
-                    .filter(|h| h.departs > now)
-                    .for_each(|h| h.departs += duration);
+                for held in state.held.iter_mut().filter(|held| held.departs > now) {
+                    held.departs += duration;
+                }
                 for segment in state.in_flight.iter_mut().filter(|s| s.departs > now) {
                     segment.departs += duration;
                     segment.arrives += duration;
@@ -222,11 +220,9 @@ impl<P: Process> Kernel<P> {
         let is_open = |end: &Endpoint| matches!(end.phase, Phase::Opening | Phase::Open);
         let side_of_one = |c: &Conn<MessageOf<P>>| {
             let [a, b] = [c.ends[0].node, c.ends[1].node];
-            match () {
-                () if one.contains(a) && other.contains(b) => Some(0),
-                () if one.contains(b) && other.contains(a) => Some(1),
-                () => None,
-            }
+            [(a, b), (b, a)]
+                .iter()
+                .position(|&(own, peer)| one.contains(own) && other.contains(peer))
         };
         let mut effect = Effect::default();
         for id in

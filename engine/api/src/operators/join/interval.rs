@@ -48,7 +48,8 @@ impl IntervalJoin {
 
     /// Returns the event time at which a buffered tuple is dropped.
     fn cleanup_time(&self, side: usize, time: i64) -> i64 {
-        time.saturating_add(self.bounds[side].1.max(0)).saturating_add(self.retention)
+        let (_, upper_bound) = self.bounds[side];
+        time.saturating_add(upper_bound.max(0)).saturating_add(self.retention)
     }
 }
 
@@ -77,18 +78,21 @@ impl Bolt for IntervalJoin {
             let (from, to) = self.bounds[side];
             let interval = input.time.saturating_add(from)..=input.time.saturating_add(to);
             let in_interval =
-                |entry: &[Value]| entry[0].as_int().is_some_and(|time| interval.contains(&time));
-            let others = cx.cell(&BUFFERS[1 - side]).map_or(&[][..], Value::items).chunks(3);
+                |time: &Value| time.as_int().is_some_and(|time| interval.contains(&time));
+            let others = cx.cell(&BUFFERS[1 - side]).map_or(&[][..], Value::items);
+            let others = others.as_chunks::<3>().0.iter();
             let partners: Vec<[Value; 2]> = others
-                .filter(|entry| in_interval(entry))
-                .map(|entry| [entry[0].clone(), entry[1].clone()])
+                .filter(|[time, ..]| in_interval(time))
+                .map(|[time, fields, _]| [time.clone(), fields.clone()])
                 .collect();
             if !partners.is_empty() && !cx.bug(bugs::PARTNER_NOT_NOTED) {
                 cx.update(&BUFFERS[1 - side], &mut |cell| {
-                    let Value::List(all) = cell else { return };
-                    let all = Arc::make_mut(all).chunks_mut(3);
-                    all.filter(|entry| in_interval(entry))
-                        .for_each(|entry| entry[2] = Value::Bool(true));
+                    let Value::List(buffer) = cell else { return };
+                    for [time, _, matched] in Arc::make_mut(buffer).as_chunks_mut::<3>().0 {
+                        if in_interval(time) {
+                            *matched = Value::Bool(true);
+                        }
+                    }
                 });
             }
             let matched = Value::Bool(!partners.is_empty());

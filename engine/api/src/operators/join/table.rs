@@ -32,7 +32,8 @@ impl TableJoin {
         match rows.each_ref().map(Option::is_some) {
             [true, false] => self.reader.join.kind.is_outer(0),
             [false, true] => self.reader.join.kind.is_outer(1),
-            [both, _] => both,
+            [true, true] => true,
+            [false, false] => false,
         }
     }
 }

@@ -59,9 +59,10 @@ impl Bolt for VersionJoin {
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let is_due = |entry: &[Value]| entry[0] <= Value::Int(timer.at);
         let (mut due, mut version) = (Vec::new(), None);
-        cx.update(&BUFFERS[0], &mut |cell| due = drain_while::<2>(cell, is_due));
+        let [waiting, versions] = &BUFFERS;
+        cx.update(waiting, &mut |cell| due = drain_while::<2>(cell, is_due));
         let use_newest = cx.bug(bugs::NEWEST_VERSION_JOINED);
-        cx.update(&BUFFERS[1], &mut |cell| {
+        cx.update(versions, &mut |cell| {
             let last = cell.items().chunks(2).rfind(|entry| use_newest || is_due(entry));
             let Some(last) = last.map(<[Value]>::to_vec) else { return };
             // A deleted row needs no version.
@@ -69,10 +70,10 @@ impl Bolt for VersionJoin {
             drain_while::<2>(cell, |entry| is_due(entry) && (entry[..] != last[..] || !has_values));
             version = Some(last).filter(|_| has_values);
         });
-        for entry in due.chunks(2) {
+        for [_time, fields] in due.as_chunks::<2>().0 {
             let version = version.as_ref().map(|version| &version[1]);
             if version.is_some() || self.reader.join.kind.is_outer(0) {
-                let sides = [Some(&entry[1]), version];
+                let sides = [Some(fields), version];
                 cx.emit(&self.reader.join.output_row(timer.key, &[timer.at], sides));
             }
         }

@@ -32,15 +32,14 @@ impl WindowJoin {
     /// Emits the rows of a window. `prefix` holds the window's key and bounds.
     fn emit(&self, prefix: &[Value], tuples: &Value, cx: &mut dyn BoltContext) {
         let join = &self.reader.join;
-        let side = |side: i64| {
-            let of_side = tuples
-                .items()
-                .iter()
-                .map(Value::items)
-                .filter(move |entry| entry[0] == Value::Int(side));
-            of_side.map(|entry| &entry[1]).collect::<Vec<&Value>>()
+        let tuples_on = |wanted: i64| {
+            let on_side = tuples.items().iter().filter_map(|entry| match entry.items() {
+                [side, fields] if *side == Value::Int(wanted) => Some(fields),
+                _ => None,
+            });
+            on_side.collect::<Vec<&Value>>()
         };
-        let (left, right) = (side(0), side(1));
+        let (left, right) = (tuples_on(0), tuples_on(1));
         if self.is_co_group {
             let unwrap_single = |fields: &&Value| match fields.items() {
                 [field] => field.clone(),
@@ -88,7 +87,9 @@ impl Bolt for WindowJoin {
             if !accepted && time <= now {
                 cx.late(LateKind::Dropped, time, tuple.values);
             }
-            let emit = |head: Vec<Value>, all, cx: &mut dyn BoltContext| self.emit(&head, &all, cx);
+            let emit = |prefix: Vec<Value>, tuples, cx: &mut dyn BoltContext| {
+                self.emit(&prefix, &tuples, cx)
+            };
             self.windows.apply_effects(effects, &input.key, cx, emit);
         }
         Ok(())
@@ -96,7 +97,8 @@ impl Bolt for WindowJoin {
 
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let effects = self.windows.on_timer(timer.at, cx);
-        let emit = |head: Vec<Value>, all, cx: &mut dyn BoltContext| self.emit(&head, &all, cx);
+        let emit =
+            |prefix: Vec<Value>, tuples, cx: &mut dyn BoltContext| self.emit(&prefix, &tuples, cx);
         self.windows.apply_effects(effects, timer.key, cx, emit);
         Ok(())
     }

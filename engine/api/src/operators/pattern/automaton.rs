@@ -130,16 +130,16 @@ impl Automaton {
         holds: &dyn Fn(usize, bool) -> bool,
     ) -> Vec<(usize, Option<usize>)> {
         let (mut stack, mut next) = (vec![from], Vec::new());
-        while let Some(at) = stack.pop() {
-            for edge in self.states[at].edges.iter().filter(|edge| edge.guard.evaluate(holds)) {
+        while let Some(state) = stack.pop() {
+            for edge in self.states[state].edges.iter().filter(|edge| edge.guard.evaluate(holds)) {
                 match edge.action {
                     Action::Proceed => stack.push(edge.to),
                     Action::Ignore if from == self.start => {}
                     Action::Ignore => next.push((edge.to, None)),
                     Action::Take => {
-                        next.push((edge.to, Some(self.states[at].stage)));
+                        next.push((edge.to, Some(self.states[state].stage)));
                         let final_state = self.reachable_final_state(edge.to, holds);
-                        next.extend(final_state.map(|end| (end, Some(self.states[at].stage))));
+                        next.extend(final_state.map(|end| (end, Some(self.states[state].stage))));
                     }
                 }
             }
@@ -154,8 +154,8 @@ impl Automaton {
         holds: &dyn Fn(usize, bool) -> bool,
     ) -> Option<usize> {
         let mut stack = vec![from];
-        while let Some(at) = stack.pop() {
-            let edges = self.states[at].edges.iter();
+        while let Some(state) = stack.pop() {
+            let edges = self.states[state].edges.iter();
             for edge in edges.filter(|edge| edge.action == Action::Proceed) {
                 if edge.guard.evaluate(holds) {
                     if self.states[edge.to].kind == StateKind::Final {
@@ -169,6 +169,7 @@ impl Automaton {
     }
 }
 
+/// Builds the states. In its methods `at` is the index of a stage, and `next` the state after it.
 struct Builder<'a> {
     stages: &'a [Stage],
     states: Vec<State>,

@@ -118,19 +118,20 @@ impl Bolt for PatternBolt {
                 names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
         }
         let value = |at: &usize| tuple.values[*at].clone();
-        let (keys, places) = positions.split_at(self.keys.len());
+        let (keys, rest) = positions.split_at(self.keys.len());
+        let (time_position, stored) = (rest[0], &rest[1..]);
         let is_event_time = self.domain == TimeDomain::Event;
         let time = match is_event_time {
-            true => event_time(&tuple.values[places[0]], &self.time)?,
+            true => event_time(&tuple.values[time_position], &self.time)?,
             false => cx.stamp() / 1_000_000,
         };
         if is_event_time && time <= cx.watermark() {
-            let late: Vec<Value> = keys.iter().chain(places).map(value).collect();
+            let late: Vec<Value> = keys.iter().chain(rest).map(value).collect();
             cx.emit_to(LATE, &late);
             return Ok(());
         }
-        let field = |at: &usize| if *at == places[0] { time.into() } else { value(at) };
-        let row = Value::List(Arc::new(places[1..].iter().map(field).collect()));
+        let field = |at: &usize| if *at == time_position { time.into() } else { value(at) };
+        let row = Value::List(Arc::new(stored.iter().map(field).collect()));
         let unsorted = cx.bug(bugs::PATTERN_BY_ARRIVAL);
         cx.update(&WAITING, &mut |cell| {
             if *cell == Value::Null {
@@ -138,8 +139,12 @@ impl Bolt for PatternBolt {
             }
             let Value::List(buffer) = cell else { return };
             let comes_before = |other: &[Value]| {
-                let (other, row) = ((&other[0], &other[1]), (&Value::Int(time), &row));
-                unsorted || if self.plan.sorted { other <= row } else { other.0 <= row.0 }
+                let (other_time, other_row) = (&other[0], &other[1]);
+                match self.plan.sorted {
+                    _ if unsorted => true,
+                    true => (other_time, other_row) <= (&Value::Int(time), &row),
+                    false => *other_time <= Value::Int(time),
+                }
             };
             let after = buffer.chunks(2).rev().take_while(|other| !comes_before(other)).count();
             let at = buffer.len() - 2 * after;
@@ -168,13 +173,13 @@ impl Bolt for PatternBolt {
         let before = cx.cell(&MATCHES).cloned().unwrap_or(Value::Null);
         let mut matcher = Matcher::from_value(&before, &plan.automaton);
         let (mut last_time, mut any_started) = (None, false);
-        for event in due.chunks(2) {
-            let time = event[0].as_int().unwrap_or(now);
+        for [time, row] in due.as_chunks::<2>().0 {
+            let time = time.as_int().unwrap_or(now);
             if last_time != Some(time) && !cx.bug(bugs::PATTERN_OUTLIVES_ITS_TIME) {
                 self.emit(matcher.advance_time(&plan, time), time, timer.key, cx);
             }
             last_time = Some(time);
-            let (matches, started) = matcher.on_event(&plan, time, &event[1])?;
+            let (matches, started) = matcher.on_event(&plan, time, row)?;
             any_started |= started;
             if let Some(within) = plan.automaton.within.filter(|_| any_started) {
                 cx.change_timer(self.domain, time.saturating_add(within), true);

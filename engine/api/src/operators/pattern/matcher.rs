@@ -40,8 +40,8 @@ impl PartialMatch {
     /// Encodes the match as a list: the state, then alternating stage and event number.
     fn to_value(&self) -> Value {
         let path = self.path.iter().flat_map(|taken| [taken.stage as i64, taken.event]);
-        let all = [self.state as i64].into_iter().chain(path);
-        Value::List(Arc::new(all.map(Value::Int).collect()))
+        let encoded = [self.state as i64].into_iter().chain(path);
+        Value::List(Arc::new(encoded.map(Value::Int).collect()))
     }
     fn from_value(value: &Value) -> PartialMatch {
         let numbers: Vec<i64> = value.items().iter().filter_map(Value::as_int).collect();
@@ -138,8 +138,8 @@ impl Matcher {
         };
         let events = self.events.iter().flat_map(event).collect();
         let matches = |heap: &MatchHeap| heap.0.iter().map(PartialMatch::to_value).collect();
-        let all: [Vec<Value>; 3] = [events, matches(&self.partial), matches(&self.complete)];
-        Value::List(Arc::new(all.into_iter().map(|list| Value::List(Arc::new(list))).collect()))
+        let lists: [Vec<Value>; 3] = [events, matches(&self.partial), matches(&self.complete)];
+        Value::List(Arc::new(lists.into_iter().map(|list| Value::List(Arc::new(list))).collect()))
     }
 
     pub(super) fn from_value(value: &Value, automaton: &Automaton) -> Matcher {
@@ -275,9 +275,9 @@ impl Matcher {
             results.push(self.match_result(&matched));
         }
         self.partial = partial;
-        let all = || self.partial.0.iter().chain(&self.complete.0);
+        let remaining = || self.partial.0.iter().chain(&self.complete.0);
         let is_referenced = |event: &BufferedEvent| {
-            all().any(|partial| partial.path.iter().any(|step| step.event == event.number))
+            remaining().any(|partial| partial.path.iter().any(|step| step.event == event.number))
         };
         self.events.retain(is_referenced);
         results

@@ -111,18 +111,18 @@ impl Aggregate for Collect {
     fn create(&self) -> Value {
         Value::List(Arc::default())
     }
-    fn add(&self, all: &mut Value, item: &Value) {
-        if let Value::List(all) = all {
-            Arc::make_mut(all).push(item.clone());
+    fn add(&self, values: &mut Value, item: &Value) {
+        if let Value::List(values) = values {
+            Arc::make_mut(values).push(item.clone());
         }
     }
-    fn merge(&self, all: &mut Value, other: &Value) {
-        if let (Value::List(all), Value::List(other)) = (all, other) {
-            Arc::make_mut(all).extend(other.iter().cloned());
+    fn merge(&self, values: &mut Value, other: &Value) {
+        if let (Value::List(values), Value::List(other)) = (values, other) {
+            Arc::make_mut(values).extend(other.iter().cloned());
         }
     }
-    fn result(&self, all: &Value) -> Value {
-        all.clone()
+    fn result(&self, values: &Value) -> Value {
+        values.clone()
     }
 }
 
@@ -134,21 +134,21 @@ impl Aggregate for Distinct {
     fn create(&self) -> Value {
         Value::List(Arc::default())
     }
-    fn add(&self, all: &mut Value, item: &Value) {
-        if let Value::List(all) = all
-            && let Err(index) = all.binary_search(item)
+    fn add(&self, values: &mut Value, item: &Value) {
+        if let Value::List(values) = values
+            && let Err(index) = values.binary_search(item)
         {
-            Arc::make_mut(all).insert(index, item.clone());
+            Arc::make_mut(values).insert(index, item.clone());
         }
     }
-    fn merge(&self, all: &mut Value, other: &Value) {
+    fn merge(&self, values: &mut Value, other: &Value) {
         if let Value::List(other) = other {
-            other.iter().for_each(|item| self.add(all, item));
+            other.iter().for_each(|item| self.add(values, item));
         }
     }
-    fn result(&self, all: &Value) -> Value {
-        match all {
-            Value::List(all) => Value::Int(all.len() as i64),
+    fn result(&self, values: &Value) -> Value {
+        match values {
+            Value::List(values) => Value::Int(values.len() as i64),
             other => other.clone(),
         }
     }

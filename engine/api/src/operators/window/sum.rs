@@ -9,11 +9,15 @@ use alloc::sync::Arc;
 
 use crate::value::Value;
 
+/// Bits per digit.
 const BITS: usize = 32;
 /// Position of the bit with the value 1. The smallest float is 2^-1074.
 const UNIT_BIT: usize = 1088;
 /// Number of digits: enough for 2^64 times the largest float.
 const DIGITS: usize = 69;
+/// A float is `mantissa * 2^(exponent - EXPONENT_BIAS - FRACTION_BITS)` (IEEE 754).
+const FRACTION_BITS: usize = 52;
+const EXPONENT_BIAS: usize = 1023;
 
 /// Flag: a float was added. The next two flags record infinities; both together mean NaN.
 const FLOAT: i64 = 1;
@@ -73,10 +77,12 @@ impl ExactSum {
             Value::Int(number) => self.add_at(*number, UNIT_BIT),
             Value::Float(number) if number.is_finite() => {
                 let bits = number.to_bits();
-                let (exponent, fraction) = ((bits >> 52 & 0x7ff) as usize, bits & ((1 << 52) - 1));
-                let mantissa = (fraction | u64::from(exponent > 0) << 52) as i64;
+                let exponent = (bits >> FRACTION_BITS & 0x7ff) as usize;
+                let fraction = bits & ((1 << FRACTION_BITS) - 1);
+                // Exponent 0 marks a subnormal: no implicit leading 1, and the scale of exponent 1.
+                let mantissa = (fraction | u64::from(exponent > 0) << FRACTION_BITS) as i64;
                 let signed = if number.is_sign_negative() { -mantissa } else { mantissa };
-                self.add_at(signed, exponent.max(1) + UNIT_BIT - 1075);
+                self.add_at(signed, exponent.max(1) + UNIT_BIT - EXPONENT_BIAS - FRACTION_BITS);
                 self.flags |= FLOAT;
             }
             Value::Float(f64::INFINITY) => self.flags |= INFINITE,
@@ -113,6 +119,7 @@ impl ExactSum {
         self.normalize(i32::MIN.into());
         let lowest = self.digits.iter().position(|digit| *digit != 0).unwrap_or(0);
         let end = self.digits.iter().rposition(|digit| *digit != 0).map_or(0, |at| at + 1);
+        // An `i64` spans at most three signed digits.
         if self.flags == 0 && end <= UNIT_BIT / BITS + 3 {
             let digits = self.digits[UNIT_BIT / BITS..][..3].iter().rev();
             let whole = digits.fold(0, |sum: i128, digit| (sum << BITS) + i128::from(*digit));
@@ -143,9 +150,11 @@ impl ExactSum {
         // Three digits have more bits than a float, so the lowest bit can act as a sticky bit for
         // all lower digits.
         let leading = leading | u128::from(lower.iter().any(|digit| *digit != 0));
-        let half = ((lower.len() * BITS) as i64 - UNIT_BIT as i64) / 2;
-        let scale = f64::from_bits(((1023 + half) as u64) << 52);
-        let magnitude = leading as f64 * scale * scale;
+        // The power of two that scales `leading` may not fit a float, but its square root does.
+        let half_exponent = ((lower.len() * BITS) as i64 - UNIT_BIT as i64) / 2;
+        let sqrt_scale =
+            f64::from_bits(((EXPONENT_BIAS as i64 + half_exponent) as u64) << FRACTION_BITS);
+        let magnitude = leading as f64 * sqrt_scale * sqrt_scale;
         if is_negative { -magnitude } else { magnitude }
     }
 }

@@ -16,17 +16,17 @@ use crate::topology::stream::{Declarer, write_stream_name};
 /// Returns copies of all components, in which each owner of written state subscribes to its
 /// writers. Empty if no component writes foreign state.
 pub(super) fn subscribe_to_writes(
-    all: &[&ComponentBuilder],
+    builders: &[&ComponentBuilder],
     declared: &[Declarer],
 ) -> Result<Vec<ComponentBuilder>, TopologyError> {
     if declared.iter().all(|declared| declared.writes.is_empty()) {
         return Ok(Vec::new());
     }
     let mut components: Vec<ComponentBuilder> =
-        all.iter().map(|declared| (*declared).clone()).collect();
-    for (writer, declarer) in all.iter().zip(declared) {
+        builders.iter().map(|builder| (*builder).clone()).collect();
+    for (writer, declarer) in builders.iter().zip(declared) {
         for (owner, fields) in &declarer.writes {
-            let at = writer.find_owner(owner, fields.len(), "writes", all, declared)?;
+            let at = writer.find_owner(owner, fields.len(), "writes", builders, declared)?;
             let owner = &mut components[at];
             owner.inputs.push(Subscription {
                 from: writer.name.clone(),
@@ -34,7 +34,7 @@ pub(super) fn subscribe_to_writes(
                 grouping: GroupingSpec::Fields(fields.clone()),
                 key: Vec::new(),
             });
-            if let ComponentKind::Bolt(bolt) = &all[at].kind {
+            if let ComponentKind::Bolt(bolt) = &builders[at].kind {
                 let (bolt, states) = (bolt.clone(), declared[at].cells.clone());
                 owner.kind = ComponentKind::Bolt(Box::new(StateWriteAdapter { bolt, states }));
             }
@@ -51,11 +51,11 @@ impl ComponentBuilder {
         name: &SmolStr,
         key_len: usize,
         verb: &str,
-        all: &[&ComponentBuilder],
+        builders: &[&ComponentBuilder],
         declared: &[Declarer],
     ) -> Result<usize, TopologyError> {
-        let Some(at) = all.iter().position(|other| other.name == *name) else {
-            let names: Vec<&str> = all.iter().map(|other| other.name.as_str()).collect();
+        let Some(at) = builders.iter().position(|other| other.name == *name) else {
+            let names: Vec<&str> = builders.iter().map(|other| other.name.as_str()).collect();
             return Err(self.error(format!(
                 "it {verb} state of `{name}`, which does not exist; the components are {}",
                 names.join(", ")
@@ -67,10 +67,11 @@ impl ComponentBuilder {
                  `.state(..)`"
             )));
         }
-        let mut key_lengths = all[at].inputs.iter().filter_map(|input| match &input.grouping {
-            GroupingSpec::Fields(fields) => Some(fields.len()),
-            _ => None,
-        });
+        let mut key_lengths =
+            builders[at].inputs.iter().filter_map(|input| match &input.grouping {
+                GroupingSpec::Fields(fields) => Some(fields.len()),
+                _ => None,
+            });
         match key_lengths.find(|key| *key != key_len) {
             Some(key) => Err(self.error(format!(
                 "it {verb} state of `{name}` by {key_len} fields, but the keys there have {key}"
@@ -82,14 +83,14 @@ impl ComponentBuilder {
     /// Resolves this bolt's declared reads of other components' state.
     pub(super) fn foreign_reads(
         &self,
-        all: &[&ComponentBuilder],
+        builders: &[&ComponentBuilder],
         ids: &SortedMap<&str, ComponentId>,
         declared: &[Declarer],
         own: &Declarer,
     ) -> Result<Vec<ForeignRead>, TopologyError> {
         let mut reads = Vec::new();
         for (name, fields) in &own.reads {
-            let at = self.find_owner(name, fields.len(), "reads", all, declared)?;
+            let at = self.find_owner(name, fields.len(), "reads", builders, declared)?;
             let key_positions = |input: &Subscription| -> Vec<u16> {
                 let from = ids.get(&input.from.as_str()).map(|id| &declared[usize::from(id.0)]);
                 let mut streams = from.into_iter().flat_map(|from| &from.streams);

@@ -31,13 +31,13 @@ pub(super) fn add_timer_cell(declared: &mut Declarer) -> Option<u16> {
 /// Returns each component with its watermark subscriptions and its [`Timing`]. Empty if no bolt
 /// sets event-time timers. Adds the watermark streams and states to `declared`.
 pub(super) fn wire_watermarks(
-    all: &[&ComponentBuilder],
+    builders: &[&ComponentBuilder],
     declared: &mut [Declarer],
 ) -> Result<Vec<(ComponentBuilder, Timing)>, TopologyError> {
     if declared.iter().all(|declared| !declared.has_event_timers) {
         return Ok(Vec::new());
     }
-    let index_of = |name: &SmolStr| all.iter().position(|component| component.name == *name);
+    let index_of = |name: &SmolStr| builders.iter().position(|component| component.name == *name);
     let emitters = |component: &ComponentBuilder| -> Vec<usize> {
         let timed = component.inputs.iter().filter(|i| !component.untimed_inputs.contains(&i.from));
         let mut emitters: Vec<usize> = timed.filter_map(|i| index_of(&i.from)).collect();
@@ -48,17 +48,18 @@ pub(super) fn wire_watermarks(
     // Mark the bolts with timers, and everything upstream of them.
     let mut needs_watermarks: Vec<bool> =
         declared.iter().map(|declared| declared.has_event_timers).collect();
-    for _ in all {
-        for at in 0..all.len() {
+    // Each pass marks at least one more step of every path.
+    for _ in builders {
+        for at in 0..builders.len() {
             if needs_watermarks[at] {
-                emitters(all[at]).into_iter().for_each(|from| needs_watermarks[from] = true);
+                emitters(builders[at]).into_iter().for_each(|from| needs_watermarks[from] = true);
             }
         }
     }
     let mut components: Vec<ComponentBuilder> =
-        all.iter().map(|declared| (*declared).clone()).collect();
-    let mut timings = vec![Timing::default(); all.len()];
-    for (at, component) in all.iter().enumerate().filter(|(at, _)| needs_watermarks[*at]) {
+        builders.iter().map(|builder| (*builder).clone()).collect();
+    let mut timings = vec![Timing::default(); builders.len()];
+    for (at, component) in builders.iter().enumerate().filter(|(at, _)| needs_watermarks[*at]) {
         let Declarer { operator_cells, .. } = &mut declared[at];
         if component.inputs.is_empty() {
             continue;
@@ -68,12 +69,13 @@ pub(super) fn wire_watermarks(
         operator_cells.push(Cell::new(slot, WATERMARKS, CellKind::Broadcast));
         for from in emitters(component) {
             if timings[from].stream.is_none() {
-                timings[from].source = watermark_source(all[from], &declared[from], component)?;
+                timings[from].source =
+                    watermark_source(builders[from], &declared[from], component)?;
                 timings[from].stream = Some(StreamId(declared[from].streams.len() as u16));
                 declared[from].named_stream(WATERMARKS, &["watermark"]);
             }
             components[at].inputs.push(Subscription {
-                from: all[from].name.clone(),
+                from: builders[from].name.clone(),
                 stream: SmolStr::new_static(WATERMARKS),
                 grouping: GroupingSpec::Other(Grouping::All),
                 key: Vec::new(),
@@ -98,8 +100,8 @@ fn watermark_source(
         )));
     };
     let stream = declared.streams.iter().position(|stream| stream.name == DEFAULT_STREAM);
-    let found = stream.and_then(|at| Some((at, declared.streams[at].fields.index_of(field)?)));
-    match found {
+    let positions = stream.and_then(|at| Some((at, declared.streams[at].fields.index_of(field)?)));
+    match positions {
         Some((at, field)) => Ok(Some((StreamId(at as u16), field as u16, *strategy))),
         None => Err(from.error(format!(
             "it makes watermarks of field `{field}`, which its default stream does not have"

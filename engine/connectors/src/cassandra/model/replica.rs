@@ -31,6 +31,7 @@ type RowRange<R> = (Bound<R>, Bound<R>);
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 struct StoredPartition<R: Ord> {
     deleted_until: i64,
+    /// Deleted ranges of rows, each with the timestamp of its deletion.
     range_tombstones: Vec<(RowRange<R>, i64)>,
     static_row: StoredRow,
     rows: SortedMap<R, StoredRow>,

@@ -73,7 +73,7 @@ impl StoredRow {
     }
 
     pub(super) fn merge(&mut self, other: &StoredRow, rules: ReplicaRules) {
-        other.marker.into_iter().for_each(|made| self.insert(made));
+        other.marker.into_iter().for_each(|marker| self.insert(marker));
         self.deleted_until = self.deleted_until.max(other.deleted_until);
         for (id, remote) in other.columns.iter() {
             self.delete_column(*id, remote.deleted_until);
@@ -89,7 +89,7 @@ impl StoredRow {
 
     pub(super) fn insert(&mut self, written: WriteTime) {
         let rank = |time: &WriteTime| (time.timestamp, time.expires);
-        if self.marker.is_none_or(|made| rank(&made) < rank(&written)) {
+        if self.marker.is_none_or(|marker| rank(&marker) < rank(&written)) {
             self.marker = Some(written);
         }
     }
@@ -159,7 +159,7 @@ impl StoredRow {
                 }
             }
         }
-        let has_live_marker = self.marker.is_some_and(|made| made.is_live(deleted, now));
+        let has_live_marker = self.marker.is_some_and(|marker| marker.is_live(deleted, now));
         (has_live_marker || !live.cells.is_empty()).then_some(live)
     }
 }

@@ -140,7 +140,8 @@ impl LatestRows {
 
     pub fn size(&self) -> u64 {
         let values = self.iter().filter_map(|(_, cell)| cell.value.as_deref());
-        (27 * self.partitions().len() + values.map(<[u8]>::len).sum::<usize>()) as u64
+        const OVERHEAD_PER_ROW: usize = 27;
+        (OVERHEAD_PER_ROW * self.partitions().len() + values.map(<[u8]>::len).sum::<usize>()) as u64
     }
 
     pub(crate) fn fingerprint(&self) -> u64 {

@@ -86,7 +86,8 @@ impl TableNode {
     /// Returns this node's latest version of a partition, durable or not.
     fn latest(&self, key: StorageKey) -> LatestRows {
         let mut latest = self.rows.newest().select(&key);
-        latest.merge(&self.queued.0.select(&key));
+        let (queued_rows, _) = &self.queued;
+        latest.merge(&queued_rows.select(&key));
         latest
     }
 
@@ -98,7 +99,8 @@ impl TableNode {
             false => self.latest(counter.counter()),
         };
         rows.add(counter, me, amount);
-        self.queued.0.merge(&rows);
+        let (queued_rows, _) = &mut self.queued;
+        queued_rows.merge(&rows);
         let local = ReplicaRequest::new(Some(client), rows, self.table.settings.write);
         let targets = Replicas::one(me);
         self.send_to_replicas(ReplicaRequest { targets, is_local_first: true, ..local }, cx);
@@ -169,23 +171,24 @@ impl TableNode {
         if ballot == promised && proposal.is_none() {
             return;
         }
-        self.queued.0.write(row.promise(), cell(ballot, None));
+        let (queued_rows, waiters) = &mut self.queued;
+        queued_rows.write(row.promise(), cell(ballot, None));
         if let Some(accepted) = proposal {
-            self.queued.0.write(row.vote(), accepted.clone());
+            queued_rows.write(row.vote(), accepted.clone());
         }
-        self.queued.1.push((reply_to, Some(row)));
+        waiters.push((reply_to, Some(row)));
         self.flush(cx);
     }
 
     /// Handles a replica's reply with its promised ballot and accepted value.
-    pub(super) fn on_vote(&mut self, at: u16, number: u32, rows: &LatestRows, cx: &mut Cx) {
+    pub(super) fn on_vote(&mut self, replica: u16, number: u32, rows: &LatestRows, cx: &mut Cx) {
         let Some(write) = self.conditional.get_mut(&number) else { return };
         let promised = rows.get(write.row.promise()).map_or(0, |cell| cell.written.timestamp);
         if promised != write.ballot {
             write.refused = write.refused.max(Some(promised));
             return;
         }
-        write.votes = write.votes.with(at);
+        write.votes = write.votes.with(replica);
         if write.proposed.is_none()
             && let Some(accepted) = rows.get(write.row.vote())
         {
@@ -220,9 +223,10 @@ impl TableNode {
     pub(super) fn retry_ballots(&mut self, cx: &mut Cx) {
         let now = cx.now();
         self.conditional.retain(|_, write| write.deadline > now);
-        let refused = self.conditional.iter().filter_map(|(at, write)| {
+        let refused = self.conditional.iter().filter_map(|(number, write)| {
             let promised = write.refused?;
-            (cx.random().trailing_zeros() > write.refusals).then_some((*at, promised))
+            // The chance to retry at this tick is 1/2, and halves with each refusal.
+            (cx.random().trailing_zeros() > write.refusals).then_some((*number, promised))
         });
         for (number, promised) in refused.collect::<Vec<_>>() {
             if let Some(mut write) = self.conditional.remove(&number) {

@@ -41,6 +41,7 @@ use crate::kafka::state::{INPUT_TOPIC, StateSnapshot};
 const REQUESTS_TOPIC: SmolStr = SmolStr::new_static("__requests");
 /// Segment size of the request log. Simulations last seconds, not days.
 const REQUESTS_SEGMENT_BYTES: u64 = 64 << 10;
+const RETAIN_FOREVER: i64 = -1;
 /// Number of segments over which the retained records of a partition are spread.
 const SEGMENTS_PER_RETENTION: i64 = 8;
 /// Maximum time between the first and the last record of a batch.
@@ -54,7 +55,7 @@ pub(super) const fn to_millis(at: Instant) -> i64 {
     (at.nanos() / 1_000_000) as i64
 }
 
-/// A partition of the input, as the records of batches.
+/// The input and the index of one partition, as the records of batches.
 #[derive(Debug)]
 struct InputPartition(InputLog, usize);
 
@@ -104,7 +105,10 @@ impl LogChange {
     /// Size in bytes of the records that the journal has only as offsets or fingerprints.
     fn omitted_bytes(&self) -> u64 {
         match self {
-            LogChange::Append(BatchImage { entry: Some(entry), .. }) => entry.change.records().1,
+            LogChange::Append(BatchImage { entry: Some(entry), .. }) => {
+                let (_count, bytes) = entry.change.records();
+                bytes
+            }
             LogChange::Append(batch) => batch.size,
             LogChange::RestartAt(.., Some(snapshot)) => snapshot.value_bytes(),
             LogChange::Truncate(_) | LogChange::RestartAt(..) => 0,
@@ -145,6 +149,7 @@ struct InputProducer {
     retries_sent: usize,
 }
 
+/// The logs of one broker. In its methods, `at` is an index into `logs`.
 #[derive(Clone, Debug)]
 pub(super) struct BrokerLogs {
     pub(super) topics: Topics,
@@ -157,7 +162,7 @@ pub(super) struct BrokerLogs {
     next_cleanup_at: Instant,
     /// `None` if no log is journaled.
     journal: Option<Journal>,
-    /// Changes for the next sync.
+    /// Changes for the next sync, each with the index of its log.
     unsynced: Vec<(u16, LogChange)>,
     /// The state at the start of the request log, unless that is offset 0.
     snapshot: Option<Arc<StateSnapshot>>,
@@ -174,13 +179,13 @@ impl BrokerLogs {
         let retention_ms = retention.map(|span| span.as_nanos().div_ceil(1_000_000) as i64);
         let segment_time = retention_ms.map_or(i64::MAX, |ms| ms / SEGMENTS_PER_RETENTION);
         let input_settings = TopicSettings {
-            retention: retention_ms.unwrap_or(-1),
+            retention: retention_ms.unwrap_or(RETAIN_FOREVER),
             segment_time,
             max_batch_bytes: u64::MAX,
             ..TopicSettings::default()
         };
         let request_settings = TopicSettings {
-            retention: -1,
+            retention: RETAIN_FOREVER,
             segment_bytes: REQUESTS_SEGMENT_BYTES,
             max_batch_bytes: u64::MAX,
             ..TopicSettings::default()
@@ -206,7 +211,7 @@ impl BrokerLogs {
             }
         }
         let journal = || Journal::new(&format!("{}/transactions.log", setup.service));
-        let mut all = BrokerLogs {
+        let mut broker_logs = BrokerLogs {
             identity: topics.init_producer(None, 0, 0),
             topics,
             input: InputLog::default(),
@@ -222,8 +227,8 @@ impl BrokerLogs {
             entry_bytes: 0,
             is_rewrite_due: false,
         };
-        all.set_input(input.clone());
-        all
+        broker_logs.set_input(input.clone());
+        broker_logs
     }
 
     pub(super) const fn input(&self) -> &InputLog {

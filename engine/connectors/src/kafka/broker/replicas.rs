@@ -451,16 +451,17 @@ impl ReplicaManager {
         match &replica.role {
             ReplicaRole::Leader { epoch_start, followers, .. } => {
                 let mut next = current;
-                for n in self.others() {
-                    let Follower { durable_end, last_contact, caught_up_at, .. } = followers[n];
+                for broker in self.others() {
+                    let Follower { durable_end, last_contact, caught_up_at, .. } =
+                        followers[broker];
                     let behind = now.since(caught_up_at);
                     let has_caught_up = durable_end >= Some(replica.committed.max(*epoch_start));
                     let is_lost = now.since(last_contact) > SESSION_TIMEOUT || behind > MAX_LAG;
-                    if current.is_in_sync(n) && is_lost {
+                    if current.is_in_sync(broker) && is_lost {
                         cx.probe(Probe::ReplicaOutOfSync);
-                        next.in_sync &= !(1 << n);
+                        next.in_sync &= !(1 << broker);
                     } else if has_caught_up && behind <= HEARTBEAT * 2 {
-                        next.in_sync |= 1 << n;
+                        next.in_sync |= 1 << broker;
                     }
                 }
                 next
@@ -473,7 +474,7 @@ impl ReplicaManager {
             }
             ReplicaRole::Follower { .. } => current,
             ReplicaRole::Resigning => {
-                elect(self.others().find(|n| current.is_in_sync(*n)).unwrap_or(self.me))
+                elect(self.others().find(|broker| current.is_in_sync(*broker)).unwrap_or(self.me))
             }
         }
     }
@@ -495,14 +496,15 @@ impl ReplicaManager {
     /// even the leader, without knowing it.
     fn refresh_leadership(&mut self, cx: &mut Cx) {
         let is_silent = |replica: &PartitionReplica| match replica.role {
-            ReplicaRole::Follower { leader_seen_at: at, .. } => {
-                cx.now().since(at) > SESSION_TIMEOUT
+            ReplicaRole::Follower { leader_seen_at, .. } => {
+                cx.now().since(leader_seen_at) > SESSION_TIMEOUT
             }
             _ => false,
         };
         if let Some(at) = self.partitions.iter().position(is_silent)
             && let Some(known) = self.partitions[at].leadership.filter(|_| !self.request.is_busy())
         {
+            // Expecting no leader makes the swap fail, so the request only reads.
             self.alter_partition(at, None, known, cx);
         }
     }

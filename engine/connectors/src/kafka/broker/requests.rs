@@ -153,7 +153,8 @@ impl RequestLog {
                 }
             }
         };
-        let cpu = self.record_cpu * change.records().0;
+        let (records, _bytes) = change.records();
+        let cpu = self.record_cpu * records;
         if !cpu.is_zero() {
             cx.spend(Lane(0), cpu);
         }
@@ -206,13 +207,14 @@ impl RequestLog {
             logs.snapshot().into_iter().for_each(|snapshot| self.state.restore(snapshot));
             self.applied = readable.start;
         }
-        // After a late commit, a successor may have reported these entries. A new one decides that.
+        // Once the lease is over, a successor may have reported these entries. They then wait until
+        // a new entry commits in time, which proves that this broker still leads.
         let newest = self.own_entries.iter().take_while(|own| own.offset < readable.end).last();
         let is_late = self.is_replicated
             && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE);
         if self.applied < readable.end && !is_late {
             let committed =
-                logs.entries_from(self.applied).take_while(|entry| entry.0 < readable.end);
+                logs.entries_from(self.applied).take_while(|(offset, _)| *offset < readable.end);
             committed
                 .for_each(|(offset, entry)| self.apply(offset, entry, logs.input(), replies, cx));
             self.state.send_updates(replies, cx);
@@ -270,13 +272,13 @@ impl RequestLog {
         cx: &mut Cx,
     ) {
         let own = self.own_entries.pop_front_if(|own| own.offset == offset);
-        let is_on = own.is_some();
-        if is_on {
+        let is_own = own.is_some();
+        if is_own {
             self.report_state(cx);
         }
         let request = own.and_then(|own| own.request);
         let from = request.as_ref().map(|(conn, _)| *conn);
-        let result = self.state.apply(offset, entry, from, &mut Reporter { cx, is_on });
+        let result = self.state.apply(offset, entry, from, &mut Reporter { cx, is_on: is_own });
         self.applied = offset + 1;
         let Some((conn, request)) = request else { return };
         let client = request.client;

@@ -72,7 +72,9 @@ impl GroupChecker {
             return;
         }
         let (first, later) = self.acked.entry((spout.id, root.partition())).or_default();
-        later.extend(Some(root.offset()).filter(|offset| *offset >= *first));
+        if root.offset() >= *first {
+            later.insert(root.offset());
+        }
         while later.remove(&*first) {
             *first += 1;
         }

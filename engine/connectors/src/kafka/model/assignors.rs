@@ -60,23 +60,25 @@ impl Assignor {
                 free.retain(|partition| !kept.contains(partition));
             }
         }
+        // The member whose turn it is.
         let mut next = 0;
         for partition in free {
             let mut candidates = subscribers(&partition.topic);
-            let first = candidates.partition_point(|at| *at < next);
+            let in_turn = candidates.partition_point(|at| *at < next);
             let chosen = match self {
                 Assignor::Range => {
                     let (count, readers) = (counts[&partition.topic] as usize, candidates.len());
-                    let end = |rank: usize| count / readers * rank + rank.min(count % readers);
-                    let ended =
-                        (1..readers).take_while(|n| end(*n) <= partition.partition as usize);
-                    candidates[ended.count()]
+                    let range_start =
+                        |rank: usize| count / readers * rank + rank.min(count % readers);
+                    let started = (1..readers)
+                        .take_while(|n| range_start(*n) <= partition.partition as usize);
+                    candidates[started.count()]
                 }
-                Assignor::RoundRobin => candidates[first % candidates.len()],
+                Assignor::RoundRobin => candidates[in_turn % candidates.len()],
                 Assignor::Sticky | Assignor::CooperativeSticky => {
                     // Members below the quota get partitions in turn, then the others get one each.
                     let emptiest = candidates.iter().copied().min_by_key(|at| assigned[*at].len());
-                    candidates.rotate_left(first);
+                    candidates.rotate_left(in_turn);
                     let below = candidates.into_iter().find(|at| assigned[*at].len() < quota);
                     below.or(emptiest).expect("the topic has a subscriber")
                 }

@@ -297,7 +297,8 @@ impl Topics {
         }
         self.transactions
             .forget_unused(now.saturating_sub(self.settings.transactional_id_expiration));
-        let retention = self.settings.offsets_retention.saturating_mul(60_000);
+        const MILLIS_PER_MINUTE: i64 = 60_000;
+        let retention = self.settings.offsets_retention.saturating_mul(MILLIS_PER_MINUTE);
         self.groups.values_mut().for_each(|group| group.expire(retention, now));
     }
 }

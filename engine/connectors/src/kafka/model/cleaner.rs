@@ -33,19 +33,19 @@ impl TopicLog {
         let (from, until) = (self.first_dirty, self.segments[count].base);
         let cleanable = self.segments[..count].iter().zip(&self.segments[1..]);
         let (dirty, clean): (Vec<_>, Vec<_>) = cleanable.partition(|(_, next)| next.base > from);
-        let size =
-            |all: &[(&Arc<LogSegment>, _)]| all.iter().map(|(batch, _)| batch.size).sum::<u64>();
+        let size = |pairs: &[(&Arc<LogSegment>, _)]| {
+            pairs.iter().map(|(segment, _)| segment.size).sum::<u64>()
+        };
         let ratio = size(&dirty) as f64 / (size(&dirty) + size(&clean)) as f64;
         let cutoff = now.saturating_sub(settings.max_compaction_lag);
-        let overdue = dirty.iter().filter_map(|(segment, _)| segment.batches.first());
+        let first_batches = dirty.iter().filter_map(|(segment, _)| segment.batches.first());
         let overdue =
-            overdue.map(|first| first.max_timestamp).any(|first| first > 0 && first < cutoff);
+            first_batches.map(|batch| batch.max_timestamp).any(|time| time > 0 && time < cutoff);
         if from >= until || !(overdue || ratio > settings.min_dirty_ratio) {
             return;
         }
-        let (last, open) = (self.last_offsets(from, until), SortedSet::new());
-        let mut cleaner =
-            Cleaner { offset_map: last, open_transactions: open, settings, keeps_newest, now };
+        let (offset_map, open_transactions) = (self.last_offsets(from, until), SortedSet::new());
+        let mut cleaner = Cleaner { offset_map, open_transactions, settings, keeps_newest, now };
         let mut cleaned: Vec<LogSegment> = Vec::new();
         // Merge small segments. The result has the base offset of the first.
         let mut merged_size = 0;
@@ -134,10 +134,9 @@ impl Cleaner<'_> {
                     self.open_transactions.insert(id);
                 }
                 let is_latest = |stored: &StoredRecord| {
-                    let last = stored.record.key.as_ref().map(|key| self.offset_map.get(key));
-                    last.is_some_and(|last| {
-                        last.is_none_or(|last| *last <= stored.offset && self.keeps_newest)
-                    })
+                    let Some(key) = &stored.record.key else { return false };
+                    let latest = self.offset_map.get(key);
+                    latest.is_none_or(|offset| *offset <= stored.offset && self.keeps_newest)
                 };
                 records.retain(|stored| {
                     !is_aborted

@@ -148,9 +148,9 @@ impl TopicConsumer {
         settings: ConsumerSettings,
         partitions: impl IntoIterator<Item = (TopicPartition, Option<u64>)>,
     ) -> Self {
-        let all =
+        let positions =
             partitions.into_iter().map(|(partition, offset)| Position::new(partition, offset));
-        let (changes, positions) = (Vec::new(), all.collect());
+        let (changes, positions) = (Vec::new(), positions.collect());
         TopicConsumer { settings, changes, group: None, positions, next_commit_at: i64::MAX }
     }
 
@@ -171,7 +171,8 @@ impl TopicConsumer {
             last_poll_at: now,
             next_metadata_at: now + METADATA_MAX_AGE_MS,
         };
-        let next_commit_at = settings.auto_commit.map_or(i64::MAX, |at| now.saturating_add(at));
+        let next_commit_at =
+            settings.auto_commit.map_or(i64::MAX, |interval| now.saturating_add(interval));
         TopicConsumer { group: Some(group), next_commit_at, ..TopicConsumer::assign(settings, []) }
     }
 
@@ -232,11 +233,10 @@ impl TopicConsumer {
 
     /// Commits all positions for the group. Fails if the membership is outdated.
     pub fn commit(&self, topics: &mut Topics, now: i64) -> TopicResult {
-        let mut all = self
-            .positions
-            .iter()
-            .filter_map(|position| Some((&position.partition, position.offset?)));
-        all.try_for_each(|(partition, offset)| self.commit_offset(topics, partition, offset, now))
+        self.positions.iter().try_for_each(|position| match position.offset {
+            Some(offset) => self.commit_offset(topics, &position.partition, offset, now),
+            None => Ok(()),
+        })
     }
 
     /// Commits one offset for the group, even for a partition of another member.
@@ -433,6 +433,7 @@ impl TopicConsumer {
 /// that Kafka's client uses.
 fn hash_bucket(partition: &TopicPartition, partitions: usize) -> u32 {
     let topic = hash_code(&Value::Str(partition.topic.clone())) as u32;
+    // `TopicPartition.hashCode`, in a table of at least 16 buckets that is at most 3/4 full.
     let hash = partition.partition.wrapping_add(31).wrapping_mul(31).wrapping_add(topic);
     let size = (partitions * 4).div_ceil(3).next_power_of_two().max(16);
     (hash ^ (hash >> 16)) & (size as u32 - 1)

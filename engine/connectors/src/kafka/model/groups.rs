@@ -32,10 +32,10 @@ impl ConsumerGroup {
         producer: Option<u64>,
         partition: TopicPartition,
         offset: u64,
-        at: i64,
+        now: i64,
     ) {
         self.commits_received += 1;
-        let new = CommittedOffset { offset, committed_at: at, sequence: self.commits_received };
+        let new = CommittedOffset { offset, committed_at: now, sequence: self.commits_received };
         match producer {
             Some(producer) => self.pending.push((producer, partition, new)),
             None => {

@@ -219,8 +219,8 @@ impl TopicLog {
             self.roll(now);
         }
         self.end = batch.last_offset + 1;
-        let at = self.segments.len() - 1;
-        let active = Arc::make_mut(&mut self.segments[at]);
+        let last = self.segments.len() - 1;
+        let active = Arc::make_mut(&mut self.segments[last]);
         active.modified = now;
         active.push(batch);
     }
@@ -287,8 +287,9 @@ impl TopicLog {
         let end = self.range(isolation).end;
         let (mut records, mut next, mut bytes) = (Vec::new(), from, 0);
         // Compaction may have removed everything after the offset in its own segment.
-        let found = self.batches_from(from).find(|batches| !batches.is_empty()).unwrap_or_default();
-        for batch in found.iter().take_while(|batch| batch.base_offset < end) {
+        let unread =
+            self.batches_from(from).find(|batches| !batches.is_empty()).unwrap_or_default();
+        for batch in unread.iter().take_while(|batch| batch.base_offset < end) {
             bytes += batch.size();
             if bytes > max_bytes && next > from {
                 break;

@@ -144,14 +144,16 @@ impl GroupMembers {
 
     /// Returns the id of the static member with this instance id.
     fn holder_of(&self, instance: &Option<SmolStr>) -> Option<SmolStr> {
-        let mut all = self.members.iter().filter(|_| instance.is_some());
-        all.find(|(_, member)| member.settings.instance == *instance).map(|(id, _)| id.clone())
+        let is_holder =
+            |member: &Member| instance.is_some() && member.settings.instance == *instance;
+        self.members.iter().find(|(_, member)| is_holder(member)).map(|(id, _)| id.clone())
     }
 
     /// Whether all members that use the classic protocol have this assignor.
     fn is_common(&self, assignor: &Assignor) -> bool {
-        let all = self.members.values().map(|member| &member.settings);
-        all.filter(|settings| settings.protocol == GroupProtocol::Classic)
+        let members = self.members.values().map(|member| &member.settings);
+        members
+            .filter(|settings| settings.protocol == GroupProtocol::Classic)
             .all(|settings| settings.assignors.contains(assignor))
     }
 
@@ -200,7 +202,7 @@ impl GroupMembers {
 
     /// Begins or continues a rebalance after a change of the members.
     fn rebalance(&mut self, now: i64) {
-        let before = core::mem::take(&mut self.protocol);
+        let before = core::mem::replace(&mut self.protocol, GroupProtocol::Classic);
         if self.members.values().any(|member| member.settings.protocol == GroupProtocol::Consumer) {
             for member in self.members.values_mut() {
                 member.has_joined = false;
@@ -249,6 +251,7 @@ impl GroupMembers {
 
     fn assign(&mut self, assignor: Assignor) {
         let mut members: Vec<&mut Member> = self.members.values_mut().collect();
+        // Static members come first, in the order of their instance ids.
         members.cold_sort_by_key(|member| {
             (member.settings.instance.is_none(), member.settings.instance.clone())
         });
@@ -381,7 +384,8 @@ impl GroupMembers {
         let is_current = match self.protocol {
             GroupProtocol::Classic => seen == self.generation,
             GroupProtocol::Consumer => {
-                seen == member.epoch || member.held.get(partition).is_some_and(|at| *at <= seen)
+                seen == member.epoch
+                    || member.held.get(partition).is_some_and(|since| *since <= seen)
             }
         };
         match self.phase {

@@ -256,19 +256,21 @@ impl TopicProducer {
         let limit = self.settings.batch_bytes;
         let by_key = record.key.as_ref().map(|key| partition_of(key, partitions));
         let chosen = partition.or(by_key);
-        // Records without a key stick to one partition for `batch.size` bytes. Kafka then picks a
-        // random partition; this model picks the next one.
-        let (sticky, bytes) = self.sticky.entry(topic.clone()).or_default();
+        // Records without a key stick to one partition for `batch.size` bytes, or up to twice that
+        // to fill a batch. Kafka then picks a random partition; this model picks the next one.
+        let (sticky, sticky_bytes) = self.sticky.entry(topic.clone()).or_default();
         let mut target = TopicPartition { topic, partition: *sticky };
-        let last = batches.iter().rfind(|draft| draft.partition == target);
+        let last = batches.iter().rfind(|batch| batch.partition == target);
         let is_full = last.is_none_or(|last| last.size >= last.limit);
-        if *bytes >= limit && is_full || *bytes / 2 >= limit {
-            (*sticky, *bytes) = ((*sticky + 1) % partitions, 0);
+        if *sticky_bytes >= limit && is_full || *sticky_bytes / 2 >= limit {
+            (*sticky, *sticky_bytes) = ((*sticky + 1) % partitions, 0);
         }
         target.partition = chosen.unwrap_or(*sticky);
-        let last = batches.iter_mut().rfind(|draft| draft.partition == target);
-        let size =
-            |last: &PendingBatch| record.size(last.records[0].1.timestamp, last.records.len());
+        let last = batches.iter_mut().rfind(|batch| batch.partition == target);
+        let size = |last: &PendingBatch| {
+            let (_, first) = &last.records[0];
+            record.size(first.timestamp, last.records.len())
+        };
         let added_bytes = match last.filter(|last| last.size + size(last) <= last.limit) {
             Some(last) => {
                 let size = size(last);
@@ -282,7 +284,7 @@ impl TopicProducer {
                 single_size
             }
         };
-        *bytes += if chosen.is_none() { added_bytes } else { 0 };
+        *sticky_bytes += if chosen.is_none() { added_bytes } else { 0 };
         Ok(())
     }
 
@@ -297,12 +299,12 @@ impl TopicProducer {
         let timestamps: Vec<i64> = records.iter().map(|record| record.timestamp).collect();
         let records = ProducedRecords::Owned(records);
         let appended = self.append(topics, &partition, records, timestamps.len(), now);
-        for (index, (at, timestamp)) in positions.into_iter().zip(&timestamps).enumerate() {
-            results[at] = match &appended {
-                Ok((first, time)) => Ok(SentRecord {
+        for (index, (position, timestamp)) in positions.into_iter().zip(&timestamps).enumerate() {
+            results[position] = match &appended {
+                Ok((base_offset, append_time)) => Ok(SentRecord {
                     partition: partition.clone(),
-                    offset: first + index as u64,
-                    timestamp: time.unwrap_or(*timestamp),
+                    offset: base_offset + index as u64,
+                    timestamp: append_time.unwrap_or(*timestamp),
                 }),
                 // The specific error is reported only if exactly one record is invalid.
                 Err(BatchError { error, records }) => Err(match &records[..] {
@@ -316,6 +318,7 @@ impl TopicProducer {
     }
 
     /// Sends one batch with `count` records, and applies the answer to the producer's state.
+    /// Returns the first offset, and the broker's timestamp if it replaces those of the records.
     fn append(
         &mut self,
         topics: &mut Topics,

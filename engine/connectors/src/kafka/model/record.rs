@@ -54,10 +54,10 @@ impl TopicRecord {
     pub(super) fn size(&self, base_timestamp: i64, position: usize) -> u64 {
         let with_length = |bytes: &[u8]| varint_len(bytes.len() as i64) + bytes.len() as u64;
         let field = |bytes: &Option<Arc<[u8]>>| bytes.as_deref().map_or(1, with_length);
-        let headers = self.headers.iter();
+        let header =
+            |(name, value): &(String, Vec<u8>)| with_length(name.as_bytes()) + with_length(value);
         let headers =
-            headers.map(|(name, value)| with_length(name.as_bytes()) + with_length(value));
-        let headers = varint_len(self.headers.len() as i64) + headers.sum::<u64>();
+            varint_len(self.headers.len() as i64) + self.headers.iter().map(header).sum::<u64>();
         // The attributes take one byte.
         let prefix = 1
             + varint_len(self.timestamp.wrapping_sub(base_timestamp))
@@ -191,8 +191,8 @@ impl StoredBatch {
     pub fn records(&self) -> Cow<'_, [StoredRecord]> {
         match &self.content {
             BatchContent::Shared(SharedRecords { set, numbers, .. }) => {
-                let all = (self.base_offset..).zip(numbers.clone());
-                all.map(|(offset, at)| StoredRecord { offset, record: set.record(at) }).collect()
+                let stored = |(offset, number)| StoredRecord { offset, record: set.record(number) };
+                (self.base_offset..).zip(numbers.clone()).map(stored).collect()
             }
             BatchContent::Records(records) => Cow::Borrowed(records),
             BatchContent::Control(_) => Cow::Borrowed(&[]),
@@ -206,7 +206,9 @@ impl StoredBatch {
         let marker = control.then_some((self.last_offset, self.max_timestamp));
         let records = self.records();
         let records = records.iter().map(|stored| (stored.offset, stored.record.timestamp));
-        let mut all = marker.into_iter().chain(records);
-        all.find(|&(offset, time)| time >= timestamp && offset >= from)
+        marker
+            .into_iter()
+            .chain(records)
+            .find(|&(offset, time)| time >= timestamp && offset >= from)
     }
 }

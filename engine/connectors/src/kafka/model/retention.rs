@@ -19,8 +19,8 @@ impl TopicLog {
         expires_early: bool,
         now: i64,
     ) {
-        let next = self.segments.iter().skip(1);
-        let below_start = next.take_while(|next| next.base <= self.start).count();
+        let successors = self.segments.iter().skip(1);
+        let below_start = successors.take_while(|next| next.base <= self.start).count();
         self.segments.drain(..below_start);
         if !settings.cleanup.delete {
             return;
@@ -51,8 +51,7 @@ impl TopicLog {
         let is_replicated = |segment: &LogSegment| {
             segment.batches.last().is_none_or(|last| last.last_offset < readable)
         };
-        let old = self.segments.iter();
-        let old = old.take_while(|segment| {
+        let old = self.segments.iter().take_while(|segment| {
             segment.base < self.end && is_replicated(segment) && is_old(segment)
         });
         let count = old.count();

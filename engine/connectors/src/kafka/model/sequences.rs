@@ -66,7 +66,7 @@ impl ProducerState {
     /// sequence number, and a later marker preserves its epoch.
     pub(super) fn needs_batch(&self, epoch: i16, last_offset: u64, is_control: bool) -> bool {
         match self.batches.back() {
-            Some((_, offsets)) => offsets[1] == last_offset,
+            Some((_, [_, last])) => *last == last_offset,
             None => is_control && epoch == self.epoch,
         }
     }

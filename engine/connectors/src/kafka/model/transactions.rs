@@ -175,8 +175,7 @@ impl Transactions {
             let end = metadata.started_at.saturating_add(metadata.timeout);
             metadata.state == TransactionState::Ongoing && end < now
         });
-        let late: Vec<SmolStr> = expired.map(|(id, _)| id.clone()).collect();
-        for id in late {
+        for id in expired.map(|(id, _)| id.clone()).collect::<Vec<SmolStr>>() {
             self.decide(&id, Marker::Abort);
         }
     }
@@ -188,6 +187,7 @@ impl Transactions {
         });
     }
 
+    /// Returns the state of a transactional id, and the epoch of its producer.
     pub(super) fn describe(&self, id: &SmolStr) -> Option<(TransactionState, i16)> {
         self.ids.get(id).map(|known| (known.state, known.producer.epoch))
     }

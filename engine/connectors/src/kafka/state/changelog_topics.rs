@@ -165,7 +165,7 @@ impl ChangelogTopics {
         &mut self,
         transaction: &Arc<TaskTransaction>,
         output: Option<TopicPartition>,
-        topics: &mut Topics,
+        model: &mut Topics,
         now: i64,
     ) -> TopicResult {
         let own = self.of(transaction.task);
@@ -176,29 +176,29 @@ impl ChangelogTopics {
                 let transactional_id = id.clone();
                 let mut new =
                     TopicProducer::new(ProducerSettings { transactional_id, ..Default::default() });
-                new.init(topics, now).map(|()| new)?
+                new.init(model, now).map(|()| new)?
             }
         };
         producer.begin()?;
-        create(topics, &own.changelog_topic, now);
-        producer.send_shared(topics, &own.changelog_topic, shared(transaction, 1, now), now)?;
+        create(model, &own.changelog_topic, now);
+        producer.send_shared(model, &own.changelog_topic, shared(transaction, 1, now), now)?;
         let consumed = transaction.inbox_offset.batches - own.consumed.batches;
-        if let Some(offset) = purge(topics, &own.inbox, consumed) {
+        if let Some(offset) = purge(model, &own.inbox, consumed) {
             let group = GroupMember { group: id, ..GroupMember::default() };
-            producer.send_offset(topics, &group, &own.inbox, offset, now)?;
+            producer.send_offset(model, &group, &own.inbox, offset, now)?;
         }
         for data in &transaction.emitted {
             let inbox = &self.of(data.to).inbox;
-            create(topics, inbox, now);
-            producer.send_shared(topics, inbox, shared(data, 1, now), now)?;
+            create(model, inbox, now);
+            producer.send_shared(model, inbox, shared(data, 1, now), now)?;
         }
         if let Some(partition) = output {
             let records = Arc::new(transaction.records.clone());
             let records = shared(&records, records.outputs.len(), now);
-            producer.send_shared(topics, &partition, records, now)?;
+            producer.send_shared(model, &partition, records, now)?;
         }
-        producer.commit(topics)?;
-        topics.write_markers(now);
+        producer.commit(model)?;
+        model.write_markers(now);
         self.of(transaction.task).producer = Some((producer, now));
         Ok(())
     }
@@ -282,12 +282,12 @@ impl ChangelogTopics {
         changed.dedup();
         for task in changed {
             let Some(topics) = self.tasks.get_mut(&task) else { continue };
-            for at in 0..topics.subscribers.len() {
-                while let Some(read) = topics.next_update(at, model) {
-                    let more = read.chunk_size > 0 && read.state.is_none();
-                    let Subscriber { conn, client, .. } = topics.subscribers[at];
+            for subscriber in 0..topics.subscribers.len() {
+                while let Some(read) = topics.next_update(subscriber, model) {
+                    let has_more_chunks = read.chunk_size > 0 && read.state.is_none();
+                    let Subscriber { conn, client, .. } = topics.subscribers[subscriber];
                     replies.write(conn, Message::service(client, read), cx);
-                    if !more {
+                    if !has_more_chunks {
                         break;
                     }
                 }
@@ -350,8 +350,8 @@ impl TaskTopics {
 
     /// Returns a subscriber's next update: its state or missed transactions, and further inbox
     /// batches. Returns `None` while state chunks must be acknowledged first.
-    fn next_update(&mut self, at: usize, model: &Topics) -> Option<TopicRead> {
-        let (oldest, reader) = (self.oldest, &mut self.subscribers[at]);
+    fn next_update(&mut self, subscriber: usize, model: &Topics) -> Option<TopicRead> {
+        let (oldest, reader) = (self.oldest, &mut self.subscribers[subscriber]);
         let mut read = TopicRead {
             durable: self.durable,
             chunk_size: 0,
@@ -378,8 +378,8 @@ impl TaskTopics {
                 return None;
             }
             if *left > 0 {
-                (*left, *in_flight, read.chunk_size) =
-                    (*left - 1, *in_flight + 1, STATE_CHUNK_SIZE);
+                (*left, *in_flight) = (*left - 1, *in_flight + 1);
+                read.chunk_size = STATE_CHUNK_SIZE;
                 return Some(read);
             }
             (reader.chunks, read.chunk_size) = (None, size % STATE_CHUNK_SIZE);
@@ -394,12 +394,9 @@ impl TaskTopics {
         // An active task's state includes its transactions before they are durable, so it misses
         // none.
         let transactions = if reader.standby { self.durable } else { u64::MAX };
-        let next = read.first_batch + read.batches.len() as u64;
-        reader.retained = Some(RetainedTaskState {
-            incarnation: TaskIncarnation::default(),
-            transactions,
-            next_batch: next,
-        });
+        let next_batch = read.first_batch + read.batches.len() as u64;
+        let incarnation = TaskIncarnation::default();
+        reader.retained = Some(RetainedTaskState { incarnation, transactions, next_batch });
         Some(read)
     }
 }

@@ -142,11 +142,11 @@ impl RecordSet for Entry {
 
     fn size(&self, _: Range<u64>) -> u64 {
         let (records, value_bytes) = self.change.records();
-        40 + 20 * records
-            + match &self.change {
-                StateChange::Task(transaction) => transaction.size(),
-                _ => value_bytes,
-            }
+        let overhead = 40 + 20 * records;
+        match &self.change {
+            StateChange::Task(transaction) => overhead + transaction.size(),
+            _ => overhead + value_bytes,
+        }
     }
 }
 

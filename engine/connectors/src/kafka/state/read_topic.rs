@@ -75,8 +75,9 @@ impl PartitionReaders {
 
     /// Fetches the readable records, but none from the offsets `ends` on.
     fn poll(&mut self, topics: &Topics, isolation: Isolation, ends: Option<&[u64]>, now: Instant) {
-        for (at, position) in self.positions.iter_mut().enumerate() {
-            let (log, end) = (log_of(topics, at), ends.map_or(u64::MAX, |ends| ends[at]));
+        for (partition, position) in self.positions.iter_mut().enumerate() {
+            let (log, end) =
+                (log_of(topics, partition), ends.map_or(u64::MAX, |ends| ends[partition]));
             *position = log.range(isolation).start.max(*position);
             while let Ok((records, next)) = log.fetch(*position, isolation, u64::MAX)
                 && next.min(end) > *position
@@ -88,8 +89,9 @@ impl PartitionReaders {
                     }
                     self.remaining -= 1;
                     let TopicRecord { value, headers, .. } = &stored.record;
+                    // A tombstone has its text in its only header.
                     let text = value.as_deref().unwrap_or_else(|| headers[0].1.as_slice());
-                    self.records[at].push(Record::new(now, String::from_utf8_lossy(text)));
+                    self.records[partition].push(Record::new(now, String::from_utf8_lossy(text)));
                 }
                 *position = next.min(end);
             }
@@ -176,23 +178,23 @@ impl ReadTopic {
             return;
         }
         let PublishedTopic { partitions, isolation, compacted_until, .. } = self.settings;
-        let at = Instant::ZERO + Span::millis(now.unsigned_abs());
-        self.consumer.poll(topics, isolation, None, at);
+        let polled_at = Instant::ZERO + Span::millis(now.unsigned_abs());
+        self.consumer.poll(topics, isolation, None, polled_at);
         let is_committed = |(_, id): &(u64, TransactionalId)| self.commits.contains_key(id);
         let seals = seals && !self.unstable.iter().flatten().any(is_committed);
         self.is_sealed = seals || self.consumer.remaining == 0;
-        if compacted_until.is_some_and(|until| at >= until || self.is_sealed) {
+        if compacted_until.is_some_and(|until| polled_at >= until || self.is_sealed) {
             let late =
                 self.late_consumer.get_or_insert_with(|| PartitionReaders::new(partitions, None));
-            late.poll(topics, isolation, Some(&self.consumer.positions), at);
+            late.poll(topics, isolation, Some(&self.consumer.positions), polled_at);
         }
     }
 
     /// Counts the records that the last stable offset has passed.
     fn count_stable(&mut self, topics: &Topics, now: i64) {
-        for (at, unstable) in self.unstable.iter_mut().enumerate() {
+        for (partition, unstable) in self.unstable.iter_mut().enumerate() {
             let Some(&(_, oldest)) = unstable.front() else { continue };
-            let stable = log_of(topics, at).range(Isolation::ReadCommitted).end;
+            let stable = log_of(topics, partition).range(Isolation::ReadCommitted).end;
             while let Some((_, id)) = unstable.pop_front_if(|(offset, _)| *offset < stable) {
                 let Some(committed_at) = self.commits.get(&id) else {
                     self.counts.aborted += 1;
@@ -257,10 +259,10 @@ impl ReadTopic {
         &self,
         is_own: impl Fn(&TransactionalId) -> bool,
     ) -> Option<TopicContents> {
-        let all = self.is_sealed.then(|| self.consumer.records.clone())?;
+        let consumed = self.is_sealed.then(|| self.consumer.records.clone())?;
         let (records, uncompacted) = match &self.late_consumer {
-            Some(late) => (late.records.clone(), Some(all)),
-            None => (all, None),
+            Some(late) => (late.records.clone(), Some(consumed)),
+            None => (consumed, None),
         };
         let own = self.lost.iter().filter(|(id, _)| is_own(id));
         let lost = own.map(|(_, records)| u64::from(*records)).sum();

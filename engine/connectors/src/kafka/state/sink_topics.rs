@@ -110,9 +110,11 @@ impl SinkTransaction {
         let staged = |&SinkOutput { root, child, fingerprint: print }: &SinkOutput| {
             Observation::Staged { task, generation, checkpoint, root, child, print }
         };
-        let mut all = Vec::with_capacity(records as usize);
-        self.parts.iter().for_each(|(_, part)| all.extend(part.outputs.iter().map(staged)));
-        cx.observe_all(&all);
+        let mut observations = Vec::with_capacity(records as usize);
+        self.parts
+            .iter()
+            .for_each(|(_, part)| observations.extend(part.outputs.iter().map(staged)));
+        cx.observe_all(&observations);
         cx.observe(Observation::PreCommitted { task, generation, checkpoint, records });
     }
 
@@ -245,16 +247,18 @@ impl SinkTopics {
 
     /// Returns the partitions of the compacted topics, or of the others.
     pub(super) fn partitions(&self, topics: &Topics, is_compacted: bool) -> Vec<TopicPartition> {
-        let mut all = Vec::new();
+        let mut partitions = Vec::new();
         for Component { name, .. } in
             self.sinks().filter(|sink| self.is_upsert(sink) == is_compacted)
         {
             let numbers = 0..topics.topic(name).map_or(0, Topic::partitions);
-            all.extend(numbers.map(|partition| TopicPartition { topic: name.clone(), partition }));
+            partitions
+                .extend(numbers.map(|partition| TopicPartition { topic: name.clone(), partition }));
         }
-        all
+        partitions
     }
 
+    /// Begins a transaction, and returns its index in `transactions`.
     fn begin(&mut self, id: TransactionalId, topics: &mut Topics, now: i64) -> usize {
         let mut producer = new_producer(name(id), self.transaction_timeout);
         producer.init(topics, now).and_then(|()| producer.begin()).expect("the producer is new");
@@ -324,8 +328,7 @@ impl SinkTopics {
 
     /// Whether one of these transactions waits for its commit.
     pub(super) fn is_any_open(&self, ids: &[TransactionalId]) -> bool {
-        let mut all = self.transactions.iter().map(|hosted| &hosted.transaction);
-        all.any(|transaction| {
+        self.transactions.iter().any(|HostedTransaction { transaction, .. }| {
             transaction.outcome == TransactionOutcome::Open && ids.contains(&transaction.id)
         })
     }
@@ -361,9 +364,8 @@ impl SinkTopics {
         let oldest = self.transactions.iter().find(|hosted| {
             hosted.transaction.outcome == TransactionOutcome::Open && hosted.transaction.records > 0
         });
-        Some(
-            oldest?.transaction.began_at.saturating_add(self.transaction_timeout).saturating_add(1),
-        )
+        let began_at = oldest?.transaction.began_at;
+        Some(began_at.saturating_add(self.transaction_timeout).saturating_add(1))
     }
 
     /// Lets the model abort the transactions that have timed out, which fences their writers.
@@ -390,12 +392,9 @@ impl SinkTopics {
         topics.write_markers(now);
         let is_readable = |hosted: &mut HostedTransaction| {
             let log = || topics.log(&hosted.partition).expect("no topic is deleted");
+            let stable_end = || log().range(Isolation::ReadCommitted).end;
             hosted.transaction.outcome == TransactionOutcome::Committed
-                && hosted
-                    .transaction
-                    .parts
-                    .last()
-                    .is_none_or(|last| last.0 < log().range(Isolation::ReadCommitted).end)
+                && hosted.transaction.parts.last().is_none_or(|(offset, _)| *offset < stable_end())
         };
         self.transactions.extract_if(.., is_readable).map(|hosted| hosted.transaction).collect()
     }
@@ -440,6 +439,7 @@ impl SinkTopics {
                 TransactionOutcome::Open => {}
                 TransactionOutcome::Committed => producer.commit(topics).expect("it is open"),
                 TransactionOutcome::Expired => {
+                    // A new producer with the same id fences this one, as the timeout did.
                     _ = topics.init_producer(Some(&name(transaction.id)), 0, transaction.began_at)
                 }
             }

@@ -75,13 +75,13 @@ pub(super) struct ChangeCapture {
     has_struck: bool,
 }
 
-fn part(count: usize, Share(ppm): Share) -> usize {
+fn share_of(count: usize, Share(ppm): Share) -> usize {
     (count as u64 * u64::from(ppm) / 1_000_000) as usize
 }
 
-/// Parses the statements of a table, and returns its definition.
-fn load(table: &TableWorkload<'_>, all: &mut Vec<Transaction>) -> Result<TableSchema, String> {
-    let (first, mut names) = (all.len(), table.columns.clone());
+/// Adds the transactions of a table to `loaded`, and returns the table's definition.
+fn load(table: &TableWorkload<'_>, loaded: &mut Vec<Transaction>) -> Result<TableSchema, String> {
+    let (first, mut names) = (loaded.len(), table.columns.clone());
     for Record { arrival, ref text, .. } in table.statements.records() {
         let change = ChangeRecord::parse(text).ok_or_else(|| {
             format!(
@@ -98,12 +98,14 @@ fn load(table: &TableWorkload<'_>, all: &mut Vec<Transaction>) -> Result<TableSc
             let names = names.join(", ");
             return Err(format!("`{text}` has {width} values; write one for each of {names}"));
         }
-        match all[first..].last_mut() {
+        match loaded[first..].last_mut() {
             Some(open) if open.changes[0].transaction == change.transaction => {
                 open.arrival = arrival;
                 open.changes.push(change);
             }
-            _ => all.push(Transaction { arrival, table: table.partition, changes: vec![change] }),
+            _ => {
+                loaded.push(Transaction { arrival, table: table.partition, changes: vec![change] })
+            }
         }
     }
     let names = names.unwrap_or_else(|| vec!["column1".into()]);
@@ -134,7 +136,7 @@ impl ChangeCapture {
             assert_eq!(created, Ok(()));
         }
         transactions.cold_sort_by_key(|transaction| transaction.arrival);
-        let first = transactions.get(part(transactions.len(), snapshot_at));
+        let first = transactions.get(share_of(transactions.len(), snapshot_at));
         let connection = Connection::Down(first.map_or(Instant::FAR, |first| first.arrival));
         let transactions = transactions.into();
         Ok(ChangeCapture {
@@ -176,6 +178,7 @@ impl ChangeCapture {
     /// Runs two copies until the fault is over, and compares the rows that their events give.
     fn would_lose_changes(&self, fault: CaptureFault) -> bool {
         let mut copies = [self.clone(), ChangeCapture { fault: Some(fault), ..self.clone() }];
+        // For each key, its row in the sound copy (0) and in the faulty one (1).
         let mut rows = BTreeMap::new();
         while copies[1].executed < self.transactions.len() && !copies[1].has_lost_changes() {
             for (at, copy) in copies.iter_mut().enumerate() {
@@ -185,7 +188,7 @@ impl ChangeCapture {
                         && let EventValue::Change { before, after, .. } = event.value
                     {
                         // A row that only the second snapshot has is unchanged.
-                        let old = if at == 0 { before } else { after.clone() };
+                        let old = if copy.fault.is_none() { before } else { after.clone() };
                         rows.entry((table, event.key)).or_insert([old.clone(), old])[at] = after;
                     }
                 }
@@ -246,19 +249,19 @@ impl ChangeCapture {
     ) -> Result<DatabaseTransaction, String> {
         let (id, transaction) = (TableId(table.0.into()), self.database.begin());
         for change @ ChangeRecord { kind, old_key, row, .. } in changes {
-            let found = self.database.execute(transaction, |statement| {
+            let has_row = self.database.execute(transaction, |statement| {
                 if *kind == ChangeKind::Insert {
                     return statement.insert(id, row.clone()).map(|_| true);
                 }
                 let key = Vec::from_iter(old_key.as_ref().or(row.first()).cloned());
-                let Some(found) = statement.find(id, 0, &key)? else { return Ok(false) };
+                let Some(row_id) = statement.find(id, 0, &key)? else { return Ok(false) };
                 if *kind == ChangeKind::Delete {
-                    return statement.delete(id, found).map(|()| true);
+                    return statement.delete(id, row_id).map(|()| true);
                 }
                 let set: Vec<_> = row.iter().cloned().enumerate().collect();
-                statement.update(id, found, &set).map(|_| true)
+                statement.update(id, row_id, &set).map(|_| true)
             });
-            match found {
+            match has_row {
                 Ok(true) => {}
                 Ok(false) => return Err(format!("`{change}` finds no row; insert it first")),
                 Err(why) => return Err(format!("`{change}` is refused: {why}")),
@@ -353,8 +356,6 @@ impl ChangeCapture {
 
 fn published(event: DebeziumEvent) -> CaptureEvent {
     let table = event.topic.strip_prefix("public.").and_then(|name| name.parse().ok());
-    CaptureEvent::Published(
-        Partition(table.expect("a table has the number of its partition")),
-        event,
-    )
+    let partition = Partition(table.expect("a table has the number of its partition"));
+    CaptureEvent::Published(partition, event)
 }

@@ -25,7 +25,9 @@ type RowKey = (Partition, Value);
 pub(super) struct CaptureChecker {
     /// Number of transactions that were published.
     transactions: usize,
+    /// Rows that the application has committed.
     tables: BTreeMap<RowKey, Vec<Value>>,
+    /// Rows that the published events give.
     copy: BTreeMap<RowKey, Vec<Value>>,
     /// Rows that changed in either since they were last compared.
     touched: BTreeSet<RowKey>,
@@ -86,7 +88,8 @@ impl CaptureChecker {
         let key = values(&event.key).and_then(|key| key.into_iter().next());
         let key = (table, key.ok_or("published a change without a key")?);
         self.has_published = true;
-        if *op != 'r' {
+        let is_from_snapshot = *op == 'r';
+        if !is_from_snapshot {
             self.compare(&key, values(before).as_ref())?;
         }
         self.open_key_change = event.new_key().map(|_| key.1.clone());

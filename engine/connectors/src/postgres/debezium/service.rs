@@ -126,7 +126,8 @@ impl Connector for DebeziumSettings {
     ) -> Result<InputLog, String> {
         let mut capture = self.capture(topology, service, &input)?;
         let mut records = alloc::vec![Vec::new(); input.partitions.len()];
-        for _ in 0..capture.arrived(Instant::FAR).0 {
+        let (transactions, _) = capture.arrived(Instant::FAR);
+        for _ in 0..transactions {
             let (arrival, events) = capture.step(&mut |_| false)?;
             append(&mut records, arrival, &events);
         }
@@ -193,7 +194,8 @@ struct CaptureProcess {
 impl CaptureProcess {
     /// Publishes the durable transactions, and commits those that have arrived.
     fn advance(&mut self, cx: &mut Cx) {
-        let (now, durable) = (cx.elapsed(), self.durable.get().0 as usize);
+        let (committed, _) = self.durable.get();
+        let (now, durable) = (cx.elapsed(), *committed as usize);
         let (arrived, next) = self.capture.arrived(now);
         if !core::mem::replace(&mut self.has_recovered, true) {
             cx.detail(&CaptureReport::Recovered { transactions: durable });
@@ -204,7 +206,7 @@ impl CaptureProcess {
         self.publish(if is_early { arrived } else { durable }, cx);
         if (arrived > durable || !self.requests.is_empty()) && !self.durable.is_writing() {
             let after = self.capture.executed() as u64;
-            let mut faults = self.durable.get().1.clone();
+            let (_, mut faults) = self.durable.get().clone();
             let stored = |(request, fault)| StoredFault { after, request, fault };
             faults.extend(self.requests.drain(..).map(stored));
             self.durable.write((arrived.max(durable) as u64, faults), cx);
@@ -222,7 +224,8 @@ impl CaptureProcess {
         }
         let mut records = alloc::vec![Vec::new(); self.published.len()];
         while self.capture.executed() < count && !self.has_lost_changes {
-            for &StoredFault { after, request, fault } in &self.durable.get().1 {
+            let (_, faults) = self.durable.get();
+            for &StoredFault { after, request, fault } in faults {
                 if after == self.capture.executed() as u64 && self.capture.arm(fault) {
                     self.armed = Some(request);
                 }
@@ -238,12 +241,13 @@ impl CaptureProcess {
             }
             cx.detail(&CaptureReport::Transaction { number: self.capture.executed(), events });
         }
-        for (at, new) in records.into_iter().enumerate() {
-            let (log, old) = (&self.log.partitions[at], self.published[at]);
-            self.published[at] += new.len() as u64;
+        for (partition, new) in records.into_iter().enumerate() {
+            let (log, old) = (&self.log.partitions[partition], self.published[partition]);
+            self.published[partition] += new.len() as u64;
+            // Events that differ from the expected ones replace them.
             if (old..).zip(&new).any(|(offset, new)| log.record(offset).as_ref() != Some(new)) {
                 let actual = log.derive(log.records().take(old as usize).chain(new).collect());
-                Arc::make_mut(&mut self.log.partitions)[at] = actual;
+                Arc::make_mut(&mut self.log.partitions)[partition] = actual;
             }
         }
     }

@@ -147,7 +147,7 @@ impl ChangeReader {
             LoggedWrite::Row { table, old, new, unchanged_toast } => {
                 self.decode_row(schema, *table, [old.as_ref(), new.as_ref()], unchanged_toast)
             }
-            LoggedWrite::Truncated { tables, cascade, restart_identity: restart } => {
+            LoggedWrite::Truncated { tables, cascade, restart_identity } => {
                 let is_published = |table: &&TableId| {
                     let published = schema.published(&self.publications, **table);
                     published.is_some_and(|published| {
@@ -157,12 +157,9 @@ impl ChangeReader {
                 let published = tables.iter().filter(is_published);
                 let tables: Vec<SmolStr> =
                     published.map(|id| schema.tables[id].name.clone()).collect();
-                let (cascade, restart) = (*cascade, *restart);
-                (!tables.is_empty()).then_some(ChangeEvent::Truncate {
-                    tables,
-                    cascade,
-                    restart_identity: restart,
-                })
+                let (cascade, restart_identity) = (*cascade, *restart_identity);
+                let has_tables = !tables.is_empty();
+                has_tables.then_some(ChangeEvent::Truncate { tables, cascade, restart_identity })
             }
         }
     }
@@ -225,8 +222,8 @@ fn old_identity(
     }
     let key = table.identity_key()?;
     let is_unchanged = |at: &usize| {
-        let new = new.is_some_and(|new| new.values.get(*at) == values.get(*at));
-        new && !old.toasted.contains(at)
+        let is_equal = new.is_some_and(|new| new.values.get(*at) == values.get(*at));
+        is_equal && !old.toasted.contains(at)
     };
     if key.iter().all(is_unchanged) {
         return None;

@@ -69,7 +69,7 @@ fn compressed_size(value: &Value) -> u64 {
         _ => return value.size(),
     };
     let repeats = |period: &usize| bytes.iter().zip(&bytes[*period..]).all(|(a, b)| a == b);
-    // A repetition of up to 273 bytes takes 3 bytes.
+    // A repetition of up to 273 bytes takes 3 bytes, which is about one in 90.
     let period = (1..=bytes.len().min(64)).find(repeats);
     period.map_or(value.size(), |period| (period + bytes.len() / 90) as u64)
 }

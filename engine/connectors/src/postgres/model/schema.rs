@@ -74,7 +74,7 @@ impl DatabaseSchema {
         let targets: Vec<_> = publications
             .filter_map(|publication| Some((self.published_as(publication, table)?, publication)))
             .collect();
-        let (highest, as_table) = targets.iter().map(|(shown, _)| *shown).max()?;
+        let (highest, as_table) = targets.iter().map(|(target, _)| *target).max()?;
         let winners = targets
             .iter()
             .filter(|((level, _), _)| *level == highest)

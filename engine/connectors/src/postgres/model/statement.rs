@@ -68,10 +68,6 @@ impl Database {
 }
 
 impl Statement<'_> {
-    /// Returns a table's schema.
-    ///
-    /// # Errors
-    /// If there is no such table.
     fn table(&self, table: TableId) -> Result<&TableSchema, DatabaseError> {
         self.schema.tables.get(&table).ok_or(DatabaseError::Unknown)
     }
@@ -101,8 +97,8 @@ impl Statement<'_> {
         let heap = self.database.heap(table)?;
         for id in heap.lookup(key, values) {
             let Some(version) = heap.get(*id) else { continue };
-            let others = [version.written_by, version.deleted_by].into_iter().flatten();
-            if let Some(other) = others.into_iter().find(|other| *other != self.transaction) {
+            let mut writers = [version.written_by, version.deleted_by].into_iter().flatten();
+            if let Some(other) = writers.find(|other| *other != self.transaction) {
                 return Err(DatabaseError::Locked(other));
             }
             if version.is_visible_to(self.transaction) {
@@ -168,9 +164,8 @@ impl Statement<'_> {
     /// # Errors
     /// If a row with the same key exists, or a required value is missing.
     pub fn insert(&mut self, table: TableId, values: Vec<Value>) -> Result<RowId, DatabaseError> {
-        let new = self.write(table, values, Vec::new())?;
-        let id = new.0;
-        self.record_change(table, None, Some(new), Vec::new());
+        let (id, row) = self.write(table, values, Vec::new())?;
+        self.record_change(table, None, Some((id, row)), Vec::new());
         Ok(id)
     }
 
@@ -215,9 +210,8 @@ impl Statement<'_> {
         let is_set = |column: &usize| set.iter().any(|(at, _)| at == column);
         let unchanged_toast: Vec<usize> =
             old.toasted.iter().copied().filter(|at| !is_set(at)).collect();
-        let new = self.write(table, values, unchanged_toast.clone())?;
-        let new_id = new.0;
-        self.record_change(table, Some((id, old)), Some(new), unchanged_toast);
+        let (new_id, new) = self.write(table, values, unchanged_toast.clone())?;
+        self.record_change(table, Some((id, old)), Some((new_id, new)), unchanged_toast);
         Ok(new_id)
     }
 
@@ -346,13 +340,10 @@ impl Statement<'_> {
                 (ReferentialAction::Refuse, _) => {
                     // Another row may have taken the key over.
                     let others = self.rows(key.table)?;
-                    if others
+                    let is_taken_over = others
                         .iter()
-                        .any(|(_, values)| key_of(&key.referenced_columns, values) == before)
-                    {
-                        return Ok(());
-                    }
-                    return Err(DatabaseError::ForeignKeyViolation);
+                        .any(|(_, row)| key_of(&key.referenced_columns, row) == before);
+                    return is_taken_over.then_some(()).ok_or(DatabaseError::ForeignKeyViolation);
                 }
                 (ReferentialAction::Cascade, None) => {
                     self.delete(table, id)?;

@@ -64,8 +64,7 @@ enum Undo {
 struct OpenTransaction {
     undo: Vec<Undo>,
     changes: Vec<LoggedChange>,
-    /// Name and position of each savepoint.
-    savepoints: Vec<(SmolStr, (usize, usize))>,
+    savepoints: Vec<(SmolStr, UndoMark)>,
     has_failed: bool,
     prepared_name: Option<SmolStr>,
 }
@@ -102,7 +101,7 @@ impl Database {
                     transaction.prepared_name = Some(name.clone());
                     transaction.changes = changes.to_vec();
                 }
-                TransactionStep::RolledBackPrepared(_) => database.undo(*id, (0, 0)),
+                TransactionStep::RolledBackPrepared(_) => database.undo(*id, TRANSACTION_START),
                 TransactionStep::Committed | TransactionStep::CommittedPrepared(_) => {
                     database.make_visible(*id);
                 }
@@ -255,7 +254,7 @@ impl Database {
         let at = index.ok_or(DatabaseError::Unknown)?;
         open.savepoints.truncate(at + 1);
         open.has_failed = false;
-        let mark = open.savepoints[at].1;
+        let (_, mark) = open.savepoints[at];
         self.undo(transaction, mark);
         Ok(())
     }
@@ -295,7 +294,7 @@ impl Database {
     /// Rolls back a transaction unless it is prepared.
     pub fn roll_back(&mut self, id: DatabaseTransaction) {
         if self.open.get(&id).is_some_and(|open| open.prepared_name.is_none()) {
-            self.undo(id, (0, 0));
+            self.undo(id, TRANSACTION_START);
             self.open.remove(&id);
         }
     }
@@ -328,14 +327,14 @@ impl Database {
     /// If no transaction is prepared under that name.
     pub fn finish_prepared(&mut self, name: &str, commit: bool) -> Result<(), DatabaseError> {
         let found = self.open.iter().find(|(_, open)| open.prepared_name.as_deref() == Some(name));
-        let id = *found.ok_or(DatabaseError::Unknown)?.0;
+        let (&id, _) = found.ok_or(DatabaseError::Unknown)?;
         let name = SmolStr::new(name);
         if commit && !self.bugs.has(COMMIT_PREPARED_DISCARDS) {
             let open = self.open.get_mut(&id).map(core::mem::take).unwrap_or_default();
             self.commit_and_log(id, open, TransactionStep::CommittedPrepared(name));
         } else {
             let changes = self.open[&id].changes.as_slice().into();
-            self.undo(id, (0, 0));
+            self.undo(id, TRANSACTION_START);
             self.open.remove(&id);
             self.write_log(id, TransactionStep::RolledBackPrepared(name), changes);
         }
@@ -463,3 +462,4 @@ impl Database {
 
 /// Position in a transaction: the lengths of its undo log and of its list of changes.
 type UndoMark = (usize, usize);
+const TRANSACTION_START: UndoMark = (0, 0);

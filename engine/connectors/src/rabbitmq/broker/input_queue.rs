@@ -99,7 +99,8 @@ impl InputQueue {
             return;
         }
         self.joined += 1;
-        let (id, (unacked, unsent, removing)) = (ConsumerId(self.joined), Default::default());
+        let id = ConsumerId(self.joined);
+        let (unacked, unsent, removing) = Default::default();
         self.consumers.push(TaskConsumer { conn, client, id, unacked, unsent, removing });
         self.queue.consume(id, self.prefetch, 0, cx.elapsed());
         self.drain_events(cx);
@@ -119,7 +120,8 @@ impl InputQueue {
             held.extend(unacked.iter().filter(|(_, tag)| **tag < last).map(|(r, t)| (*r, *t)));
             unacked.retain(|_, tag| *tag > last);
         }
-        let (id, (roots, tags)): (_, (Vec<_>, Vec<_>)) = (*id, held.into_iter().unzip());
+        let id = *id;
+        let (roots, tags): (Vec<_>, Vec<_>) = held.into_iter().unzip();
         if acknowledges {
             for root in roots {
                 let component = self.component;

@@ -285,7 +285,8 @@ impl<M: Clone> Queue<M> {
         let QueueSettings { kind, delivery_limit, .. } = self.settings;
         let position = match kind {
             QueueKind::Classic if self.bug(bugs::RETURNED_BEHIND_OTHERS) => {
-                self.next_position(message.position.0)
+                let Position(lane, _) = message.position;
+                self.next_position(lane)
             }
             QueueKind::Classic => message.position,
             QueueKind::Quorum if delivery_limit.is_some_and(|limit| requeues > limit) => {

@@ -49,9 +49,10 @@ impl DoneRecords {
         if let Err(at) = above.binary_search(&offset) {
             above.insert(at, offset);
         }
-        let next = above.iter().zip(*lowest..).take_while(|(done, next)| *done == next).count();
-        above.drain(..next);
-        *lowest += next as u64;
+        let consecutive =
+            above.iter().zip(*lowest..).take_while(|(done, next)| *done == next).count();
+        above.drain(..consecutive);
+        *lowest += consecutive as u64;
     }
 
     /// Reports the records that are done now and were not in `before`.
@@ -59,8 +60,8 @@ impl DoneRecords {
         let none = DoneOffsets::default();
         for (&(component, partition), done) in self.0.iter() {
             let before = before.0.get(&(component, partition)).unwrap_or(&none);
-            let all = (before.lowest..done.lowest).chain(done.above.iter().copied());
-            for offset in all.filter(|offset| !before.contains(*offset)) {
+            let candidates = (before.lowest..done.lowest).chain(done.above.iter().copied());
+            for offset in candidates.filter(|offset| !before.contains(*offset)) {
                 let root = Root::new(partition, offset);
                 observe(Observation::Queue(QueueBrokerEvent::Acknowledged { component, root }));
             }

@@ -72,7 +72,7 @@ fn properties(table: &TableDescription) -> Vec<(String, Property, SqlType)> {
         ],
         _ => Vec::new(),
     };
-    let place = table.place.split_once(':').unwrap_or_default().1;
+    let (_, place) = table.place.split_once(':').unwrap_or_default();
     let in_records = [
         ("timestamp", Timestamp, INSTANT),
         ("partition", Partition, SqlType::Int),
@@ -84,12 +84,9 @@ fn properties(table: &TableDescription) -> Vec<(String, Property, SqlType)> {
     ];
     let prefix = if table.connector == TableConnector::Cdc { "" } else { "value." };
     let in_events =
-        in_events.into_iter().map(|(key, metadata, ty)| (format!("{prefix}{key}"), metadata, ty));
-    in_records
-        .into_iter()
-        .map(|(key, metadata, ty)| (key.into(), metadata, ty))
-        .chain(in_events)
-        .collect()
+        in_events.into_iter().map(|(key, property, ty)| (format!("{prefix}{key}"), property, ty));
+    let in_records = in_records.map(|(key, property, ty)| (key.to_string(), property, ty));
+    in_records.into_iter().chain(in_events).collect()
 }
 
 /// Returns the field of a change event at a path, as it is written.
@@ -106,16 +103,15 @@ impl MetadataColumn {
         table: &TableDescription,
         zone: Option<Zone>,
     ) -> Result<Vec<MetadataColumn>, SettingsError> {
-        let is_kafka =
-            matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka);
-        let mut all = Vec::new();
+        let is_kafka = table.connector.is_kafka();
+        let mut columns = Vec::new();
         for (at, column) in table.columns.iter().enumerate() {
             let ColumnOrigin::Metadata { key, .. } = &column.origin else { continue };
             let (known, name, ty) = (properties(table), &column.name, column.ty);
             let (property, from) = match known.iter().find(|(known, ..)| known == key) {
                 Some((_, property, from)) => (property.clone(), *from),
                 None if is_kafka && table.stand_ins.is_empty() => {
-                    let help = suggest(key, known.iter().map(|entry| entry.0.as_str()), "keys");
+                    let help = suggest(key, known.iter().map(|(key, ..)| key.as_str()), "keys");
                     let message = format!("`{name}` has the unknown metadata key '{key}'");
                     return Err(SettingsError::new(table.location.clone(), message, help));
                 }
@@ -123,21 +119,18 @@ impl MetadataColumn {
                 None if ty.is_text() => (Property::Constant(key.as_str().into()), ty),
                 None => (Property::Constant(Value::Null), ty),
             };
-            let is_text_map = |ty| matches!(ty, SqlType::Map(types) if types.0.is_text());
+            let is_text_map = |ty| matches!(ty, SqlType::Map((key, _)) if key.is_text());
             let is_epoch = from == INSTANT && ty == SqlType::BigInt;
             if !(cast::can_cast(from, ty) || is_epoch || is_text_map(from) && is_text_map(ty)) {
                 let message = format!("`{name}` is {ty}, but the metadata '{key}' is {from}");
-                return Err(SettingsError::new(
-                    table.location.clone(),
-                    message,
-                    format!("declare it as {from}"),
-                ));
+                let help = format!("declare it as {from}");
+                return Err(SettingsError::new(table.location.clone(), message, help));
             }
             let is_local = from == INSTANT && !is_epoch && !matches!(ty, SqlType::TimestampLtz(_));
             let types = (if is_epoch { ty } else { from }, ty);
-            all.push(MetadataColumn { at, property, types, zone: zone.filter(|_| is_local) });
+            columns.push(MetadataColumn { at, property, types, zone: zone.filter(|_| is_local) });
         }
-        Ok(all)
+        Ok(columns)
     }
 
     pub(super) fn read(&self, record: &Record, position: Root) -> Result<Value, ComponentError> {
@@ -168,7 +161,8 @@ impl MetadataColumn {
 
     /// Returns the value of the property for a value of the column, unless it is null.
     fn property_value(&self, value: &Value) -> Option<Value> {
-        match (cast::cast(value, self.types.1, self.types.0)?, self.zone) {
+        let (property_type, column_type) = self.types;
+        match (cast::cast(value, column_type, property_type)?, self.zone) {
             (Value::Null, _) => None,
             (Value::Int(time), Some(zone)) => Some(zone.to_instant(time).into()),
             (value, _) => Some(value),
@@ -182,16 +176,17 @@ impl MetadataColumn {
 
     /// Converts a field of a line in JSON. A time can have either standard, or be milliseconds.
     pub(super) fn parse(&self, json: &str) -> Option<Value> {
+        let (property_type, column_type) = self.types;
         let parse = |has_iso_timestamps| {
             JsonFormat { has_iso_timestamps, ..JsonFormat::default() }
-                .parse_field(json, self.types.1)
+                .parse_field(json, column_type)
         };
         parse(false).or_else(|| parse(true)).or_else(|| {
             let time = json.parse().ok().filter(|time| {
                 stormglass_sql_functions::datetime::FOUR_DIGIT_YEARS.contains(time)
             })?;
             let time = self.zone.map_or(time, |zone| zone.to_local(time));
-            (self.types.0 == INSTANT).then(|| cast::cast(&time.into(), INSTANT, self.types.1))?
+            (property_type == INSTANT).then(|| cast::cast(&time.into(), INSTANT, column_type))?
         })
     }
 

@@ -197,8 +197,8 @@ impl Table {
         if self.has_kind_column() {
             stored.insert(0, kind.name().into());
         }
-        let is_tombstone = self.mode == ChangelogMode::Upsert && self.has_record_keys();
-        let value = match is_tombstone && !kind.adds() {
+        let has_tombstones = self.mode == ChangelogMode::Upsert && self.has_record_keys();
+        let value = match has_tombstones && !kind.adds() {
             true => None,
             false => self.format.encode(&self.stored, kind, &stored)?,
         };
@@ -233,7 +233,8 @@ impl Table {
             let envelope = br#"{"schema":null,"payload":"#;
             let start = if event.starts_with(envelope) { envelope.len() } else { 0 };
             let fields = fields.to_string().into_bytes();
-            event.splice(start..=start, fields[..fields.len() - 1].iter().copied().chain([b',']));
+            let unclosed = &fields[..fields.len() - 1];
+            event.splice(start..=start, unclosed.iter().copied().chain([b',']));
         }
         let mut record = Record::from_value(Instant::ZERO, value.as_deref());
         if let Some(part) = &self.parts.key

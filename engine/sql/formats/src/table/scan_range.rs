@@ -65,16 +65,19 @@ impl ScanRange {
         if !matches!(table.connector, TableConnector::Kafka | TableConnector::UpsertKafka) {
             return Ok(None);
         }
-        let modes = ["earliest-offset", "latest-offset", "group-offsets", "unbounded"];
-        let start = ScanLimit::of(table, "scan.startup", &modes[..3])?;
-        let end = ScanLimit::of(table, "scan.bounded", &modes[1..])?;
+        let start_modes = ["earliest-offset", "latest-offset", "group-offsets"];
+        let end_modes = ["latest-offset", "group-offsets", "unbounded"];
+        let start = ScanLimit::of(table, "scan.startup", &start_modes)?;
+        let end = ScanLimit::of(table, "scan.bounded", &end_modes)?;
         Ok((start.is_some() || end.is_some()).then_some(ScanRange([start, end])))
     }
 
     /// Whether a record is read. A limit in time applies to each record's own timestamp.
     pub(super) fn contains(&self, position: Root, timestamp: i64) -> bool {
-        let is_reached = |at: usize| self.0[at].as_ref()?.is_reached(position, timestamp);
-        is_reached(0) != Some(false) && is_reached(1) != Some(true)
+        let ScanRange([start, end]) = self;
+        let is_reached =
+            |limit: &Option<ScanLimit>| limit.as_ref()?.is_reached(position, timestamp);
+        is_reached(start) != Some(false) && is_reached(end) != Some(true)
     }
 }
 
@@ -87,7 +90,8 @@ impl TableDescription {
 
     /// Returns the offset at which the scan of the first partition starts, if one is given.
     pub fn first_offset(&self) -> Option<u64> {
-        match &ScanRange::of(self).ok()??.0[0] {
+        let ScanRange([start, _]) = ScanRange::of(self).ok()??;
+        match start {
             Some(ScanLimit::Offsets(offsets)) => offsets.get(&0).copied(),
             _ => None,
         }

@@ -37,6 +37,7 @@ pub enum PatternUse {
 
 enum PatternItem {
     Literal(char),
+    /// A letter and the number of its repetitions.
     Field(char, usize),
 }
 
@@ -218,7 +219,7 @@ impl DatePattern {
     /// Combines parsed fields into a timestamp.
     fn resolve(&self, fields: &[(char, i64)]) -> Option<i64> {
         let get = |letters: &str| {
-            fields.iter().find(|field| letters.contains(field.0)).map(|field| field.1)
+            fields.iter().find(|(letter, _)| letters.contains(*letter)).map(|(_, value)| *value)
         };
         // Without AM or PM, Flink's TO_TIMESTAMP drops an hour from 1 to 12.
         let half_day = get("a").map(|half| half - 1).or(self.is_lenient.then_some(0));
@@ -254,6 +255,7 @@ fn field_value(letter: char, timestamp: i64) -> i64 {
     // A week begins on Sunday and belongs to the year of its Saturday.
     let of_saturday = |unit: Unit| unit.extract(timestamp + (7 - get(Unit::DayOfWeek)) * DAY);
     match letter {
+        // The year of the era: the year 0 is 1 BC.
         'y' => get(Unit::Year).max(1 - get(Unit::Year)),
         'u' => get(Unit::Year),
         'Y' => of_saturday(Unit::Year),

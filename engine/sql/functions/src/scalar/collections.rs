@@ -1,4 +1,5 @@
-//! Functions of arrays, maps and rows.
+//! Functions of arrays, maps and rows. In their table, `a` stands for the arguments, each a value
+//! with its type, and `t` for the types alone.
 
 use stormglass_api::value::Value;
 
@@ -10,6 +11,7 @@ use crate::cast::{compare, entries, list, map_of};
 use crate::regex::Regex;
 use crate::types::{STRING, SqlType};
 
+/// Maximum number of arguments of a function that builds a collection.
 pub(super) const MANY: usize = 10_000;
 
 fn element_type(ty: SqlType) -> Option<SqlType> {
@@ -57,7 +59,8 @@ fn sort(args: &[Argument]) -> Value {
         values.reverse();
     }
     let nulls = vec![Value::Null; args[0].0.items().len() - values.len()];
-    list(if flag(2).unwrap_or(ascending) { [nulls, values] } else { [values, nulls] }.concat())
+    let nulls_first = flag(2).unwrap_or(ascending);
+    list(if nulls_first { [nulls, values] } else { [values, nulls] }.concat())
 }
 
 /// `ARRAY_SLICE`: both ends are included. Positions count from 1, or from the end if negative.
@@ -77,15 +80,16 @@ pub const ITEM: ScalarFunction = strict(
     (2, 2),
     |t| element_type(t[0]).filter(|_| t[1].is_integer()).or(entry_types(t[0]).map(|types| types.1)),
     |a, _| {
-        let found = match a[0].1 {
+        let ((collection, ty), (wanted, _)) = (&a[0], &a[1]);
+        let item = match ty {
             SqlType::Map(_) => {
-                entries(&a[0].0).find(|entry| *entry.0 == a[1].0).map(|entry| entry.1)
+                entries(collection).find(|(key, _)| *key == wanted).map(|(_, value)| value)
             }
             _ => usize::try_from(int_arg(a, 1).saturating_sub(1))
                 .ok()
-                .and_then(|at| a[0].0.items().get(at)),
+                .and_then(|at| collection.items().get(at)),
         };
-        Ok(found.cloned().unwrap_or(Value::Null))
+        Ok(item.cloned().unwrap_or(Value::Null))
     },
 );
 
@@ -136,10 +140,8 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         (2, 2),
         |t| element_type(t[0]).map(|_| SqlType::Int),
         |a, _| {
-            Ok(elements(a)
-                .position(|element| element == a[1].0)
-                .map_or(0, |at| at as i64 + 1)
-                .into())
+            let index = elements(a).position(|element| element == a[1].0);
+            Ok(index.map_or(0, |at| at as i64 + 1).into())
         },
     ),
     lenient("ARRAY_APPEND", (2, 2), SAME_ARRAY, |a, _| {
@@ -206,14 +208,14 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     strict(
         "MAP_KEYS",
         (1, 1),
-        |t| Some(SqlType::array(entry_types(t[0])?.0)),
-        |a, _| Ok(list(entries(&a[0].0).map(|entry| entry.0.clone()))),
+        |t| entry_types(t[0]).map(|(key, _)| SqlType::array(key)),
+        |a, _| Ok(list(entries(&a[0].0).map(|(key, _)| key.clone()))),
     ),
     strict(
         "MAP_VALUES",
         (1, 1),
-        |t| Some(SqlType::array(entry_types(t[0])?.1)),
-        |a, _| Ok(list(entries(&a[0].0).map(|entry| entry.1.clone()))),
+        |t| entry_types(t[0]).map(|(_, value)| SqlType::array(value)),
+        |a, _| Ok(list(entries(&a[0].0).map(|(_, value)| value.clone()))),
     ),
     strict(
         "MAP_ENTRIES",
@@ -231,8 +233,8 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
             (1, 99),
             |t| entry_types(t[0]).and(FIRST_ARG_TYPE(t)),
             |a, _| {
-                let all = a.iter().flat_map(|(map, _)| entries(map));
-                Ok(map_of(all.map(|(key, value)| (key.clone(), value.clone()))))
+                let pairs = a.iter().flat_map(|(map, _)| entries(map));
+                Ok(map_of(pairs.map(|(key, value)| (key.clone(), value.clone()))))
             },
         )
     },
@@ -261,15 +263,13 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
                 let mut pairs = between_pairs.split(string_arg(a, 0), usize::MAX)?;
                 // Java's `split` drops empty parts at the end.
                 while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
-                let mut found = Vec::new();
+                let mut map = Vec::new();
                 for pair in pairs {
                     let parts = given.as_ref().unwrap_or(&equals).split(pair, 2)?;
-                    found.push((
-                        parts[0].into(),
-                        parts.get(1).map_or(Value::Null, |&part| part.into()),
-                    ));
+                    let value = parts.get(1).map_or(Value::Null, |&part| part.into());
+                    map.push((parts[0].into(), value));
                 }
-                Ok(map_of(found))
+                Ok(map_of(map))
             }))
         },
     ),

@@ -104,24 +104,23 @@ impl PathStep {
     fn apply<'a>(&self, json: &'a str) -> Vec<&'a str> {
         let members = || serde_json::from_str::<BTreeMap<String, &'a RawValue>>(json).ok();
         match self {
-            PathStep::Member(name) => members()
-                .and_then(|mut all| all.remove(name))
-                .map(RawValue::get)
-                .into_iter()
-                .collect(),
+            PathStep::Member(name) => {
+                let member = members().and_then(|mut members| members.remove(name));
+                member.map(RawValue::get).into_iter().collect()
+            }
             PathStep::Index(at) => {
-                let all = elements(json);
-                let at = usize::try_from(if *at < 0 { at + all.len() as i64 } else { *at });
-                at.ok().and_then(|at| all.get(at).copied()).into_iter().collect()
+                let items = elements(json);
+                let at = usize::try_from(if *at < 0 { at + items.len() as i64 } else { *at });
+                at.ok().and_then(|at| items.get(at).copied()).into_iter().collect()
             }
             PathStep::Wildcard => {
-                let mut all = match members() {
+                let mut items = match members() {
                     Some(members) => members.into_values().map(RawValue::get).collect(),
                     None => elements(json),
                 };
                 // All are slices of `json`, so this is the order of the document.
-                all.sort_by_key(|part| part.as_ptr());
-                all
+                items.sort_by_key(|part| part.as_ptr());
+                items
             }
         }
     }
@@ -154,7 +153,8 @@ fn quote(text: &str) -> String {
     serde_json::to_string(text).unwrap_or_default()
 }
 
-/// Compiles a function that turns the JSON text at a path into a result.
+/// Compiles a function that turns the JSON text at a path into a result. The last argument of
+/// `result` is its error for a value of the wrong kind.
 fn at_path(
     path: Option<&str>,
     result: fn(&[Argument], String, PathMiss) -> Result<Value, PathMiss>,
@@ -198,11 +198,11 @@ fn to_json(value: &Value, ty: SqlType) -> String {
         (Value::Bool(flag), _) => flag.to_string(),
         (Value::Bytes(bytes), _) => quote(&super::text::to_base64(bytes)),
         (_, SqlType::Array(element)) => {
-            let all = value.items().iter().map(|item| to_json(item, *element));
-            format!("[{}]", all.collect::<Vec<_>>().join(","))
+            let items = value.items().iter().map(|item| to_json(item, *element));
+            format!("[{}]", items.collect::<Vec<_>>().join(","))
         }
-        (_, SqlType::Map(types)) => {
-            let member = |(key, value)| (cast::to_text(key, types.0), to_json(value, types.1));
+        (_, SqlType::Map(&(key_type, value_type))) => {
+            let member = |(key, value)| (cast::to_text(key, key_type), to_json(value, value_type));
             of_members(entries(value).map(member).collect())
         }
         (_, SqlType::Row(row)) => {

@@ -60,7 +60,7 @@ fn url_part<'a>(url: &'a str, part: &str, key: Option<&str>) -> Option<&'a str> 
         None => ("", rest),
     };
     let (user, host) =
-        authority.rsplit_once('@').map_or((None, authority), |parts| (Some(parts.0), parts.1));
+        authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
     let (host, port) = host.rsplit_once(':').filter(|_| !host.ends_with(']')).unwrap_or((host, ""));
     let (path, query) = split(file, '?');
     match (part, key) {

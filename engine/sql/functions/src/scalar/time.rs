@@ -26,8 +26,8 @@ fn zone_arg(args: &[Argument], at: usize) -> Result<Zone, String> {
 fn parser(pattern: Option<&str>, usage: PatternUse) -> Result<CompiledFn, String> {
     let pattern = DatePattern::new(pattern.unwrap_or(DEFAULT_PATTERN), usage)?;
     Ok(Arc::new(move |args| {
-        let (text, zone) =
-            (string_arg(args, 0), args.get(2).map(|_| zone_arg(args, 2)).transpose()?);
+        let text = string_arg(args, 0);
+        let zone = args.get(2).map(|_| zone_arg(args, 2)).transpose()?;
         let as_sql = || datetime::parse_timestamp(text).filter(|_| usage == PatternUse::Parse);
         Ok(match pattern.parse_with_offset(text).or_else(|| Some((as_sql()?, None))) {
             Some((local, Some(offset))) => (local - offset).into(),
@@ -67,6 +67,7 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     strict("EPOCH", (1, 1), TIME_TO_INT, |a, _| Ok(milliseconds(a).div_euclid(1_000).into())),
     strict("MILLISECOND", (1, 1), TIME_TO_INT, |a, _| Ok(milliseconds(a).rem_euclid(1_000).into())),
     strict("ISODOW", (1, 1), TIME_TO_INT, |a, _| {
+        // The count starts with 1 on Monday instead of Sunday.
         Ok(((Unit::DayOfWeek.extract(milliseconds(a)) + 5) % 7 + 1).into())
     }),
     strict(
@@ -83,13 +84,12 @@ fn from_epoch(args: &[Argument]) -> Result<Value, String> {
     if !(0..=9).contains(&digits) {
         return Err(format!("the precision of TO_TIMESTAMP_LTZ is 0 to 9, not {digits}"));
     }
-    let thousandths = match args[0].1.is_integer() {
-        true => i128::from(int_arg(args, 0)) * 1_000,
+    let (_, ty) = args[0];
+    let thousandths = match ty {
+        _ if ty.is_integer() => i128::from(int_arg(args, 0)) * 1_000,
         // Flink 2.3 drops the fraction of a decimal, and keeps that of a double.
-        false if matches!(args[0].1, SqlType::Decimal(..)) => {
-            (super::float_arg(args, 0) as i128).saturating_mul(1_000)
-        }
-        false => (super::float_arg(args, 0) * 1_000.0) as i128,
+        SqlType::Decimal(..) => (super::float_arg(args, 0) as i128).saturating_mul(1_000),
+        _ => (super::float_arg(args, 0) * 1_000.0) as i128,
     };
     let ms = i64::try_from(thousandths.div_euclid(10_i128.pow(digits as u32))).ok();
     Ok(ms.filter(|ms| datetime::FOUR_DIGIT_YEARS.contains(ms)).map_or(Value::Null, Value::Int))

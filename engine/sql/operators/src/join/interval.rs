@@ -52,6 +52,7 @@ impl IntervalJoin {
 
     /// Sets the cleanup timer of a side for the expiry of a row with this time.
     fn schedule_cleanup(&self, side: usize, time: i64, cx: &mut OperatorContext<'_>) {
+        // In processing time, the watermark is a millisecond behind the clock.
         let at = time + self.upper_bounds[side] + 1 + i64::from(self.times.is_none());
         match self.times {
             Some(_) => cx.set_timer(at),
@@ -77,7 +78,7 @@ impl IntervalJoin {
         let (stride, mut earliest) = (PREFIX + self.spec.widths[side], None);
         cx.with_buffer(|cx, output| {
             cx.update_list(&ROWS[side], |buffered| -> Outcome {
-                let (mut kept, mut start) = (0, 0);
+                let (mut kept_end, mut start) = (0, 0);
                 while let (before, rest) = buffered.split_at_mut(start)
                     && let Some([Value::Int(time), Value::Bool(has_matched), row @ ..]) =
                         rest.get_mut(..stride)
@@ -85,17 +86,18 @@ impl IntervalJoin {
                     *has_matched |= visit(*time, row, output)?;
                     if *time > expired {
                         earliest = Some(earliest.unwrap_or(*time).min(*time));
-                        if kept < start {
-                            before[kept..kept + stride].swap_with_slice(&mut rest[..stride]);
+                        if kept_end < start {
+                            before[kept_end..kept_end + stride]
+                                .swap_with_slice(&mut rest[..stride]);
                         }
-                        kept += stride;
+                        kept_end += stride;
                     } else if self.join_type.keeps(side) && !*has_matched {
                         self.spec.push_both(side, row, None, output);
                     }
                     start += stride;
                 }
                 assert_eq!(start, buffered.len(), "all rows of a state have the same columns");
-                buffered.truncate(kept);
+                buffered.truncate(kept_end);
                 Ok(())
             })?;
             cx.insert_all(output, self.spec.widths[0] + self.spec.widths[1])

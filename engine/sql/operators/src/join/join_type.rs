@@ -35,7 +35,7 @@ impl JoinType {
         matches!(self, JoinType::Right | JoinType::Full)
     }
 
-    /// The same for the input with this index.
+    /// Whether unmatched rows of the input with this index are padded with nulls.
     #[inline]
     pub fn keeps(self, side: usize) -> bool {
         if side == 0 { self.keeps_left() } else { self.keeps_right() }

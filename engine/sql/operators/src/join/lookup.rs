@@ -55,7 +55,7 @@ pub struct LookupJoin {
     pub is_static: bool,
 }
 
-// Positions in the entries of these states.
+// Positions in the entries of `TABLE`, `CACHE` and `ANSWERS`.
 const KEY: usize = 0;
 const VALUE: usize = 1;
 const WRITTEN_AT: usize = 2;
@@ -188,10 +188,11 @@ impl StreamOperator for LookupJoin {
             cx.update_list(&ANSWERS, |answers| answers.push(entry));
         }
         let mut has_match = false;
-        for found in unpack_row(&answer) {
-            let joined = [row, unpack_row(found)].concat();
-            let holds = |on: &Expression| on.eval_in(&joined, &TaskEnvironment::new(cx.bolt));
-            if self.on.as_ref().map(holds).transpose()?.is_none_or(|is| is == Value::Bool(true)) {
+        for right_row in unpack_row(&answer) {
+            let joined = [row, unpack_row(right_row)].concat();
+            let eval = |on: &Expression| on.eval_in(&joined, &TaskEnvironment::new(cx.bolt));
+            let condition = self.on.as_ref().map(eval).transpose()?;
+            if condition.is_none_or(|truth| truth == Value::Bool(true)) {
                 has_match = true;
                 cx.emit(change, &joined)?;
             }

@@ -124,6 +124,7 @@ impl PagedRows<'_> {
         if page.is_empty() {
             self.pages.remove(at.page);
         } else if 4 * page.len() + 16 * self.width < page.capacity() {
+            // Less than a quarter of the capacity is used.
             page.shrink_to(2 * page.len());
         }
     }

@@ -71,8 +71,8 @@ impl RowIndex<'_> {
                     bucket[at + width] = pack_row(&[only.into()]);
                 }
                 let numbers = list_mut(&mut bucket[at + width]);
-                let at = numbers.partition_point(|other| other.as_int() < number.as_int());
-                numbers.insert(at, number.clone());
+                let place = numbers.partition_point(|other| other.as_int() < number.as_int());
+                numbers.insert(place, number.clone());
             }
         }
         self.resize();
@@ -107,7 +107,8 @@ impl RowIndex<'_> {
             let pages = wanted.div_ceil(PAGE_BUCKETS);
             self.cell.resize(HEADER + pages, pack_row(&vec![pack_row(&[]); wanted / pages]));
             for entry in entries(&old, self.width) {
-                push_row(self.find(entry).0, entry);
+                let (bucket, _) = self.find(entry);
+                push_row(bucket, entry);
             }
         }
     }
@@ -131,8 +132,8 @@ pub fn first_rows<'a>(
     let mut rows = Vec::new();
     for entry in entries(cell.get(HEADER..).unwrap_or_default(), width) {
         let (row, mut numbers) = entry.split_at(width);
-        if let [Value::List(all)] = numbers {
-            numbers = all;
+        if let [Value::List(copies)] = numbers {
+            numbers = copies;
         }
         rows.extend(numbers.iter().filter_map(|number| Some((row, number.as_int()?))));
     }

@@ -38,7 +38,7 @@ impl Chain {
     pub fn new(width: usize, steps: Vec<Step>) -> Chain {
         let (drops_update_before, mut fused) = (drops_update_before(&steps), Vec::new());
         for mut step in steps.into_iter().filter(|step| *step != Step::DropUpdateBefore) {
-            while let Step::Project(all) = &mut step
+            while let Step::Project(exprs) = &mut step
                 && let Some((kept, added)) = copied_columns(&fused, width)
             {
                 let source = |node: &Node, ty| match node {
@@ -47,16 +47,13 @@ impl Chain {
                     }
                     _ => None,
                 };
-                all.iter_mut().for_each(|expr| *expr = expr.transform(&source));
+                exprs.iter_mut().for_each(|expr| *expr = expr.transform(&source));
                 fused.pop();
             }
             fused.push(step);
         }
-        Chain {
-            buffers: vec![Vec::new(); fused.len() + 1],
-            steps: fused.into(),
-            drops_update_before,
-        }
+        let buffers = vec![Vec::new(); fused.len() + 1];
+        Chain { steps: fused.into(), drops_update_before, buffers }
     }
 
     /// Applies the steps to a change, and emits each result as a tuple: its kind, then its row.
@@ -91,8 +88,10 @@ impl Chain {
 /// nothing.
 fn copied_columns(steps: &[Step], width: usize) -> Option<(usize, &[Expression])> {
     match steps {
-        [.., Step::Project(all)] if all.iter().all(|expr| !matches!(expr.node, Node::Call(..))) => {
-            Some((0, all))
+        [.., Step::Project(exprs)]
+            if exprs.iter().all(|expr| !matches!(expr.node, Node::Call(..))) =>
+        {
+            Some((0, exprs))
         }
         [Step::Extend(more)] if more.iter().all(|expr| expr.as_literal().is_some()) => {
             Some((width, more))
@@ -134,9 +133,9 @@ impl ChainPass<'_> {
         match steps.first() {
             Some(Step::Filter(condition)) if !condition.holds_in(row, environment)? => Ok(()),
             Some(Step::Filter(_) | Step::DropUpdateBefore) => self.apply(rest, row, buffers),
-            Some(Step::Project(all)) => {
+            Some(Step::Project(exprs)) => {
                 self.begin(tuple, &[]);
-                for expr in all {
+                for expr in exprs {
                     expr.eval_onto(row, environment, tuple)?;
                 }
                 self.apply_in_place(rest, tuple, buffers)

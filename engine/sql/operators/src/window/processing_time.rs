@@ -49,10 +49,10 @@ impl ClockAggregate {
                 .map(|(start, end)| [start, end, window_deadline(end, windows.zone) + 1])
                 .collect(),
             ClockShape::Sessions(gap) => {
-                let is_last = |at: &usize| time(at + 1) >= time(*at) + gap;
-                let first = (0..index).rfind(is_last).map_or(0, |at| at + 1);
+                let ends_session = |at: &usize| time(at + 1) >= time(*at) + gap;
+                let first = (0..index).rfind(ends_session).map_or(0, |at| at + 1);
                 let newest = entries.len() / 3 - 1;
-                let end = time((index..newest).find(is_last).unwrap_or(newest)) + gap;
+                let end = time((index..newest).find(ends_session).unwrap_or(newest)) + gap;
                 vec![[time(first), end, end]]
             }
         }

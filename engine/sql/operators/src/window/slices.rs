@@ -25,6 +25,10 @@ const NEXT_END: ValueState = ValueState::new(1, "next-end");
 /// For each older slice, newest first, follows the summary from it to the pivot.
 const MERGED: ValueState = ValueState::new(2, "merged");
 
+/// Positions in a summary, after its time.
+const ROW_COUNT: usize = 1;
+const ACCUMULATORS: usize = 2;
+
 /// Adds each row to its slice, and emits a window when the watermark reaches its end.
 #[derive(Clone, Debug)]
 pub struct SliceAggregate {
@@ -38,7 +42,7 @@ fn time_of(summaries: &[Value]) -> Option<i64> {
 }
 
 fn rows_of(summary: &[Value]) -> i64 {
-    summary[1].as_int().unwrap_or(0)
+    summary[ROW_COUNT].as_int().unwrap_or(0)
 }
 
 fn next_end(cx: &OperatorContext<'_>) -> Option<i64> {
@@ -48,7 +52,7 @@ fn next_end(cx: &OperatorContext<'_>) -> Option<i64> {
 impl SliceAggregate {
     /// Number of values in a summary.
     fn width(&self) -> usize {
-        2 + self.calls.calls.len()
+        ACCUMULATORS + self.calls.calls.len()
     }
 
     fn last<'a>(&self, summaries: &'a [Value]) -> &'a [Value] {
@@ -74,16 +78,16 @@ impl SliceAggregate {
     /// Adds a row to the first of these summaries.
     fn add(&self, summaries: &mut [Value], row: &[Value], adds: bool) -> Outcome {
         let rows = rows_of(summaries) + if adds { 1 } else { -1 };
-        summaries[1].set(rows.into());
-        self.calls.update(&mut summaries[2..], row, adds)
+        summaries[ROW_COUNT].set(rows.into());
+        self.calls.update(&mut summaries[ACCUMULATORS..], row, adds)
     }
 
     /// Adds all summaries in `parts` to the first of `summaries`.
     fn merge(&self, summaries: &mut [Value], parts: &[Value]) -> Outcome {
         parts.chunks(self.width()).try_for_each(|part| {
             let rows = rows_of(summaries) + rows_of(part);
-            summaries[1].set(rows.into());
-            self.calls.merge(&mut summaries[2..], &part[2..])
+            summaries[ROW_COUNT].set(rows.into());
+            self.calls.merge(&mut summaries[ACCUMULATORS..], &part[ACCUMULATORS..])
         })
     }
 
@@ -171,6 +175,7 @@ impl StreamOperator for SliceAggregate {
         if next_end(cx).is_none_or(|next| first_end < next) {
             self.schedule(Some(first_end), cx);
         }
+        // A row up to the pivot invalidates the cache. A later one may belong to its first summary.
         match cx.list(&MERGED) {
             [] => {}
             merged if Some(slice) <= time_of(&merged[self.width()..]) => {
@@ -205,7 +210,7 @@ impl StreamOperator for SliceAggregate {
                 }
                 let mut row = Vec::with_capacity(key.len() + 3 + window.len());
                 slicing.push_key(key, end, &mut row);
-                self.calls.push_results(&window[2..], &mut row);
+                self.calls.push_results(&window[ACCUMULATORS..], &mut row);
                 if rows_of(window) == 0 { Ok(()) } else { cx.emit(RowKind::Insert, &row) }
             })?;
             let slices = cx.list(&SLICES);

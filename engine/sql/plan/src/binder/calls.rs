@@ -78,10 +78,8 @@ impl Binder<'_> {
             }
             ("IF", [condition, yes, no]) => {
                 let condition = self.bind_condition(condition)?;
-                self.build_case(
-                    vec![condition, self.bind_expr(yes)?, self.bind_expr(no)?],
-                    location,
-                )
+                let args = vec![condition, self.bind_expr(yes)?, self.bind_expr(no)?];
+                self.build_case(args, location)
             }
             (_, args) => self.build_call(name, self.bind_all(args)?, location),
         }
@@ -128,9 +126,9 @@ impl Binder<'_> {
                 self.build_case(vec![is_equal, null, value.clone()], location)
             }
             ("COALESCE", [_, ..]) | ("IFNULL", [_, _]) => {
-                let all = self.coerce(args, location)?;
-                let ty = all[0].ty;
-                Ok(Expression::call(Operation::Coalesce, all, ty))
+                let args = self.coerce(args, location)?;
+                let ty = args[0].ty;
+                Ok(Expression::call(Operation::Coalesce, args, ty))
             }
             ("IF", _) => refuse(name, location, &count, "it takes 3"),
             ("COALESCE", _) => refuse(name, location, &count, "it takes at least 1"),
@@ -180,21 +178,21 @@ impl Binder<'_> {
             };
             return fail_at(location, message, help);
         }
-        let all = if function.coerces_args { self.coerce(args, location)? } else { args };
-        let types: Vec<SqlType> = all.iter().map(|arg| arg.ty).collect();
+        let args = if function.coerces_args { self.coerce(args, location)? } else { args };
+        let types: Vec<SqlType> = args.iter().map(|arg| arg.ty).collect();
         let Some((taken, mut ty)) = function.signature(&types) else {
             let types: Vec<String> = types.iter().map(ToString::to_string).collect();
             let message = format!("{name} cannot take ({})", types.join(", "));
             return fail_at(location, message, CAST_HELP);
         };
-        let typed = all.into_iter().zip(taken).map(|(arg, ty)| arg.typed_if_null(ty));
-        let mut all: Vec<Expression> = typed.collect();
+        let typed = args.into_iter().zip(taken).map(|(arg, ty)| arg.typed_if_null(ty));
+        let mut args: Vec<Expression> = typed.collect();
         if function.reads_local_time()
-            && let SqlType::TimestampLtz(digits) = all[0].ty
+            && let SqlType::TimestampLtz(digits) = args[0].ty
         {
-            all[0] = all[0].clone().cast(SqlType::Timestamp(digits));
+            args[0] = args[0].clone().cast(SqlType::Timestamp(digits));
         }
-        let digits_wanted = all.get(1).and_then(Expression::as_literal).and_then(Value::as_int);
+        let digits_wanted = args.get(1).and_then(Expression::as_literal).and_then(Value::as_int);
         match (name, types.first().copied().unwrap_or(SqlType::Null), digits_wanted) {
             ("ROUND" | "TRUNCATE", SqlType::Decimal(digits, scale), Some(places))
                 if places < i64::from(scale) =>
@@ -207,7 +205,7 @@ impl Binder<'_> {
             }
             _ => {}
         }
-        Ok(Expression::call(Operation::Function(function.bind(&all)), all, ty))
+        Ok(Expression::call(Operation::Function(function.bind(&args)), args, ty))
     }
 }
 

@@ -78,8 +78,8 @@ impl Binder<'_> {
         Ok(Expression::predicate(Operation::Or, list.iter().map(equals).collect::<Result<_, _>>()?))
     }
 
-    pub(super) fn bind_like(&self, all: &[Expr], location: &TextRange) -> SqlResult<Expression> {
-        let args = self.bind_all(all)?;
+    pub(super) fn bind_like(&self, args: &[Expr], location: &TextRange) -> SqlResult<Expression> {
+        let args = self.bind_all(args)?;
         if let Some(arg) = args.iter().find(|arg| !arg.ty.is_text() && arg.ty != SqlType::Null) {
             return fail_at(location, format!("LIKE cannot take {}", arg.ty), CAST_HELP);
         }
@@ -88,8 +88,12 @@ impl Binder<'_> {
     }
 
     /// Binds `SIMILAR TO` as `REGEXP` with a translated pattern.
-    pub(super) fn bind_similar(&self, all: &[Expr], location: &TextRange) -> SqlResult<Expression> {
-        let mut args = self.bind_all(all)?;
+    pub(super) fn bind_similar(
+        &self,
+        args: &[Expr],
+        location: &TextRange,
+    ) -> SqlResult<Expression> {
+        let mut args = self.bind_all(args)?;
         let regex = self.build_function(&scalar::SIMILAR_PATTERN, args.split_off(1), location)?;
         args.push(fold_constants(regex, location)?);
         self.build_function(&scalar::REGEXP, args, location)

@@ -71,13 +71,14 @@ pub(super) fn interval_literal(
     };
     let divisor = decimal::pow10(scale).unwrap_or(i128::MAX);
     let scaled = units.checked_mul(length.into());
-    let Some(all) = scaled.filter(|all| (all / divisor).unsigned_abs() <= max as u128) else {
+    let Some(scaled) = scaled.filter(|scaled| (scaled / divisor).unsigned_abs() <= max as u128)
+    else {
         let message = format!("the interval of {text} {} is too long", name.name);
         return fail_at(location, message, format!("write at most {MAX_YEARS} years"));
     };
-    if all % divisor != 0 {
+    if scaled % divisor != 0 {
         let message = format!("{text} {} is no whole number of {smallest}", name.name);
         return fail_at(location, message, "write fewer digits after the point");
     }
-    Ok(Expression::literal((all / divisor) as i64, ty))
+    Ok(Expression::literal((scaled / divisor) as i64, ty))
 }

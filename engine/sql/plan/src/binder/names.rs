@@ -20,6 +20,7 @@ impl Binder<'_> {
                     && (at + 1 == parts.len() || matches!(column.ty, SqlType::Row(_)))
             })
         };
+        // `a.b` is the column `b` of a table if possible, and else a field of the column `a`.
         let column = [1, 0].into_iter().find(|at| *at < parts.len() && is_column(*at));
         let (name, fields) = parts.split_at(column.map_or(parts.len(), |at| at + 1));
         fields.iter().try_fold(self.bind_column(name, location)?, special_calls::field)
@@ -33,10 +34,10 @@ impl Binder<'_> {
             let message = "a column has one name before it: that of its table";
             return fail_at(location, message, format!("write TABLE.{}", last.name));
         }
-        let (last, table) = (&last.name, qualifiers.last().map(|table| table.name.as_str()));
+        let (name, table) = (&last.name, qualifiers.last().map(|table| table.name.as_str()));
         let find = |scope: &Scope| {
-            let help = format!("name the table, too: TABLE.{last}");
-            scope.find(table, last).map_err(|why| error_at(location, why, help))
+            let help = format!("name the table, too: TABLE.{name}");
+            scope.find(table, name).map_err(|why| error_at(location, why, help))
         };
         if let Some(at) = find(self.scope)? {
             return Ok(self.scope.column(at));
@@ -46,7 +47,7 @@ impl Binder<'_> {
         {
             return Ok(Expression::new(Node::Outer(at), outer.0[at].1.ty));
         }
-        if let Some(clock) = special_calls::clock_function(last).filter(|_| table.is_none()) {
+        if let Some(clock) = special_calls::clock_function(name).filter(|_| table.is_none()) {
             return Ok(clock);
         }
         // As in Flink, a field of a `ROW` column is found without the name of that column.
@@ -57,14 +58,14 @@ impl Binder<'_> {
         if let (Some(field), None) = (fields.next(), fields.next()) {
             return Ok(field);
         }
-        Err(self.unknown_column(table, last, location))
+        Err(self.unknown_column(table, name, location))
     }
 
     /// Returns the error for a column that does not exist, or whose table does not.
     fn unknown_column(
         &self,
         table: Option<&str>,
-        last: &str,
+        name: &str,
         location: &TextRange,
     ) -> SettingsError {
         let columns = self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
@@ -72,7 +73,7 @@ impl Binder<'_> {
         tables.dedup();
         if let Some(table) = table.filter(|table| !tables.contains(table)) {
             let help = match tables.is_empty() {
-                true => format!("write `{last}` alone"),
+                true => format!("write `{name}` alone"),
                 false => suggest(table, tables, "tables"),
             };
             return error_at(location, format!("there is no table `{table}` here"), help);
@@ -82,7 +83,7 @@ impl Binder<'_> {
         };
         let names = self.scope.0.iter().filter(in_table).map(|(_, column)| column.name.as_str());
         let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
-        let help = suggest(last, names, "columns");
-        error_at(location, format!("unknown column `{last}`"), help)
+        let help = suggest(name, names, "columns");
+        error_at(location, format!("unknown column `{name}`"), help)
     }
 }

@@ -123,6 +123,7 @@ impl Binder<'_> {
                 | "ARRAY_REMOVE",
                 [array @ Expression { ty: SqlType::Array(element), .. }, value],
             ) => {
+                // The column only stands for the type of the elements.
                 let both = vec![Expression::column(0, **element), value.clone()];
                 let value = self.coerce(both, location)?.remove(1);
                 call(name, vec![array.clone().cast(SqlType::array(value.ty)), value])?

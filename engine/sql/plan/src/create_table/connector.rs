@@ -65,6 +65,7 @@ pub type TopicFormats<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
 pub struct Declaration<'a> {
     /// Unique name of the table in the topology.
     pub name: &'a str,
+    /// Catalog and database.
     pub database: &'a str,
     /// Type of the table's catalog, if that catalog stores the rows of its tables.
     pub catalog_type: Option<&'a str>,
@@ -152,10 +153,9 @@ fn locate(table: &mut TableDescription, connector: &str, database: &str) {
     };
     let name = table.option(key).unwrap_or(&table.declared_name);
     table.place = format!("{scheme}:{}", name.strip_prefix("file://").unwrap_or(name));
-    let address =
-        table.options.iter().filter(|option| option.key != key && is_listed(ADDRESS, &option.key));
-    let mut address: Vec<_> =
-        address.map(|option| format!("{}={}", option.key, option.value)).collect();
+    let is_address = |option: &&TableOption| option.key != key && is_listed(ADDRESS, &option.key);
+    let entry = |option: &TableOption| format!("{}={}", option.key, option.value);
+    let mut address: Vec<_> = table.options.iter().filter(is_address).map(entry).collect();
     address.sort();
     address.extend(table.option(key).is_none().then(|| database.to_string()));
     table.storage = format!("{} {}", table.place, address.join(" "));
@@ -172,8 +172,8 @@ fn format_of(table: &mut TableDescription, key: &str) -> SqlResult<Option<TableF
         let help = suggest(&written, FORMATS, "formats");
         return fail_at(table.location_of(key), format!("unknown format '{written}'"), help);
     }
-    let has_changes = ["debezium", "canal", "maxwell", "ogg", "changelog", "cdc"];
-    let has_changes = has_changes.iter().any(|word| written.contains(word));
+    let change_formats = ["debezium", "canal", "maxwell", "ogg", "changelog", "cdc"];
+    let has_changes = change_formats.iter().any(|word| written.contains(word));
     let name = if has_changes { "debezium-json" } else { "json" };
     let text = format!("{name} stands in for the format '{written}'");
     if !table.stand_ins.contains(&text) {
@@ -217,17 +217,17 @@ fn has_changes(format: Option<&TableFormat>) -> bool {
 }
 
 fn choose_modes(table: &mut TableDescription) -> SqlResult {
-    let of_format = if has_changes(table.format.as_ref()) { All } else { Insert };
-    let of_key = if table.key.is_empty() || of_format == All { of_format } else { Upsert };
+    let by_format = if has_changes(table.format.as_ref()) { All } else { Insert };
+    let by_key = if table.key.is_empty() || by_format == All { by_format } else { Upsert };
     (table.mode, table.accepts) = match table.connector {
         Scenario => {
-            (scenario_mode(table, of_format == All)?, if of_key == Upsert { Upsert } else { All })
+            (scenario_mode(table, by_format == All)?, if by_key == Upsert { Upsert } else { All })
         }
-        Kafka | Filesystem | Cdc => (of_format, of_format),
+        Kafka | Filesystem | Cdc => (by_format, by_format),
         UpsertKafka => (Upsert, Upsert),
         // A scan of a database reads its rows once.
-        Jdbc => (Insert, of_key),
-        TableConnector::TableFormat | Unknown => (of_key, of_key),
+        Jdbc => (Insert, by_key),
+        TableConnector::TableFormat | Unknown => (by_key, by_key),
         Generator | Print | Blackhole => (Insert, All),
     };
     // Without a key, the changes that an unknown system takes are not known.

@@ -85,9 +85,9 @@ impl FieldOptions {
     pub fn read(table: &TableDescription, path: &str, ty: SqlType) -> SqlResult<FieldOptions> {
         let key = |option: &str| format!("fields.{path}.{option}");
         // The expression of an array is that of its elements.
-        let of_array =
+        let array_key =
             path.strip_suffix(".element").map(|parent| format!("fields.{parent}.expression"));
-        let mut expressions = of_array.into_iter().chain([key("expression")]);
+        let mut expressions = array_key.into_iter().chain([key("expression")]);
         let expression = expressions.find_map(|key| Some((table.option(&key)?, key)));
         let (min, max) = (number::<f64>(table, &key("min"))?, number::<f64>(table, &key("max"))?);
         let kind = table.option(&key("kind")).unwrap_or_default();
@@ -105,7 +105,7 @@ impl FieldOptions {
             let past = crate::settings::parse_duration(past);
             let past = past.ok_or_else(|| table.invalid(&key("max-past"), "write a duration"))?;
             Some(FieldRule::TimeOffset(-past.as_millis(), 0))
-        } else if let (Some(bound), true) = (min.or(max), ty.is_number()) {
+        } else if let Some(bound) = min.or(max).filter(|_| ty.is_number()) {
             let min = min.unwrap_or(if bound > 0.0 { 0.0 } else { bound - 100.0 });
             let max = max.unwrap_or(bound + 100.0);
             if min > max || !(max - min).is_finite() {
@@ -148,6 +148,7 @@ fn faker(mut rest: &str) -> Result<Option<FieldRule>, &'static str> {
 fn faker_call(call: &str) -> TemplatePart {
     let (name, args) = call.split_once(char::is_whitespace).unwrap_or((call, ""));
     let method = name.rsplit('.').next().unwrap_or(name).replace('_', "").to_ascii_lowercase();
+    // The arguments are the texts between quotes.
     let args: Vec<&str> = args.split('\'').skip(1).step_by(2).collect();
     let numbers: Vec<f64> = args.iter().filter_map(|arg| arg.trim().parse().ok()).collect();
     let pattern = |regex: &str| parse_regex(regex).map(TemplatePart::Pattern);
@@ -168,11 +169,11 @@ fn faker_call(call: &str) -> TemplatePart {
         ("randomdigit", ..) => range(0.0, 9.0, 0.0),
         ("past" | "future", [.., unit], [most, least @ ..]) => {
             let units = [("MILLI", 1), ("SEC", 1_000), ("MIN", 60_000), ("HOUR", 3_600_000)];
-            let unit =
-                units.iter().find(|(name, _)| unit.starts_with(name)).map_or(DAY, |unit| unit.1);
-            let ms = |count: f64| (count * unit as f64).clamp(0.0, 1e13) as i64;
-            let (most, least) =
-                (ms(*most), ms(least.first().map_or(0.0, |least| least.min(*most))));
+            let known = units.iter().find(|(name, _)| unit.starts_with(name));
+            let unit_ms = known.map_or(DAY, |(_, length)| *length);
+            let ms = |count: f64| (count * unit_ms as f64).clamp(0.0, 1e13) as i64;
+            let least = ms(least.first().map_or(0.0, |least| least.min(*most)));
+            let most = ms(*most);
             let (min, max) = if method == "past" { (-most, -least) } else { (least, most) };
             Some(TemplatePart::Rule(FieldRule::TimeOffset(min, max)))
         }

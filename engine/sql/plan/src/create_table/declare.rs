@@ -65,11 +65,11 @@ pub fn connect_table(
     let notes = connector::connect(Arc::make_mut(&mut table.description), declaration)?;
     table.mode = table.description.mode;
     table.idle_timeout = connector::idle_timeout(&table.description)?;
-    table.topic = match declaration.scenario {
+    let topic = match declaration.scenario {
         Some(_) => table.description.option("topic").filter(|topic| *topic != "input"),
         None => Some(table.name.as_str()),
-    }
-    .map(str::to_string);
+    };
+    table.topic = topic.map(str::to_string);
     table.set_formats(declaration.session.settings.time_zone.as_deref().and_then(Zone::find))?;
     Ok(notes)
 }

@@ -148,7 +148,7 @@ impl PhysicalPlanner<'_> {
         };
         let is_refused = match &relation.operator {
             Operator::Sessions { .. } => ClockWindows::below(relation, Vec::new())
-                .is_some_and(|found| matches!(found.shape, ClockShape::Sessions(_))),
+                .is_some_and(|windows| matches!(windows.shape, ClockShape::Sessions(_))),
             Operator::Step(_) => false,
             Operator::Group { keys, .. } if !has_window(&relation.columns[..keys.len()]) => false,
             _ => relation.inputs.iter().any(has_clock_window),

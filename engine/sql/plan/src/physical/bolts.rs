@@ -61,9 +61,9 @@ pub(super) fn field_names(columns: &[Column]) -> Vec<String> {
 /// Returns the tuple field names after `steps` are applied to rows of `width` columns.
 pub(super) fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
     let width = steps.iter().fold(width, |width, step| match step {
-        Step::Project(all) => all.len(),
+        Step::Project(exprs) => exprs.len(),
         Step::Extend(more) => width + more.len(),
-        Step::Windows(..) => width + 3,
+        Step::Windows(..) => width + 3, // Start, end and time.
         Step::Unnest(unnest) => width + unnest.width,
         Step::LookUp { join_type, width: more, .. } if join_type.has_right_columns() => {
             width + more
@@ -72,7 +72,9 @@ pub(super) fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
     });
     let mut fields = vec!["change".to_string()];
     match steps.last() {
-        Some(Step::Format(all, _)) => fields.extend(all.iter().map(|(name, _)| name.clone())),
+        Some(Step::Format(columns, _)) => {
+            fields.extend(columns.iter().map(|(name, _)| name.clone()))
+        }
         _ => fields.extend((1..=width).map(|at| format!("column-{at}"))),
     }
     fields
@@ -141,15 +143,15 @@ impl PhysicalPlanner<'_> {
 
     /// A bolt can subscribe to each emitter only once, so this adds a relay for a second use.
     fn subscriptions<'k>(&mut self, inputs: &[BoltInput<'k>]) -> Vec<Subscription<'k>> {
-        let mut all: Vec<Subscription<'k>> = Vec::new();
+        let mut subscriptions: Vec<Subscription<'k>> = Vec::new();
         for (side, input) in inputs.iter().enumerate() {
             for emitter in &input.stream.emitters {
-                let is_used = all.iter().any(|other| other.emitter == *emitter);
+                let is_used = subscriptions.iter().any(|other| other.emitter == *emitter);
                 let emitter = if is_used { self.add_relay(emitter) } else { emitter.clone() };
-                all.push(Subscription { side, emitter, keys: input.keys });
+                subscriptions.push(Subscription { side, emitter, keys: input.keys });
             }
         }
-        all
+        subscriptions
     }
 
     /// Adds a bolt that emits the tuples of a component again, and returns its name.

@@ -77,8 +77,7 @@ impl PhysicalPlanner<'_> {
             (true, false) => "I,UB,UA,D",
         };
         let keys = self.upsert_keys().of(relation);
-        let keys =
-            keys.iter().take(1).map(|key| format!(", upsert key {}", name_list(relation, key)));
-        format!("{name} in `{component}`: [{mode}]{}", keys.collect::<String>())
+        let key = keys.first().map(|key| format!(", upsert key {}", name_list(relation, key)));
+        format!("{name} in `{component}`: [{mode}]{}", key.unwrap_or_default())
     }
 }

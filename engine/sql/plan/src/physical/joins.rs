@@ -251,11 +251,11 @@ impl PhysicalPlanner<'_> {
         // The search by key is slower than that by the whole row, which finds the same unless a
         // retraction is left out, is lost, or differs from its row.
         let needs_key = || {
-            let all = (0..inputs[side].width()).collect();
+            let all_columns = (0..inputs[side].width()).collect();
             sides.streams[side].changes.has_updates
                 && (drops_update_before(&sides.steps)
                     || self.insert.settings.state_ttl.is_some()
-                    || !self.unstable_values(&inputs[side], &all, false).is_empty())
+                    || !self.unstable_values(&inputs[side], &all_columns, false).is_empty())
         };
         let key = self.upsert_keys().of_join_sides(inputs, on)[side].take();
         JoinSide::new(side, ttl.map(Ttl::new), key.filter(|_| needs_key()))

@@ -20,13 +20,13 @@ fn lookup_cache(table: &TableDescription) -> SqlResult<Option<LookupCache>> {
         let keys = [format!("lookup.partial-cache.{name}"), format!("lookup.cache.{older}")];
         keys.into_iter().find_map(|key| Some((table.option(&key)?, key)))
     };
-    let limit = |found: Option<(&str, String)>, parse: fn(&str) -> Option<i64>, help| {
-        let Some((value, key)) = found else { return Ok(i64::MAX) };
+    let limit = |option: Option<(&str, String)>, parse: fn(&str) -> Option<i64>, help| {
+        let Some((value, key)) = option else { return Ok(i64::MAX) };
         parse(value).ok_or_else(|| table.invalid(&key, help))
     };
-    let duration = |found| {
+    let duration = |option| {
         let parse = |text: &str| Some(parse_duration(text)?.as_millis());
-        limit(found, parse, "write a duration such as '10 min'")
+        limit(option, parse, "write a duration such as '10 min'")
     };
     let max_rows = limit(find("max-rows", "max-rows"), |text| text.parse().ok(), "write a number")?;
     let is_on = match table.option("lookup.cache") {

@@ -63,8 +63,8 @@ impl<'a> PhysicalPlanner<'a> {
                 if let Some(table) = target.filter(|_| stream.changes.has_updates) {
                     self.check_accepts_updates(table)?;
                 }
-                let all = (0..columns.len()).collect();
-                self.check_retractions(&all, &all)?;
+                let all_columns = (0..columns.len()).collect();
+                self.check_retractions(&all_columns, &all_columns)?;
                 stream
             }
         };
@@ -112,8 +112,10 @@ impl<'a> PhysicalPlanner<'a> {
 
     /// Adds the sink of these inserts, and describes it.
     pub(super) fn add_sink(&mut self, inputs: Vec<(&'a Insert, SinkInput)>) -> PlannedSink {
-        self.insert = inputs[inputs.len() - 1].0;
-        let (target, key) = (self.target(), inputs[0].1.key.clone());
+        let (_, first_input) = &inputs[0];
+        let (last_insert, _) = inputs[inputs.len() - 1];
+        self.insert = last_insert;
+        let (target, key) = (self.target(), first_input.key.clone());
         let sink = self.topology.sink(&self.insert.sink, 1);
         for from in inputs.iter().flat_map(|(_, input)| &input.stream.emitters) {
             let names = key.iter().flatten().map(|at| self.fields[from][at + 1].as_str());
@@ -133,7 +135,7 @@ impl<'a> PhysicalPlanner<'a> {
             self.add_caveat(CaveatKind::SharedSink(table.clone()), None);
         }
         let is_timed = |input: &SinkInput| input.relation.uses_event_time();
-        let has_passing_rows =
+        let has_transient_rows =
             |(_, input): &(_, SinkInput)| input.stream.changes.has_deletes || is_timed(input);
         let is_unique = |key: &Vec<usize>| {
             let keys = self.upsert_keys().of(&self.insert.relation);
@@ -141,7 +143,7 @@ impl<'a> PhysicalPlanner<'a> {
                 && keys.iter().any(|other| other.iter().eq(&ColumnSet::from_iter(key.clone())))
         };
         let replay_can_differ = self.is_order_sensitive
-            || inputs.iter().any(has_passing_rows)
+            || inputs.iter().any(has_transient_rows)
             || has_updates && !key.as_ref().is_some_and(is_unique);
         let can_drop_updates = inputs.iter().any(|(_, input)| input.can_drop_updates);
         let (mut queries, operators): (Vec<_>, Vec<_>) = inputs

@@ -53,7 +53,7 @@ impl StateField {
         if is_commutative(operation) {
             // Literals come last.
             texts.sort_by_key(|text| {
-                (!text.starts_with(|at: char| at.is_alphabetic() || at == '('), *text)
+                (!text.starts_with(|first: char| first.is_alphabetic() || first == '('), *text)
             });
         }
         let infix = |sign: &str| format!("({})", texts.join(&format!(" {sign} ")));
@@ -68,7 +68,8 @@ impl StateField {
             Operation::IsNull => format!("{} IS NULL", texts[0]),
             Operation::Compare([less, equal, greater]) => {
                 let signs = [(less, "<"), (greater, ">"), (equal, "=")];
-                infix(&signs.iter().filter(|sign| *sign.0).map(|sign| sign.1).collect::<String>())
+                let shown = signs.iter().filter(|(holds, _)| **holds).map(|(_, sign)| *sign);
+                infix(&shown.collect::<String>())
             }
             Operation::Arithmetic(sign) => infix(match sign {
                 Arithmetic::Plus => "+",
@@ -86,6 +87,7 @@ impl StateField {
             other => call(&name_of(other)),
         };
         let is_not_null = match operation {
+            // Each chunk ends with a result: that of a `WHEN`, or of the `ELSE`.
             Operation::Case => fields.chunks(2).all(|chunk| chunk[chunk.len() - 1].is_not_null),
             Operation::Coalesce => fields.iter().any(|field| field.is_not_null),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct => true,
@@ -103,8 +105,8 @@ impl StateField {
             other => name_of(&other),
         };
         let mut args: Vec<_> = call.args.iter().map(|arg| StateField::of(arg, row)).collect();
-        let (counts, has_values) =
-            (call.function == Aggregate::Count, args.iter().all(|arg| arg.is_not_null));
+        let counts = call.function == Aggregate::Count;
+        let has_values = args.iter().all(|arg| arg.is_not_null);
         if counts && has_values && !call.distinct {
             args = vec![StateField::new("*", "")];
         }
@@ -177,7 +179,7 @@ impl AccumulatorRow {
         counts_rows: bool,
     ) -> AccumulatorRow {
         use AccumulatorPart::{Count, DistinctValues, Sum, Whole};
-        let (mut all, mut maps) = (Vec::new(), Vec::new());
+        let (mut layout, mut maps) = (Vec::new(), Vec::new());
         for &at in used {
             let call = &calls[at];
             let field = |function, ty: &dyn ToString, part| {
@@ -186,19 +188,19 @@ impl AccumulatorRow {
             };
             match call.function {
                 Aggregate::Sum | Aggregate::Average => {
-                    all.push(field(Aggregate::Sum, &call.sum_type(), Sum));
+                    layout.push(field(Aggregate::Sum, &call.sum_type(), Sum));
                     if retracts || call.function == Aggregate::Average {
-                        all.push(field(Aggregate::Count, &SqlType::BigInt, Count));
+                        layout.push(field(Aggregate::Count, &SqlType::BigInt, Count));
                     }
                 }
-                Aggregate::Count => all.push(field(call.function, &call.ty, Whole)),
+                Aggregate::Count => layout.push(field(call.function, &call.ty, Whole)),
                 Aggregate::Minimum | Aggregate::Maximum if !retracts => {
-                    all.push(field(call.function, &call.ty, Whole));
+                    layout.push(field(call.function, &call.ty, Whole));
                 }
                 other => {
                     let kind = if retracts { "RETRACTING_" } else { "" };
                     let ty = format!("{kind}{}<{}>", name_of(&other), call.ty);
-                    all.push(field(other, &ty, Whole));
+                    layout.push(field(other, &ty, Whole));
                 }
             }
             if let Some(arg) = call.args.first().filter(|_| call.distinct) {
@@ -209,11 +211,11 @@ impl AccumulatorRow {
         }
         let rows = StateField::new("COUNT(*)", SqlType::BigInt);
         let is_count =
-            |entry: &(StateField, _)| entry.0 == rows && matches!(entry.1, Some((_, Whole)));
-        if (retracts || counts_rows) && !all.iter().any(is_count) {
-            all.push((rows, None));
+            |(field, part): &(StateField, _)| *field == rows && matches!(*part, Some((_, Whole)));
+        if (retracts || counts_rows) && !layout.iter().any(is_count) {
+            layout.push((rows, None));
         }
-        let (fields, parts) = all.into_iter().chain(maps).unzip();
+        let (fields, parts) = layout.into_iter().chain(maps).unzip();
         AccumulatorRow { fields, parts, distinct: calls.iter().map(|call| call.distinct).collect() }
     }
 
@@ -227,6 +229,7 @@ impl AccumulatorRow {
         if (&self.parts, &self.distinct) == (&new.parts, &new.distinct) {
             return states.to_vec();
         }
+        // The state of a sum is `[count, sum]`; that of a distinct call is `[own state, values]`.
         let item = |value: &Value, at: usize| value.items().get(at).cloned().unwrap_or(Value::Null);
         let read = |(at, part): (usize, AccumulatorPart)| {
             let own = if self.distinct[at] { item(&states[at], 0) } else { states[at].clone() };

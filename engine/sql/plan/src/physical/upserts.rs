@@ -34,7 +34,9 @@ pub fn upsert_columns(table: &TableDescription) -> Option<Vec<usize>> {
 fn flush_interval(table: &TableDescription) -> Option<Span> {
     let rows = table.option("sink.buffer-flush.max-rows");
     let interval = table.option("sink.buffer-flush.interval");
-    rows.or(interval).filter(|_| rows != Some("1"))?;
+    if rows.or(interval).is_none() || rows == Some("1") {
+        return None;
+    }
     parse_duration(interval.unwrap_or("1 s")).filter(|interval| interval.0 > 0)
 }
 
@@ -98,8 +100,8 @@ impl PhysicalPlanner<'_> {
         }
 
         if materializes {
-            let all = (0..query.width()).collect();
-            self.check_retractions(&(&sink_key | query_keys.first().unwrap_or(&all)), &all)?;
+            let row = (0..query.width()).collect();
+            self.check_retractions(&(&sink_key | query_keys.first().unwrap_or(&row)), &row)?;
         } else {
             self.check_retractions(&sink_key, &sink_key)?;
         }

@@ -135,8 +135,8 @@ impl GroupBinder<'_> {
     fn bind(&self, expr: &Expr) -> Option<SqlResult<Expression>> {
         if let ExprKind::Call(call) = &expr.kind
             && call.over.is_none()
-            && let Some(found) = Aggregate::find(&call.name.name)
-            && !found.0.is_ranking()
+            && let Some(found @ (function, ..)) = Aggregate::find(&call.name.name)
+            && !function.is_ranking()
         {
             return Some(bind_aggregate(call, found, self.input).map(|call| self.add_call(call)));
         }
@@ -296,12 +296,12 @@ pub(super) fn is_aggregation(block: &SelectBlock<'_>) -> bool {
     if !select.group.is_empty() || select.grouping_sets.is_some() || select.having.is_some() {
         return true;
     }
-    let found = std::cell::Cell::new(false);
+    let has_aggregate = std::cell::Cell::new(false);
     let null = || Ok(Expression::null(SqlType::Null));
     let hook = |expr: &Expr| match &expr.kind {
         ExprKind::Call(call) if call.over.is_none() => {
             Aggregate::find(&call.name.name).filter(|(function, ..)| !function.is_ranking())?;
-            found.set(true);
+            has_aggregate.set(true);
             Some(null())
         }
         ExprKind::Call(_) | ExprKind::Query(_) => Some(null()),
@@ -316,7 +316,7 @@ pub(super) fn is_aggregation(block: &SelectBlock<'_>) -> bool {
         // Errors are reported later, when the expression is bound for real.
         let _ = binder.bind_expr(expr);
     }
-    found.get()
+    has_aggregate.get()
 }
 
 pub(super) fn bind_aggregate(

@@ -70,8 +70,8 @@ impl Planner<'_> {
         }
         let join_type = JoinType::keeping(clause.keeps_left, clause.keeps_right);
         let mut joined = join_subquery(left, item.subquery, join_type);
-        if let Operator::Join { on: all, location, .. } = &mut joined.operator {
-            all.extend(on.into_iter().flat_map(Expression::conjuncts));
+        if let Operator::Join { on: conditions, location, .. } = &mut joined.operator {
+            conditions.extend(on.into_iter().flat_map(Expression::conjuncts));
             *location =
                 clause.on.as_ref().map_or(&clause.source.location, |on| &on.location).clone();
         }
@@ -99,7 +99,8 @@ impl Planner<'_> {
                     let message = "only SESSION takes PARTITION BY";
                     return fail_at(&by.location, message, "add the column to GROUP BY instead");
                 }
-                Subquery::uncorrelated(assign_windows(call, relation, &scope, false)?)
+                let in_group_by = false;
+                Subquery::uncorrelated(assign_windows(call, relation, &scope, in_group_by)?)
             }
             TableRefKind::Unnest { .. } => {
                 let help = "put it into a query: (SELECT ... FROM t CROSS JOIN UNNEST(...))";
@@ -128,6 +129,7 @@ impl Planner<'_> {
     /// Resolves the name of a table, view or common table expression.
     fn resolve_table(&self, name: &Ident) -> SqlResult<Relation> {
         match (self.views.get(&name.name), self.session.resolved.get(&name.location.start)) {
+            // A common table expression shadows a table, unless the name is qualified.
             (Some(relation), None | Some((false, _))) => Ok(relation.clone()),
             (_, Some((_, Ok(relation)))) => Ok(Relation::clone(relation)),
             (_, Some((is_qualified, Err(error))))

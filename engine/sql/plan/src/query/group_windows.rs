@@ -77,10 +77,12 @@ pub(super) fn add_group_window(
         time: time.clone(),
         lengths: lengths.iter().map(|length| (None, length.clone())).collect(),
     };
-    let relation = assign_windows(&call, relation, scope, true)?;
-    let tables = scope.0.iter().map(|(table, column)| (table.clone(), column.name.clone()));
+    let in_group_by = true;
+    let relation = assign_windows(&call, relation, scope, in_group_by)?;
+    // The appended columns get no names, because only calls like `TUMBLE_START` may read them.
+    let input_names = scope.0.iter().map(|(table, column)| (table.clone(), column.name.clone()));
     let unnamed = std::iter::repeat((None, String::new()));
-    let columns = relation.columns.iter().zip(tables.chain(unnamed));
+    let columns = relation.columns.iter().zip(input_names.chain(unnamed));
     let columns = columns.map(|(column, (table, name))| (table, Column { name, ..column.clone() }));
     let scope = Scope(columns.collect());
     Ok((relation, scope))

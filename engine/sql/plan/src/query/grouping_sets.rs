@@ -21,21 +21,22 @@ fn is_set(column: usize, number: usize) -> Expression {
 }
 
 impl GroupingSets {
-    /// Returns the copied rows and the keys to group them by. The first `count` of `keys` are those
-    /// of `GROUP BY`.
+    /// Returns the copied rows and the keys to group them by. The first `group_by_len` of `keys`
+    /// are those of `GROUP BY`.
     pub(super) fn expand(
         &self,
         relation: Relation,
         keys: &[Expression],
-        count: usize,
+        group_by_len: usize,
     ) -> (Relation, Vec<Expression>) {
-        let (sets, number) = (&self.0, relation.width());
+        let (sets, set_column) = (&self.0, relation.width());
         if sets.len() == 1 {
             return (relation, keys.to_vec());
         }
         let masked = |(at, key): (usize, &Expression)| {
-            let lacking = (0..sets.len()).filter(|set| at < count && !sets[*set].contains(&at));
-            let lacking: Vec<Expression> = lacking.map(|set| is_set(number, set)).collect();
+            let lacking =
+                (0..sets.len()).filter(|set| at < group_by_len && !sets[*set].contains(&at));
+            let lacking: Vec<Expression> = lacking.map(|set| is_set(set_column, set)).collect();
             if lacking.is_empty() {
                 return key.clone();
             }
@@ -44,7 +45,7 @@ impl GroupingSets {
             Expression::call(Operation::Case, args, key.ty)
         };
         let keys = keys.iter().enumerate().map(masked);
-        let keys = keys.chain([Expression::column(number, SqlType::Int)]).collect();
+        let keys = keys.chain([Expression::column(set_column, SqlType::Int)]).collect();
         let rows = (0..sets.len() as i64).map(|set| vec![Value::Int(set)]).collect();
         let join_type = JoinType::Inner;
         let columns = [relation.columns.clone(), vec![Column::new("", SqlType::Int)]].concat();
@@ -71,11 +72,15 @@ impl GroupingSets {
                 error_at(&arg.location, message, "add this to GROUP BY")
             })
         };
-        Some(call.args.iter().map(position).collect::<Result<Vec<_>, _>>().map(|asked| {
+        Some(call.args.iter().map(position).collect::<Result<Vec<_>, _>>().map(|arg_keys| {
             let bits = |set: &[usize]| {
-                let bits = asked.iter().fold(0, |all, at| all << 1 | i64::from(!set.contains(at)));
-                Expression::literal(bits, SqlType::BigInt)
+                let lacking = arg_keys.iter().map(|key| i64::from(!set.contains(key)));
+                Expression::literal(
+                    lacking.fold(0_i64, |mask, bit| mask << 1 | bit),
+                    SqlType::BigInt,
+                )
             };
+            // The number of the set follows the keys. The first set is the `ELSE`.
             let others = self.0.iter().enumerate().skip(1);
             let cases = others.flat_map(|(at, set)| [is_set(keys.len(), at), bits(set)]);
             let args = cases.chain([bits(&self.0[0])]).collect();

@@ -31,6 +31,7 @@ impl Planner<'_> {
             return self.hint_join(select, item, &mut joined.inputs[0]);
         }
         if let Operator::Join { ttl, .. } = &mut joined.operator {
+            // Only the first join has a single item of `FROM` on its left.
             let left = self.hinted_ttl(select, 0).filter(|_| item == 1);
             *ttl = [left, self.hinted_ttl(select, item)];
         }

@@ -91,7 +91,7 @@ fn bind_within(expr: &Expr, binder: &Binder<'_>) -> SqlResult<i64> {
 
 /// Rejects the pattern variables and quantifiers that Flink rejects.
 fn check_variable(variable: &Variable, is_last: bool, earlier: &[&str]) -> SqlResult {
-    let (name, times) = (&variable.name, (variable.min, variable.max));
+    let (name, is_optional) = (&variable.name, variable.min == 0 && variable.max == Some(1));
     let refuse = |message: String, help: &str| fail_at(&name.location, message, help);
     if earlier.contains(&name.name.as_str()) {
         let help = "give each variable its own name";
@@ -107,10 +107,10 @@ fn check_variable(variable: &Variable, is_last: bool, earlier: &[&str]) -> SqlRe
         let help = format!("write at most {MAX_REPEATS}, or `+` with a condition on COUNT");
         return refuse(format!("`{}` is repeated too often", name.name), &help);
     }
-    if variable.reluctant && times == (0, Some(1)) {
+    if variable.reluctant && is_optional {
         return refuse("`??` is not supported".into(), "write `?`");
     }
-    let repeats = times != (0, Some(1)) && times.1 != Some(times.0);
+    let repeats = !is_optional && variable.max != Some(variable.min);
     if is_last && repeats && !variable.reluctant {
         let help = "put a `?` behind its quantifier, or another variable behind it";
         return refuse(format!("`{}` is greedy and has no end", name.name), help);
@@ -190,12 +190,12 @@ impl PatternBinder<'_> {
 
     /// Binds an expression over the rows of one variable, whose index it returns, or over all rows.
     fn bind_over_rows(&self, expr: &Expr) -> SqlResult<(Option<usize>, Expression)> {
-        let found = Cell::new(None);
+        let named_variable = Cell::new(None);
         let hook = |expr: &Expr| {
             let ExprKind::Name(parts) = &expr.kind else { return None };
             let [variable, column] = &parts[..] else { return None };
             let at = self.names.iter().position(|name| *name == variable.name)?;
-            if found.replace(Some(at)).is_some_and(|other| other != at) {
+            if named_variable.replace(Some(at)).is_some_and(|other| other != at) {
                 let message = "this value has columns of two variables";
                 return Some(fail_at(&expr.location, message, "use one function for each"));
             }
@@ -203,7 +203,7 @@ impl PatternBinder<'_> {
             Some(self.plain.bind_expr(&Expr { kind, location }))
         };
         let bound = Binder { hook: &hook, ..self.plain }.bind_expr(expr)?;
-        Ok((found.get(), bound))
+        Ok((named_variable.get(), bound))
     }
 
     /// Returns the extra column that holds a value of other rows.
@@ -233,7 +233,7 @@ impl PatternBinder<'_> {
                 self.add_ref(variable, value.ty, select(self.bind_offset(&name, rest)?, value))
             }
             _ => {
-                let Some(found) = aggregate else { return Ok(None) };
+                let Some(function) = aggregate else { return Ok(None) };
                 let first_variable = Cell::new(None);
                 let hook = |expr: &Expr| {
                     Some(self.bind_over_rows(expr).map(|(variable, value)| {
@@ -241,7 +241,7 @@ impl PatternBinder<'_> {
                         value
                     }))
                 };
-                let call = bind_aggregate(call, found, &Binder { hook: &hook, ..self.plain })?;
+                let call = bind_aggregate(call, function, &Binder { hook: &hook, ..self.plain })?;
                 self.add_ref(first_variable.get(), call.ty, MatchSelector::Aggregate(call))
             }
         }))

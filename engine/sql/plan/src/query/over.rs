@@ -95,8 +95,8 @@ impl OverCalls {
             }
             relation = over_operator(relation, &calls);
         }
-        let first = relation.width() - calls.len();
-        Ok((relation, move |at| if at >= OVER_BASE { first + at - OVER_BASE } else { at }))
+        let start = relation.width() - calls.len();
+        Ok((relation, move |at| if at >= OVER_BASE { start + at - OVER_BASE } else { at }))
     }
 }
 
@@ -151,7 +151,7 @@ fn bind_over_call(
 ) -> SqlResult<(OverWindow, AggregateCall)> {
     let name = call.name.name.to_ascii_uppercase();
     let refuse = |message: String, help: &str| fail_at(&call.name.location, message, help);
-    let Some(found) = Aggregate::find(&name) else {
+    let Some(function) = Aggregate::find(&name) else {
         let help = "use an aggregate, ROW_NUMBER, RANK, DENSE_RANK or LAG";
         return refuse(format!("{name} is not supported with OVER"), help);
     };
@@ -175,7 +175,7 @@ fn bind_over_call(
     let (by_rows, start) = over.frame.clone().unwrap_or((false, None));
     let preceding = start.map(|start| bind_preceding(&start, by_rows, binder)).transpose()?;
     let frame = Frame { by_rows, preceding };
-    let call = bind_aggregate(call, found, binder)?;
+    let call = bind_aggregate(call, function, binder)?;
     Ok((OverWindow { partition, order, frame }, call))
 }
 

@@ -47,8 +47,8 @@ pub(crate) fn resolve_query(
         *query = query.clone().step(Step::Project(Expression::columns(&query.columns)), columns);
     }
     // A result that is only shown needs no type: its text shows the call.
-    if let Operator::Step(Step::Project(all)) = &query.operator {
-        for (expression, column) in all.iter().zip(&mut query.columns) {
+    if let Operator::Step(Step::Project(exprs)) = &query.operator {
+        for (expression, column) in exprs.iter().zip(&mut query.columns) {
             let is_stand_in = matches!(expression.node, Node::Call(Operation::StandIn(_), _))
                 || expression.as_column().is_some() && !session.functions.is_empty();
             if is_stand_in && column.ty == SqlType::Null {
@@ -106,6 +106,7 @@ fn read_clock_before_match(spec: &mut MatchSpec, input: &mut Relation) {
     let width = input.width();
     let is_clock = |at: usize| at < width && input.columns[at].role == Role::Proctime;
     if expressions.iter().any(|expr| expr.reads_column(&is_clock)) {
+        // The values of other rows follow the input, so they move by one column.
         let moved = |at: usize| if is_clock(at) { width } else { at + usize::from(at >= width) };
         expressions.into_iter().for_each(|expr| *expr = expr.remap_columns(&moved));
         *input = input.clone().extend(vec![Expression::now()]);
@@ -224,6 +225,8 @@ impl Resolver<'_> {
             }
             Operator::Group { calls, .. } => {
                 for argument in calls.iter_mut().flat_map(arguments) {
+                    // The input computes an argument that reads the clock or random numbers. A
+                    // separate resolver finds out, so that no note is recorded twice.
                     let probe = Resolver { zone: None, ..Resolver::new(self.session) };
                     if probe.expression(argument, &visible).is_deterministic() {
                         *argument = self.expression(argument, &visible);
@@ -277,8 +280,9 @@ impl Resolver<'_> {
             *expression = self.expression(expression, &input.columns);
         };
         match step {
-            Step::Project(all) | Step::Extend(all) => {
-                for (expression, column) in all.iter_mut().rev().zip(columns.iter().rev()) {
+            Step::Project(exprs) | Step::Extend(exprs) => {
+                // The expressions compute the last columns.
+                for (expression, column) in exprs.iter_mut().rev().zip(columns.iter().rev()) {
                     *expression = expression.clone().typed_if_null(column.ty);
                     if column.role != Role::Proctime {
                         resolve(expression);
@@ -336,15 +340,16 @@ impl Resolver<'_> {
         let Some(zone) = self.zone.filter(|_| expression.needs_zone()) else {
             return Expression::call(operation, args, ty);
         };
-        let shift = |time, to_local, ty| {
-            Expression::call(Operation::Shift { zone, to_local }, vec![time], ty)
-        };
+        let [to_local, to_instant] =
+            [true, false].map(|to_local| Operation::Shift { zone, to_local });
         if let SqlType::TimestampLtz(digits) = args[0].ty {
-            args = vec![shift(args.remove(0), true, SqlType::Timestamp(digits))];
+            args =
+                vec![Expression::call(to_local, vec![args.remove(0)], SqlType::Timestamp(digits))];
         }
         match ty {
             SqlType::TimestampLtz(digits) => {
-                shift(Expression::call(operation, args, SqlType::Timestamp(digits)), false, ty)
+                let local = Expression::call(operation, args, SqlType::Timestamp(digits));
+                Expression::call(to_instant, vec![local], ty)
             }
             _ => Expression::call(operation, args, ty),
         }

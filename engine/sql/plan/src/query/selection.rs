@@ -52,8 +52,8 @@ impl Selection {
             let ExprKind::Number(number) = &by.expr.kind else {
                 return Binder { hook: &hook, ..*binder }.bind_expr(&by.expr);
             };
-            let found = number.parse::<usize>().ok().and_then(|at| exprs.get(at.checked_sub(1)?));
-            found.cloned().ok_or_else(|| {
+            let item = number.parse::<usize>().ok().and_then(|at| exprs.get(at.checked_sub(1)?));
+            item.cloned().ok_or_else(|| {
                 let help = format!("a number in ORDER BY is a position from 1 to {width}");
                 error_at(&by.expr.location, format!("there is no column {number}"), help)
             })

@@ -78,8 +78,8 @@ fn cast_columns(relation: Relation, types: &[SqlType]) -> Relation {
         let before = std::mem::replace(&mut column.ty, *ty);
         Expression::column(at, before).cast(*ty)
     });
-    let all = exprs.collect();
-    relation.step(Step::Project(all), columns)
+    let casts = exprs.collect();
+    relation.step(Step::Project(casts), columns)
 }
 
 fn union(left: Relation, right: Relation) -> Relation {
@@ -109,9 +109,10 @@ pub(super) fn with_default_rows(relation: Relation, rows: Vec<Vec<Value>>) -> Re
         return relation;
     }
     let (operator, columns) = (Operator::Values(rows.into()), relation.columns.clone());
-    let other = Relation { operator, inputs: Vec::new(), columns };
-    let other = join_subquery(other, Subquery::uncorrelated(relation.clone()), JoinType::Anti);
-    union(relation, other)
+    let defaults = Relation { operator, inputs: Vec::new(), columns };
+    let defaults =
+        join_subquery(defaults, Subquery::uncorrelated(relation.clone()), JoinType::Anti);
+    union(relation, defaults)
 }
 
 /// Plans `INTERSECT ALL` or `EXCEPT ALL`. Each row is repeated `min(left, right)` or `left - right`
@@ -119,6 +120,7 @@ pub(super) fn with_default_rows(relation: Relation, rows: Vec<Vec<Value>>) -> Re
 fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation {
     let width = left.width();
     let columns = left.columns.clone();
+    // The marks of a row sum to its count on each side, or to the difference of these counts.
     let mark = |number: i64| Expression::literal(number, SqlType::BigInt);
     let column = |at: usize| Expression::column(at, SqlType::BigInt);
     let sum = |at| AggregateCall::new(Aggregate::Sum, column(at), SqlType::BigInt);

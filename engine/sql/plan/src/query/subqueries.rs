@@ -221,5 +221,5 @@ pub(super) fn split_correlation(condition: &Expression) -> Option<(&Expression, 
     let Node::Call(EQUAL, args) = &condition.node else { return None };
     let is_outer = |expr: &Expression| !expr.any_leaf(&|node| matches!(node, Node::Column(_)));
     let both = [(&args[0], &args[1]), (&args[1], &args[0])];
-    both.into_iter().find(|(theirs, ours)| is_outer(theirs) && !ours.is_correlated())
+    both.into_iter().find(|(outer, inner)| is_outer(outer) && !inner.is_correlated())
 }

@@ -96,31 +96,34 @@ impl Planner<'_> {
                         latest row of each key; a view selects both, and has no further WHERE";
             return fail_at(places.table, "this table has no versions", help);
         };
-        let column = |expr: &Expression| match &expr.node {
+        let uncast_column = |expr: &Expression| match &expr.node {
             Node::Call(Operation::Cast { .. } | Operation::Coalesce, args) if args.len() == 1 => {
                 args[0].as_column()
             }
             _ => expr.as_column(),
         };
-        let compared =
-            |condition: &Expression| column(&as_equi_join(condition, sides[0].width())?.1);
-        let find = |at: &usize| {
-            on.iter().position(|condition| compared(condition) == Some(*at)).ok_or_else(|| {
+        let right_column =
+            |condition: &Expression| uncast_column(&as_equi_join(condition, sides[0].width())?.1);
+        let condition_on = |at: &usize| {
+            on.iter().position(|condition| right_column(condition) == Some(*at)).ok_or_else(|| {
                 let name = &right.columns[*at].name;
                 let message = format!("versions are found by their key, and ON lacks `{name}`");
                 error_at(places.condition, message, "compare each column of the key with `=`")
             })
         };
-        Ok(AsOf { times: [time, since], keys: key.iter().map(find).collect::<Result<_, _>>()? })
+        Ok(AsOf {
+            times: [time, since],
+            keys: key.iter().map(condition_on).collect::<Result<_, _>>()?,
+        })
     }
 
     /// Returns the key of a versioned table or view, or `None` if the relation is not versioned.
     fn version_key(&self, relation: &Relation) -> Option<Vec<usize>> {
         match &relation.operator {
             Operator::Table(at) => Some(self.tables[*at].key.clone()).filter(|key| !key.is_empty()),
-            Operator::Step(Step::Project(all)) => {
+            Operator::Step(Step::Project(exprs)) => {
                 let projected_index =
-                    |at: &usize| all.iter().position(|expr| expr.as_column() == Some(*at));
+                    |at: &usize| exprs.iter().position(|expr| expr.as_column() == Some(*at));
                 self.version_key(&relation.inputs[0])?.iter().map(projected_index).collect()
             }
             Operator::Rank { partition, order, from: 1, to: 1, .. } => match order[..] {

@@ -26,6 +26,7 @@ impl UsingColumns {
         let mut using = UsingColumns { pairs: Vec::new(), keeps_right_rows: clause.keeps_right };
         let Some(mut names) = clause.using.clone() else { return Ok(using) };
         let (left, right) = (Scope(scope.0[..width].to_vec()), Scope(scope.0[width..].to_vec()));
+        // `NATURAL` compares all names that both sides have.
         if names.is_empty() {
             for (_, Column { name, .. }) in &left.0 {
                 let is_new = !name.is_empty() && names.iter().all(|known| known.name != *name);
@@ -61,7 +62,7 @@ impl UsingColumns {
         if self.pairs.is_empty() {
             return (joined, scope);
         }
-        let (mut all, mut merged) = (Vec::new(), Scope::default());
+        let (mut exprs, mut merged) = (Vec::new(), Scope::default());
         for (name, [left, right]) in self.pairs {
             let ty = left.ty;
             let value = match self.keeps_right_rows {
@@ -70,11 +71,11 @@ impl UsingColumns {
             };
             let role = value.as_column().map(|at| joined.columns[at].role).unwrap_or_default();
             merged.0.push((Some(Scope::MERGED.into()), Column::new(name, ty).with_role(role)));
-            all.push(value);
+            exprs.push(value);
         }
-        all.extend(Expression::columns(&joined.columns));
+        exprs.extend(Expression::columns(&joined.columns));
         merged.0.extend(scope.0);
         let columns = merged.0.iter().map(|(_, column)| column.clone()).collect();
-        (joined.step(Step::Project(all), columns), merged)
+        (joined.step(Step::Project(exprs), columns), merged)
     }
 }

@@ -92,8 +92,8 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
             Step::LookUp { on, .. } => on.iter().for_each(|on| changes.apply_filter(on)),
             Step::Project(row) => {
                 let trend = |expr: &Expression| {
-                    let at = expr.as_column().and_then(|at| changes.monotonicity.get(at).copied());
-                    at.unwrap_or(Monotonicity::Unknown)
+                    let kept = expr.as_column().and_then(|at| changes.monotonicity.get(at));
+                    kept.copied().unwrap_or(Monotonicity::Unknown)
                 };
                 let monotonicity = row.iter().map(trend).collect();
                 let projected_index =

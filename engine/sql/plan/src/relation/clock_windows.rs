@@ -32,7 +32,7 @@ impl ClockWindows<'_> {
 
     /// Returns the longest step or gap of all such windows of a query, in milliseconds.
     pub fn period(query: &Relation) -> Option<i64> {
-        let own = ClockWindows::find(query).map(|found| match found.shape {
+        let own = ClockWindows::find(query).map(|clock| match clock.shape {
             ClockShape::Fixed(windows) => windows.step,
             ClockShape::Sessions(gap) => gap,
         });
@@ -52,13 +52,13 @@ impl ClockWindows<'_> {
             }
             Operator::Step(step) => {
                 let source = |at: usize| match step {
-                    Step::Project(all) => all[at].as_column(),
+                    Step::Project(exprs) => exprs[at].as_column(),
                     _ => Some(at).filter(|at| *at < timed.width()),
                 };
                 let keys = keys.into_iter().filter_map(source).collect();
-                let mut found = ClockWindows::below(timed, keys)?;
-                found.steps.push(step.clone());
-                return Some(found);
+                let mut windows = ClockWindows::below(timed, keys)?;
+                windows.steps.push(step.clone());
+                return Some(windows);
             }
             _ => return None,
         };

@@ -116,7 +116,7 @@ fn join(
 fn over(rows: &[Row], order: &[Order], calls: &[AggregateCall], frame: Frame) -> Option<Vec<Row>> {
     let time = |row: &Row| order.first().and_then(|by| row[by.column].as_int());
     let mut output = Vec::new();
-    for (rank, peers) in (1..).zip(rows.chunk_by(|a, b| compare_rows(order, a, b).is_eq())) {
+    for (dense_rank, peers) in (1..).zip(rows.chunk_by(|a, b| compare_rows(order, a, b).is_eq())) {
         let first_peer = output.len();
         for (at, row) in (first_peer..).zip(peers) {
             let start = match frame.preceding {
@@ -133,7 +133,7 @@ fn over(rows: &[Row], order: &[Order], calls: &[AggregateCall], frame: Frame) ->
                 extended.push(match call.function {
                     Aggregate::RowNumber => Value::Int(at as i64 + 1),
                     Aggregate::Rank => Value::Int(first_peer as i64 + 1),
-                    Aggregate::DenseRank => Value::Int(rank),
+                    Aggregate::DenseRank => Value::Int(dense_rank),
                     Aggregate::Lag(offset) if offset > at => Value::Null,
                     Aggregate::Lag(offset) => call.args[0].eval(&rows[at - offset]).ok()?,
                     _ => result,

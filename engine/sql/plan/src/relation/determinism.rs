@@ -75,8 +75,8 @@ impl DeterminismCheck<'_> {
     /// Checks the columns of a relation that its consumer compares, and all operators below it.
     pub fn visit(&mut self, relation: &Relation, compared: &ColumnSet) {
         let inputs = &relation.inputs;
-        let all = |input: &Relation| (0..input.width()).collect::<ColumnSet>();
-        let below = |width: usize| compared.range(..width).copied().collect::<ColumnSet>();
+        let all_columns = |input: &Relation| (0..input.width()).collect::<ColumnSet>();
+        let passed_on = |width: usize| compared.range(..width).copied().collect::<ColumnSet>();
         if let Some(row) = projection(relation) {
             return self.visit_projection(relation, &row, compared);
         }
@@ -87,13 +87,16 @@ impl DeterminismCheck<'_> {
                 self.visit(&inputs[0], &(compared | &columns_read(condition)));
             }
             Operator::Step(Step::Windows(time, _)) => {
-                self.visit(&inputs[0], &(&below(inputs[0].width()) | &[*time].into()))
+                self.visit(&inputs[0], &(&passed_on(inputs[0].width()) | &[*time].into()))
             }
             // Versions are never retracted, and a retraction on the left is joined at its own time.
             Operator::Join { on, as_of: Some(as_of), .. } => {
                 let width = inputs[0].width();
                 let read = on.iter().flat_map(columns_read).filter(|at| *at < width);
-                self.visit(&inputs[0], &read.chain(below(width)).chain([as_of.times[0]]).collect());
+                self.visit(
+                    &inputs[0],
+                    &read.chain(passed_on(width)).chain([as_of.times[0]]).collect(),
+                );
             }
             Operator::Union => inputs.iter().for_each(|input| self.visit(input, compared)),
             Operator::Group { keys, .. } if self.is_replay => {
@@ -117,13 +120,13 @@ impl DeterminismCheck<'_> {
                     self.report("the row that is looked up".to_string(), Some(location), true);
                 }
                 let read = on.iter().flat_map(columns_read).filter(|at| matters && *at < width);
-                self.visit(&inputs[0], &read.chain(below(width)).collect());
+                self.visit(&inputs[0], &read.chain(passed_on(width)).collect());
             }
-            Operator::Step(_) => self.visit(&inputs[0], &below(inputs[0].width())),
+            Operator::Step(_) => self.visit(&inputs[0], &passed_on(inputs[0].width())),
             _ if self.is_replay => {
-                inputs.iter().for_each(|input| self.visit(input, &below(input.width())))
+                inputs.iter().for_each(|input| self.visit(input, &passed_on(input.width())))
             }
-            _ => inputs.iter().for_each(|input| self.visit(input, &all(input))),
+            _ => inputs.iter().for_each(|input| self.visit(input, &all_columns(input))),
         }
     }
 
@@ -164,6 +167,7 @@ impl DeterminismCheck<'_> {
         }
     }
 
+    /// Reports a non-deterministic expression, if the rows of `over` are computed twice.
     fn check(&mut self, expr: &Expression, over: &Relation) {
         if !expr.is_deterministic() && (self.is_repeated)(over) {
             let subject = "a condition or argument that reads the clock or random numbers";

@@ -26,8 +26,8 @@ impl Relation {
             Operator::Step(step) if !step.is_deterministic() => self.add_filter(conditions),
             // Inner conditions stay first: they may guard the outer ones against errors.
             Operator::Step(Step::Filter(inner)) => {
-                let all = [inner.clone().conjuncts(), conditions].concat();
-                Relation { columns: self.columns, ..self.inputs.remove(0).filter(all) }
+                let merged = [inner.clone().conjuncts(), conditions].concat();
+                Relation { columns: self.columns, ..self.inputs.remove(0).filter(merged) }
             }
             Operator::Step(step)
                 if let Some(row) = &row
@@ -71,18 +71,18 @@ impl Relation {
             join_type.keeps_left() && passes_nulls(&is_right),
             join_type.keeps_right() && passes_nulls(&is_left),
         );
-        let (mut pushed, mut residual) = ([Vec::new(), Vec::new()], Vec::new());
+        let (mut left, mut right, mut residual) = (Vec::new(), Vec::new(), Vec::new());
         for condition in conditions {
             match (condition.reads_column(&is_left), condition.reads_column(&is_right)) {
-                (true, false) if !join_type.keeps_right() => pushed[0].push(condition),
+                (true, false) if !join_type.keeps_right() => left.push(condition),
                 (false, true) if !join_type.keeps_left() => {
-                    pushed[1].push(condition.remap_columns(&|at| at - left_width))
+                    right.push(condition.remap_columns(&|at| at - left_width))
                 }
                 _ if *join_type == JoinType::Inner => on.push(condition),
                 _ => residual.push(condition),
             }
         }
-        let inputs = std::mem::take(&mut self.inputs).into_iter().zip(pushed);
+        let inputs = std::mem::take(&mut self.inputs).into_iter().zip([left, right]);
         self.inputs = inputs.map(|(input, conditions)| input.filter(conditions)).collect();
         self.add_filter(residual)
     }
@@ -101,6 +101,7 @@ impl Relation {
                 None => residual.push(condition),
             }
         }
+        // Without an upper bound there is no top-N, and the lower bound stays a filter.
         if to == i64::MAX {
             if from > 1 {
                 let least = Expression::literal(from, SqlType::BigInt);

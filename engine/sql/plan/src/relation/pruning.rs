@@ -13,7 +13,7 @@ use super::{Operator, Relation};
 /// output row numbers, and marks the columns read from each table in `tables`.
 pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &mut [Vec<bool>]) {
     let width = relation.inputs.first().map_or(0, Relation::width);
-    let all = |input: &Relation| vec![true; input.width()];
+    let all_columns = |input: &Relation| vec![true; input.width()];
     let input_needed = match &mut relation.operator {
         Operator::Table(at) => {
             tables[*at].iter_mut().zip(needed).for_each(|(read, needed)| *read |= needed);
@@ -45,7 +45,7 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
             mark_read(&mut wanted, &*on);
             vec![wanted[..width].to_vec(), wanted[width..].to_vec()]
         }
-        _ => relation.inputs.iter().map(all).collect(),
+        _ => relation.inputs.iter().map(all_columns).collect(),
     };
     for (input, needed) in relation.inputs.iter_mut().zip(&input_needed) {
         prune_columns(input, needed, tables);
@@ -60,7 +60,7 @@ fn prune_step(step: &mut Step, width: usize, needed: &[bool]) -> Vec<bool> {
         _ => needed[..width].to_vec(),
     };
     match step {
-        Step::Filter(one) | Step::Repeat(one) => mark_read(&mut wanted, [&*one]),
+        Step::Filter(expr) | Step::Repeat(expr) => mark_read(&mut wanted, [&*expr]),
         Step::Project(exprs) | Step::Extend(exprs) => {
             let needed = &needed[needed.len() - exprs.len()..];
             for (expr, is_needed) in exprs.iter_mut().zip(needed) {

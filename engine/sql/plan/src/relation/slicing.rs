@@ -24,6 +24,7 @@ fn slice(relation: &mut Relation) -> Option<(WindowAssigner, Vec<Option<Bound>>)
         return (windows.size % windows.step == 0).then_some((windows, bounds));
     }
     let (windows, bounds) = slice(&mut relation.inputs[0])?;
+    // `Some(None)` is a value that is independent of the bounds. `None` rules out slicing.
     let bound_of = |expr: &Expression| match expr.as_column() {
         Some(at) => Some(bounds[at]),
         None => (expr.is_deterministic() && !reads_bound(expr, &bounds)).then_some(None),
@@ -32,7 +33,7 @@ fn slice(relation: &mut Relation) -> Option<(WindowAssigner, Vec<Option<Bound>>)
     let after: Option<Vec<_>> = match step {
         Step::Filter(condition) => bound_of(condition).and(kept.collect()),
         Step::Extend(more) => kept.chain(more.iter().map(bound_of)).collect(),
-        Step::Project(all) => all.iter().map(bound_of).collect(),
+        Step::Project(exprs) => exprs.iter().map(bound_of).collect(),
         _ => None,
     };
     Some((windows, after?))

@@ -67,7 +67,7 @@ fn source_column(expr: &Expression) -> Option<usize> {
 /// Returns the expression of each output column of a projection or extension.
 pub fn projection(relation: &Relation) -> Option<Vec<Expression>> {
     match &relation.operator {
-        Operator::Step(Step::Project(all)) => Some(all.clone()),
+        Operator::Step(Step::Project(exprs)) => Some(exprs.clone()),
         Operator::Step(Step::Extend(more)) => {
             Some([Expression::columns(&relation.inputs[0].columns), more.clone()].concat())
         }
@@ -150,7 +150,8 @@ impl UpsertKeys<'_> {
                 if !self.is_lenient && (*needs_row_number || *from > 1 || *to == 1) {
                     keys.clear();
                 }
-                keys.push(&partition | &[relation.width() - 1].into());
+                let row_number = relation.width() - 1;
+                keys.push(&partition | &[row_number].into());
                 keys.extend((from == to).then_some(partition));
                 keys
             }
@@ -159,6 +160,7 @@ impl UpsertKeys<'_> {
                 let width = inputs[0].width();
                 let ([_, columns], left) = (join_columns(on, width), self.of(&inputs[0]));
                 let Some(key) = self.of(&inputs[1]).into_iter().next() else { return Vec::new() };
+                // With at most one match per row, the left keys need no columns of the right.
                 let is_unique = key.is_subset(&columns);
                 let key = key.iter().filter(|_| !is_unique).map(|at| at + width).collect();
                 left.iter().map(|left| left | &key).collect()

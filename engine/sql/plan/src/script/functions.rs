@@ -1,4 +1,4 @@
-//! Tells functions that a script's runner registers from those of Flink.
+//! Distinguishes undeclared user-defined functions from Flink's built-in ones.
 
 use stormglass_sim::settings::nearest;
 use stormglass_sql_functions::aggregate::Aggregate;

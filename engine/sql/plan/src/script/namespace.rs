@@ -75,7 +75,7 @@ impl Namespace {
         self.catalogs.entry(name.to_string()).or_insert(catalog);
     }
 
-    /// Returns the name of the catalog that the last of these qualifiers is.
+    /// Returns the catalog that the only qualifier names, or the current one without a qualifier.
     fn catalog_of(&self, qualifiers: &[Ident]) -> SqlResult<String> {
         match qualifiers {
             [] => Ok(self.current[0].clone()),
@@ -143,8 +143,9 @@ impl Namespace {
 
     /// Finds an object, and returns it with whether it is temporary. A temporary one comes first.
     pub(super) fn find(&self, path: &ObjectPath) -> Option<(&SchemaObject, bool)> {
-        let found = self.objects.iter().filter(|(other, ..)| other == path);
-        found.map(|(_, is_temporary, object)| (object, *is_temporary)).max_by_key(|entry| entry.1)
+        let named = self.objects.iter().filter(|(other, ..)| other == path);
+        let (_, is_temporary, object) = named.max_by_key(|(_, is_temporary, _)| *is_temporary)?;
+        Some((object, *is_temporary))
     }
 
     pub(super) fn contains(&self, path: &ObjectPath, is_temporary: bool) -> bool {

@@ -149,7 +149,8 @@ impl<'a> ScriptReader<'a> {
                 self.add_insert(relation, Some(written), None, None, parsed)?;
             }
             Statement::Describe(name) => {
-                let relation = self.relation(self.find(name)?.1)?;
+                let (_, object, _) = self.find(name)?;
+                let relation = self.relation(object)?;
                 let line = |column: &Column| format!("{} {}\n", column.name, column.ty);
                 self.texts.push((parsed.number, relation.columns.iter().map(line).collect()));
             }
@@ -234,8 +235,8 @@ impl<'a> ScriptReader<'a> {
                             error_at(location, message, "write a duration such as '36 h'")
                         })?;
                         let table = Ident::new(key, location);
-                        let all = self.session.state_ttl.entry(hint.anchor.start).or_default();
-                        all.push((table, ttl));
+                        let ttls = self.session.state_ttl.entry(hint.anchor.start).or_default();
+                        ttls.push((table, ttl));
                     }
                 }
                 "OPTIONS" if table_names(parsed).any(|name| is_options_of(hint, name)) => {
@@ -279,7 +280,7 @@ impl<'a> ScriptReader<'a> {
                 table.database = path[..2].join(".");
                 let relation = query.as_ref().map(|query| self.plan(query, parsed)).transpose()?;
                 let names =
-                    relation.as_ref().map(|query| inserts::add_columns(&mut table, &query.0));
+                    relation.as_ref().map(|(rows, _)| inserts::add_columns(&mut table, rows));
                 let catalog_type = self.namespace.catalog_type(&path).map(str::to_string);
                 let at = self.declare(table, catalog_type.filter(|_| !modifiers.is_temporary))?;
                 self.namespace.insert(path, modifiers.is_temporary, SchemaObject::Table(at));
@@ -347,12 +348,12 @@ impl<'a> ScriptReader<'a> {
             }
             ObjectKind::Table | ObjectKind::View => {
                 let (path, object, is_temporary) = self.find(name)?;
-                let (found, word) = match object {
+                let (actual, word) = match object {
                     SchemaObject::Table(_) => (ObjectKind::Table, "TABLE"),
                     SchemaObject::View(..) => (ObjectKind::View, "VIEW"),
                     SchemaObject::Broken => (kind, ""),
                 };
-                if found != kind || is_temporary != modifiers.is_temporary && !word.is_empty() {
+                if actual != kind || is_temporary != modifiers.is_temporary && !word.is_empty() {
                     let what = format!("{}{word}", if is_temporary { "TEMPORARY " } else { "" });
                     let message = format!("`{}` is a {what}, and is not dropped", path[2]);
                     return fail_at(&name.name.location, message, format!("write DROP {what}"));
@@ -372,6 +373,7 @@ impl<'a> ScriptReader<'a> {
         }
     }
 
+    /// Returns the path of a table, its index, and whether it is temporary.
     fn find_table(&self, name: &ObjectName) -> Result<(ObjectPath, usize, bool), Refusal> {
         match self.find(name)? {
             (path, SchemaObject::Table(at), is_temporary) => Ok((path, *at, is_temporary)),
@@ -467,7 +469,7 @@ impl<'a> ScriptReader<'a> {
         let mut sources = BTreeMap::new();
         for name in &parsed.findings.read {
             let is_hinted = parsed.hints.iter().any(|hint| is_options_of(hint, name));
-            let found = match self.find(name) {
+            let resolved = match self.find(name) {
                 Ok(_) if is_hinted => {
                     let at = self.with_hint(self.find_table(name)?.1, name, parsed)?;
                     Ok(SchemaObject::Table(at))
@@ -477,17 +479,17 @@ impl<'a> ScriptReader<'a> {
                 Err(error) => Err(error),
             };
             let offset = name.name.location.start;
-            match &found {
+            match &resolved {
                 Ok(SchemaObject::Table(at)) => sources.insert(offset, WrittenSource::Table(*at)),
                 Ok(SchemaObject::View(_, written)) => sources.insert(offset, written.clone()),
                 _ => None,
             };
-            let found = match found {
+            let resolved = match resolved {
                 Ok(object) => Ok(self.relation(&object)?),
                 Err(error) => Err(error),
             };
             let is_qualified = !name.qualifiers.is_empty();
-            self.session.resolved.insert(offset, (is_qualified, found));
+            self.session.resolved.insert(offset, (is_qualified, resolved));
         }
         let (tables, session) = (&self.tables, &self.session);
         let planner = Planner { tables, views: &BTreeMap::new(), is_bounded: false, session };

@@ -50,11 +50,11 @@ pub fn redact_secrets(text: &str) -> String {
         }
     }
     let mut is_in_list = false;
-    for found in mark.captures_iter(text) {
-        let part = |name| found.name(name).map_or("", |group| group.as_str());
+    for groups in mark.captures_iter(text) {
+        let part = |name| groups.name(name).map_or("", |group| group.as_str());
         let has = |name| !part(name).is_empty();
         is_in_list = has("list") || is_in_list && !has("end");
-        let (key, start) = (part("key"), found.get(0).map_or(0, |group| group.end()));
+        let (key, start) = (part("key"), groups.get(0).map_or(0, |group| group.end()));
         let rest = &text[start..];
         let is_quoted = rest.starts_with(['\'', '"']);
         let is_option = match part("quote") {

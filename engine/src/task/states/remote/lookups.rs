@@ -42,6 +42,7 @@ struct RowLookup {
     files: Arc<[FileRef]>,
     /// Index of the first file that may contain the key.
     next_file: usize,
+    /// Store to which a request is in flight.
     store: Option<u16>,
     /// Stores that have no intact copy of the next file.
     bad_replicas: Replicas,
@@ -206,6 +207,7 @@ impl RowLookup {
         let usable: Vec<u16> =
             intact.filter(|store| env.links.stores.is_reachable(*store)).collect();
         let untried = usable.into_iter().filter(|store| !self.failed_replicas.contains(*store));
+        // Reversed, so that ties go to the store that is first in read order.
         let best = untried.rev().max_by_key(|store| self.run_length(*store));
         let Some(store) = best else { return };
         let files = &self.files[self.next_file..][..self.run_length(store)];

@@ -91,9 +91,9 @@ impl Merges {
 
 /// Merges base files and an increment into a full snapshot.
 fn merge(task: TaskId, files: &[Payload], changes: Snapshot, env: &mut Env) -> Option<Snapshot> {
-    let mut all = files.iter().map(Snapshot::decode).collect::<Option<Vec<_>>>()?;
-    all.push(changes);
-    let mut merged = Snapshot::merge(all)?;
+    let mut snapshots = files.iter().map(Snapshot::decode).collect::<Option<Vec<_>>>()?;
+    snapshots.push(changes);
+    let mut merged = Snapshot::merge(snapshots)?;
     // Restore the groups into a temporary state to recompute their logical sizes.
     let topology = &env.cluster.topology;
     let mut state = empty_keyed_state(topology, topology.component_of(task), task)?;

@@ -42,8 +42,8 @@ pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> St
     }
     if job.suspicions > 0 {
         let wrong = percent(job.wrong_suspicions, job.suspicions);
-        let all = plural(job.suspicions, "worker");
-        let text = format!("{all}, {} false positives ({wrong})", count(job.wrong_suspicions));
+        let workers = plural(job.suspicions, "worker");
+        let text = format!("{workers}, {} false positives ({wrong})", count(job.wrong_suspicions));
         line("suspected", Some(text));
         line("detected", per_run(&job.detection_ns, "", |nanos| format!("after {}", time(nanos))));
     }
@@ -111,8 +111,8 @@ fn format_unseen_events(job: &JobCoverage) -> String {
 }
 
 fn join_or_none(texts: impl Iterator<Item = String>) -> String {
-    let all = texts.collect::<Vec<_>>().join(", ");
-    if all.is_empty() { "none".to_string() } else { all }
+    let joined = texts.collect::<Vec<_>>().join(", ");
+    if joined.is_empty() { "none".to_string() } else { joined }
 }
 
 /// Renders the results for each alternative that the seeds drew.
@@ -137,11 +137,11 @@ fn alternatives_table(job: &JobCoverage, terminal: Terminal) -> String {
 /// Formats the number of runs for each number of coordinators; `None` if all runs had one
 /// coordinator.
 fn coordinator_counts(seeds: &BTreeMap<u16, u64>) -> Option<String> {
-    let all = seeds.iter().enumerate().map(|(at, (coordinators, seeds))| match at {
+    let parts = seeds.iter().enumerate().map(|(index, (coordinators, seeds))| match index {
         0 => format!("{coordinators} in {}", plural(*seeds, "run")),
         _ => format!("{coordinators} in {}", count(*seeds)),
     });
-    seeds.keys().any(|coordinators| *coordinators != 1).then(|| Vec::from_iter(all).join(", "))
+    seeds.keys().any(|coordinators| *coordinators != 1).then(|| Vec::from_iter(parts).join(", "))
 }
 
 /// With more kinds of faults than this, their table is omitted.

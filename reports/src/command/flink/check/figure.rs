@@ -23,7 +23,9 @@ pub(super) fn plot(script: &str, sizes: &[OperatorSize], load: Load) -> Option<P
         layers.push(Layer::Line { points, look: SeriesStyle::line(look.colour, look.dash), label });
         total += month;
     }
-    layers.first()?;
+    if layers.is_empty() {
+        return None;
+    }
     let y = Axis::covering("state", Unit::Bytes, false, layers.iter().flat_map(Layer::y_values));
     let x = Axis {
         label: "days since the start".into(),

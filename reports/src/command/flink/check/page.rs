@@ -35,7 +35,8 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
     out += &heading("Tried");
     let mut previous = "";
     for (label, text) in &report.notes {
-        let is_repeated = std::mem::replace(&mut previous, label) == *label;
+        let is_repeated = previous == *label;
+        previous = label;
         out += &labelled(if is_repeated { "" } else { label }, &printable(text), 2, 14, terminal);
     }
     out
@@ -70,7 +71,7 @@ fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal) -> String 
         match rows.len() {
             0 if is_always_shown => add(label, style, vec![nothing.into()]),
             ..=SHOWN_ROWS => {}
-            all => add(label, style, vec![format!("({} more)", all - SHOWN_ROWS)]),
+            total => add(label, style, vec![format!("({} more)", total - SHOWN_ROWS)]),
         }
     }
     let label =

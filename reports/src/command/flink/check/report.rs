@@ -182,6 +182,7 @@ impl ReportedHazard {
         };
         let cells = |row: &Vec<Value>| Vec::from_iter(row.iter().zip(&finding.columns).map(cell));
         let (mut expected, mut actual, mut unmatched) = (Vec::new(), Vec::new(), Vec::new());
+        // A positive `times` counts surplus copies of a row, a negative one missing copies.
         for wrong @ (row, times) in &finding.wrong {
             let rows = match times {
                 1.. => &mut actual,
@@ -263,11 +264,12 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
         }
     }
     notes.sort_by_key(|(label, _)| *label);
-    let assumed: BTreeSet<&str> =
-        sinks.iter().flat_map(|sink| &sink.assumed).map(|assumed| assumption(*assumed)).collect();
-    let mut assumed = Vec::from_iter(
-        (!assumed.is_empty()).then(|| Vec::from_iter(assumed).join("; ") + " (--try all)"),
-    );
+    let skipped_trials = sinks.iter().flat_map(|sink| &sink.assumed);
+    let untried = BTreeSet::from_iter(skipped_trials.map(|trial| assumption(*trial)));
+    let mut assumed = Vec::new();
+    if !untried.is_empty() {
+        assumed.push(Vec::from_iter(untried).join("; ") + " (--try all)");
+    }
     for sink in sinks.iter().filter(|sink| sink.overwrites) {
         assumed.push(format!("rows with one key may replace each other in {}", sink.sink));
     }

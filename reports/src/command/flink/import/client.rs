@@ -30,6 +30,7 @@ pub(super) struct RestClient<'a> {
 impl<'a> RestClient<'a> {
     pub(super) fn new(args: &ImportArgs, status: &'a StatusLine) -> Result<Self, Diagnostic> {
         let ImportArgs { from: address, headers, ca_cert, timeout, .. } = args;
+        // The first two separators are those of `://`, and the third ends the host.
         let after_host = address.splitn(4, ['/', '#', '?']).nth(3);
         if after_host.is_some_and(|rest| rest.contains('@')) {
             return Err(Diagnostic::new("", "the password in the address has `/`, `#` or `?`")

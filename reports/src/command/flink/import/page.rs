@@ -115,9 +115,9 @@ impl ImportPage<'_> {
             entries.push(("after a kill", text));
         }
         if !self.failures.is_empty() {
-            let all = plural(self.failures.len() as u64, "failure");
+            let total = plural(self.failures.len() as u64, "failure");
             let lost = self.failures.iter().filter(|failure| failure.is_worker_loss).count();
-            let text = format!("{all}, {lost} by a lost task manager: see {failures}");
+            let text = format!("{total}, {lost} by a lost task manager: see {failures}");
             entries.push(("history", text));
         }
         entries.extend(self.warnings().into_iter().map(|text| ("warning", text)));

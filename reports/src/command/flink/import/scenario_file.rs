@@ -8,6 +8,7 @@ use crate::page::wrap;
 
 pub(super) fn text(twin: &Twin) -> String {
     let default_strategy = RestartStrategy::named("exponential-delay").map(|own| own.write());
+    // Name and text of each table; the top level comes first.
     let mut tables = vec![("", String::new())];
     for TwinSetting { path, value, origin, is_assumed } in &twin.settings {
         let (table, key) = path.rsplit_once('.').unwrap_or(("", path));
@@ -17,6 +18,7 @@ pub(super) fn text(twin: &Twin) -> String {
         };
         let comment = format!("{}{origin}", if *is_assumed { "assumed: " } else { "" });
         let mut line = format!("{setting:<32} # {comment}\n");
+        // Beyond 100 columns and the newline, the comment goes above the setting.
         if line.len() > 101 {
             line = format!("# {}\n{setting}\n", wrap(&comment, 98).join("\n# "));
         }

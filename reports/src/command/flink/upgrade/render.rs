@@ -8,11 +8,11 @@ use crate::command::result::{ExitStatus, junit_status};
 use crate::page::{Align, Style, Table, Terminal, columns, labelled, printable, wrap};
 use crate::text::words::plural;
 
-fn states(all: &[StateReport], terminal: Terminal) -> String {
+fn states(reports: &[StateReport], terminal: Terminal) -> String {
     let name = |state: &StateReport| format!("{}, line {}", printable(&state.operator), state.line);
-    let width = all.iter().map(|state| columns(&name(state))).max().unwrap_or(0);
+    let width = reports.iter().map(|state| columns(&name(state))).max().unwrap_or(0);
     let (left, mut out) = (width + 14, String::new());
-    for state in all {
+    for state in reports {
         for effect in &state.effects {
             let style = match effect.kind {
                 _ if effect.harmful => Style::Red,
@@ -35,7 +35,7 @@ fn rows(difference: &SinkDifference, terminal: Terminal) -> String {
     let names = [sink.as_str(), ""].into_iter().chain(columns.iter().map(String::as_str));
     let mut table = Table::new(&names.map(|name| (name, Align::Left)).collect::<Vec<_>>());
     for (label, sample) in [("unexpected", unexpected), ("missing", missing)] {
-        let mut label = format!("{} {label}", sample.count);
+        let mut label = format!("{} {label}", sample.count); // Only in the first row.
         for row in &sample.first {
             let cells = row.iter().map(|cell| printable(cell));
             table.row([std::mem::take(&mut label)].into_iter().chain(cells));

@@ -144,7 +144,8 @@ impl StartReport {
         findings: &UpgradeFindings,
         scripts: [&ScenarioScript; 2],
     ) -> StartReport {
-        let (verdict, sinks) = findings.judge(attempt, scripts[1].script(), allowed);
+        let [_, new_script] = scripts;
+        let (verdict, sinks) = findings.judge(attempt, new_script.script(), allowed);
         let states = attempt.states.iter().chain(&attempt.sinks);
         let names = |harms: Vec<StateEffect>| {
             Vec::from_iter(harms.into_iter().map(StateEffect::name)).join(", ")
@@ -222,8 +223,8 @@ fn notes(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<Strin
     }) {
         notes.push("All INSERTs of a script count as one job, as in a statement set.".into());
     }
-    let all = scripts.iter().flat_map(|script| script.notes());
-    let shown = all.filter(|note| note.kind != ScriptNoteKind::PassedOver);
+    let script_notes = scripts.iter().flat_map(|script| script.notes());
+    let shown = script_notes.filter(|note| note.kind != ScriptNoteKind::PassedOver);
     // The limits of simulated clusters do not apply to Flink's graph.
     let shown = shown.filter(|note| note.kind != ScriptNoteKind::Cut);
     notes.extend(shown.map(|note| note.text.clone()).collect::<BTreeSet<_>>());
@@ -241,10 +242,10 @@ impl UpgradeReport {
         allowed: &[StateEffect],
     ) -> UpgradeReport {
         let starts = match findings {
-            Ok(all) => all
+            Ok(findings) => findings
                 .attempts
                 .iter()
-                .map(|attempt| StartReport::new(attempt, allowed, all, scripts))
+                .map(|attempt| StartReport::new(attempt, allowed, findings, scripts))
                 .collect(),
             Err(obstacle) => vec![StartReport::not_judged(match obstacle {
                 UpgradeObstacle::Batch => "a batch job has no savepoints".into(),

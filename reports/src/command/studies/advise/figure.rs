@@ -33,24 +33,25 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
             look: muted,
             label: "goal".into(),
         }));
-        for (number, settings) in [(1, today), (2, advised)] {
+        for (style_index, settings) in [(1, today), (2, advised)] {
             let (_, value) = series[0];
             let y = value(settings);
             layers.extend(y.is_finite().then(|| Layer::Marks {
-                points: vec![(settings.interval(), y, y, y)],
-                look: SeriesStyle::nth(number),
+                points: vec![(settings.interval(), y, y, y)], // No error bar.
+                look: SeriesStyle::nth(style_index),
                 label: String::new(),
             }));
         }
         let intervals = curve.iter().chain([today]).map(TriedSettings::interval);
-        let x = Axis::covering("checkpoint interval", Unit::Seconds, true, intervals);
+        let is_log = true;
+        let x = Axis::covering("checkpoint interval", Unit::Seconds, is_log, intervals);
         let heights = layers.iter().flat_map(Layer::y_values).chain([0.0, 0.001]);
         let y = Axis::covering(label, Unit::Seconds, false, heights);
         Panel { title: String::new(), x, y, layers }
     };
     let recovery: [Series; 2] = [
         ("worst", TriedSettings::worst_recovery),
-        ("mean", |settings| settings.outages.map_or(f64::INFINITY, |all| all.mean)),
+        ("mean", |settings| settings.outages.map_or(f64::INFINITY, |outages| outages.mean)),
     ];
     Plot {
         title: page.title(),

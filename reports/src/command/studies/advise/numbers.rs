@@ -96,8 +96,8 @@ impl JobNumbers {
             return Err(Diagnostic::new("--standstill", message)
                 .help(format!("write less than --interval, which is {interval}")));
         }
-        let cpu =
-            Span((f64::from(self.load.0) * 1e3 * f64::from(workers) / rate.as_per_second()) as u64);
+        let busy_nanos_per_second = f64::from(self.load.0) * 1e3 * f64::from(workers); // From ppm.
+        let cpu = Span((busy_nanos_per_second / rate.as_per_second()) as u64);
         let (workers, mut keys) = (u64::from(workers), TreeNode::default());
         keys.set("name", "job");
         keys.set("input.rate", rate.print());

@@ -133,9 +133,11 @@ impl AdvicePage<'_> {
         row("latency", self.goals.max_latency, &|settings| {
             known(Some(settings.latency()).filter(|_| peak_load(&settings.scenario) < 1.0))
         });
-        row("downtime, mean", None, &|settings| known(settings.outages.map(|all| all.resumed)));
+        row("downtime, mean", None, &|settings| {
+            known(settings.outages.map(|outages| outages.resumed))
+        });
         row("recovery time, median", None, &|settings| {
-            known(settings.outages.map(|all| all.typical.recovery))
+            known(settings.outages.map(|outages| outages.typical.recovery))
         });
         row("recovery time, worst", self.goals.max_recovery, &|settings| {
             format_duration(settings.worst_recovery())
@@ -201,7 +203,7 @@ impl AdvicePage<'_> {
             [worst.scheduled, worst.resumed - worst.scheduled, worst.recovery - worst.resumed]
                 .map(format_duration);
         let trials = || self.advice.tried.iter();
-        let is_enough = trials()
+        let bandwidth_suffices = trials()
             .any(|trial| trial.lever == Lever::Bandwidth && self.goals.are_met(&trial.result));
         let larger = trials()
             .filter(|trial| matches!(trial.lever, Lever::Machines(..)))
@@ -230,7 +232,7 @@ impl AdvicePage<'_> {
                 let recovery = format_duration(larger.worst_recovery());
                 format!("With {}, the worst recovery takes {recovery}.", machines(larger))
             }),
-            is_enough.then(|| "Twice the bandwidth would meet the goals.".to_string()),
+            bandwidth_suffices.then(|| "Twice the bandwidth would meet the goals.".to_string()),
         ];
         Some(sentences.into_iter().flatten().collect::<Vec<_>>().join(" "))
     }
@@ -240,16 +242,16 @@ impl AdvicePage<'_> {
         let (old, new, limit) =
             (&today.scenario, &advised.scenario, self.goals.transaction_timeout);
         let timeout = format_duration(limit.as_secs_f64());
-        let mut all = Vec::new();
+        let mut sentences = Vec::new();
         if let Err(why) = today.worst {
-            all.push(format!("Today the job does not recover: {}.", no_recovery(why)));
+            sentences.push(format!("Today the job does not recover: {}.", no_recovery(why)));
         }
         for (label, settings) in [("today's", today), ("the new", advised)] {
             let age = settings
                 .transaction_age()
                 .filter(|age| *age > limit.as_secs_f64() / 2.0)
                 .map(format_duration);
-            all.extend(age.map(|age| {
+            sentences.extend(age.map(|age| {
                 format!(
                     "With {label} settings a transaction can be open for {age}. After {timeout} \
                      it is aborted, and its records are lost. Allow twice that age in \
@@ -258,7 +260,7 @@ impl AdvicePage<'_> {
                 )
             }));
         }
-        let mut warn = |applies: bool, text: String| all.extend(applies.then_some(text));
+        let mut warn = |applies: bool, text: String| sentences.extend(applies.then_some(text));
         warn(
             limit > KAFKA_TRANSACTION_LIMIT && advised.transaction_age().is_some(),
             format!(
@@ -319,7 +321,7 @@ impl AdvicePage<'_> {
              simulated."
                 .into(),
         );
-        all
+        sentences
     }
 
     fn method(&self) -> String {

@@ -83,9 +83,9 @@ pub(super) fn title(results: &Results) -> String {
     let broken: Vec<String> = broken
         .map(|(variant, verdicts)| {
             let (label, runs) = (results.label(variant), plural(verdicts.runs, "run"));
-            let all = results.runs.points[variant].runs.iter();
+            let rows = results.runs.points[variant].runs.iter();
             let hazards =
-                all.filter(|run| run.facts.verdict == SweepVerdict::Hazard).count() as u64;
+                rows.filter(|run| run.facts.verdict == SweepVerdict::Hazard).count() as u64;
             let (failure, times) = match verdicts.broken - hazards {
                 0 => ("a hazard occurs".to_string(), hazards),
                 broken => (format!("{} is broken", verdicts.guarantee), broken),

@@ -201,13 +201,13 @@ fn significant_differences(results: &Results) -> String {
         return format!("unknown: that takes at least {} seeds", figure::MIN_PAIRS);
     }
     let significant = |matches: &dyn Fn(f64) -> bool| {
-        let found = differences()
+        let selected = differences()
             .filter(|(_, difference)| difference.is_significant() && matches(difference.median));
-        let labels: Vec<&str> = found.map(|(measure, _)| measure.label()).collect();
+        let labels: Vec<&str> = selected.map(|(measure, _)| measure.label()).collect();
         Some(labels.join(", ")).filter(|labels| !labels.is_empty())
     };
-    let (lower, higher) =
-        (significant(&|median| median < 0.0), significant(&|median| median > 0.0));
+    let lower = significant(&|median| median < 0.0);
+    let higher = significant(&|median| median > 0.0);
     let (label, first) = (results.label(1), results.label(0));
     let direction = match (lower, higher) {
         (None, None) => return format!("{label} and {first} do not differ"),

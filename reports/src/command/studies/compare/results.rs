@@ -113,9 +113,10 @@ impl Results {
             first_not_judged: None,
         });
         let first = &compared[0].scenario;
+        let (_, settings) = first.origin.text_and_settings().unwrap_or_default();
         Results {
             name: first.name.clone(),
-            settings: first.origin.text_and_settings().unwrap_or_default().1.to_vec(),
+            settings: settings.to_vec(),
             calibration: calibration_note(first),
             seeds,
             stop_reason: None,
@@ -183,9 +184,9 @@ impl Results {
     /// Returns the exit status over all variants. A variant counts as not judged if it has no runs,
     /// or if its share of unjudged runs exceeds `max_unjudged`.
     pub(super) fn exit_status(&self, max_unjudged: Share) -> ExitStatus {
+        let max_per_million = u64::from(max_unjudged.0);
         let is_unjudged = |verdicts: &VariantVerdicts| {
-            verdicts.runs == 0
-                || verdicts.not_judged * 1_000_000 > verdicts.runs * u64::from(max_unjudged.0)
+            verdicts.runs == 0 || verdicts.not_judged * 1_000_000 > verdicts.runs * max_per_million
         };
         if self.verdicts.iter().any(|verdict| verdict.broken > 0) {
             ExitStatus::Broken
@@ -239,8 +240,8 @@ impl Results {
                 let differences = [Some(median).filter(|_| has_pairs), low, high];
                 let numbers = numbers.into_iter().chain(differences);
                 let numbers = numbers.map(|n| n.map_or(String::new(), |value| value.to_string()));
-                let told = labels.into_iter().map(String::from).chain([samples.to_string()]);
-                out += &csv_line(told.chain(numbers));
+                let leading = labels.into_iter().map(String::from).chain([samples.to_string()]);
+                out += &csv_line(leading.chain(numbers));
             }
         }
         out

@@ -25,12 +25,12 @@ pub(super) struct Variants {
 /// Builds the variants from the arguments. All scenarios are validated before the first one runs.
 pub(super) fn read(args: &CompareArgs, registry: &Registry) -> Result<Variants, Diagnostic> {
     let loaded = args.scenarios.iter().map(|name| files::load_scenario(name, &args.settings));
-    let mut all = loaded.collect::<Result<Vec<_>, _>>()?;
-    for (scenario, _) in &all {
+    let mut scenarios = loaded.collect::<Result<Vec<_>, _>>()?;
+    for (scenario, _) in &scenarios {
         scenario.topology(registry)?;
     }
     let option = match (&args.recovery[..], &args.against[..]) {
-        ([], []) if all.len() > 1 => return Ok(scenario_variants(args, all)),
+        ([], []) if scenarios.len() > 1 => return Ok(scenario_variants(args, scenarios)),
         ([], []) => {
             let message = format!("nothing to compare `{}` with", args.scenarios[0]);
             let help = "add --recovery all, --against KEY=VALUE, or another scenario";
@@ -39,11 +39,12 @@ pub(super) fn read(args: &CompareArgs, registry: &Registry) -> Result<Variants, 
         ([], _) => "--against",
         _ => "--recovery",
     };
-    if all.len() > 1 {
-        let message = format!("{option} compares variants of one scenario, not of {}", all.len());
+    if scenarios.len() > 1 {
+        let message =
+            format!("{option} compares variants of one scenario, not of {}", scenarios.len());
         return Err(Diagnostic::new("", message).help("name one scenario"));
     }
-    let (scenario, files) = all.remove(0);
+    let (scenario, files) = scenarios.remove(0);
     let mut skipped = Vec::new();
     let (dimension, variants) = match &args.recovery[..] {
         [] => setting_variants(args, &scenario, registry)?,
@@ -137,8 +138,8 @@ fn recovery_variants(
         }
     }
     if variants.len() < 2 {
-        let found = variants.first().map_or("no mechanism", |variant| &variant.label);
-        let mut message = format!("there is only `{found}` to compare");
+        let only = variants.first().map_or("no mechanism", |variant| &variant.label);
+        let mut message = format!("there is only `{only}` to compare");
         skipped.iter().for_each(|why| message += &format!("; {why}"));
         let help = match skipped.is_empty() {
             true => "name two mechanisms, separated by a comma, or write --recovery all",

@@ -19,6 +19,7 @@ pub(in crate::command) fn is_sweep(args: &MergeArgs) -> bool {
 /// # Errors
 /// If the folders belong to different sweeps, disagree on a run, or cannot be read or written.
 pub(in crate::command) fn merge(args: &MergeArgs) -> Result<CommandResult, Error> {
+    // Manifests must agree in all but their shard.
     let read =
         |path: &Path| Manifest::read(path).map(|one| Manifest { shard: "1/1".into(), ..one });
     let manifest = read(&args.folders[0])?;

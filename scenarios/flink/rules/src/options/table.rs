@@ -256,6 +256,7 @@ impl FlinkOption {
 /// Returns the keys of each option of a release, in the order in which Flink tries them. The
 /// current key is the first. Without a release, these are the options of 2.3.
 pub fn keys_in(version: FlinkVersion) -> impl Iterator<Item = std::str::Split<'static, char>> {
+    // A line starts with the major release that has the option, or with `*` for both.
     let own = if version == FlinkVersion::V1_20 { "1 " } else { "2 " };
     include_str!("names.txt").lines().filter_map(move |line| {
         Some(line.strip_prefix("* ").or(line.strip_prefix(own))?.split(' '))

@@ -85,9 +85,9 @@ impl GraphPlanner<'_> {
             (traced.map_or("", |stage| &stage.component), ClockWindows::find(relation));
         let is_windowed =
             clock.is_some() || traced.is_some_and(|stage| stage.changes.follows_watermark);
-        let used: Vec<_> =
+        let used_calls: Vec<_> =
             (0..calls.len()).filter(|at| needed.contains(&(keys.len() + at))).collect();
-        let args: Vec<_> = used.iter().flat_map(|at| arguments(&calls[*at])).collect();
+        let args: Vec<_> = used_calls.iter().flat_map(|at| arguments(&calls[*at])).collect();
         let mut key = variable(input, keys);
         let read = args.iter().flat_map(|arg| columns_read(arg)).chain(key.clone()).collect();
         let mut flow = self.plan(input, &read, is_windowed);
@@ -131,7 +131,7 @@ impl GraphPlanner<'_> {
         };
         let has_slices = hops && !is_old_syntax;
         let accumulators =
-            AccumulatorRow::new(calls, &used, &flow.columns, flow.has_updates, has_slices);
+            AccumulatorRow::new(calls, &used_calls, &flow.columns, flow.has_updates, has_slices);
         if let Some(local) = local {
             let projection = [flow.fields(&key), accumulators.fields.clone()].concat();
             self.add(
@@ -140,21 +140,23 @@ impl GraphPlanner<'_> {
             );
         }
         let mut new = self.keyed(kind, bolt, &flow, &key, &key);
-        let (saved, kind) = match is_windowed {
+        let (state_name, state_kind) = match is_windowed {
             true if is_session || is_old_syntax => ("window-aggs", "value per window"),
             true => ("window-aggs", "value per slice"),
             false => ("accState", "value"),
         };
-        new.states = vec![state(saved, kind, accumulators.fields.clone())];
+        new.states = vec![state(state_name, state_kind, accumulators.fields.clone())];
         new.is_recorded =
             !is_old_syntax && clock.is_none() && calls.iter().all(AggregateCall::merges_slices);
         let layout = &mut new.bolts[0];
         layout.slicing = find_slicing(relation)
-            .map(|found| found.0)
+            .map(|(slicing, ..)| slicing)
             .filter(|_| self.has_cell(bolt, SqlCell::Slices));
-        let ours = layout.slicing.as_ref().map_or(keys, |slicing| &slicing.partition);
-        layout.key =
-            ours.iter().map(|at| key.iter().chain(&bounds).position(|other| other == at)).collect();
+        let our_key = layout.slicing.as_ref().map_or(keys, |slicing| &slicing.partition);
+        layout.key = our_key
+            .iter()
+            .map(|at| key.iter().chain(&bounds).position(|other| other == at))
+            .collect();
         (layout.accumulators, layout.ttl) = (accumulators, ttl.or(layout.ttl));
         layout.delay = traced.map_or(0, |stage| stage.delay);
         if let Some(window) = window.filter(|_| stores_rows) {
@@ -172,7 +174,7 @@ impl GraphPlanner<'_> {
         flow.columns = flow.fields(keys).into_iter().chain(results).collect();
         let column = |at: &usize| keys.iter().position(|other| other == at);
         let mut fields: Vec<usize> = key.iter().filter_map(column).collect();
-        fields.extend(used.iter().map(|at| keys.len() + at));
+        fields.extend(used_calls.iter().map(|at| keys.len() + at));
         fields.extend(ColumnSet::from_iter(bounds).iter().filter_map(column));
         flow.set_fields(&fields);
         flow
@@ -187,23 +189,23 @@ impl GraphPlanner<'_> {
         let Operator::Join { join_type, on, as_of, .. } = &relation.operator else {
             unreachable!()
         };
-        let width = relation.inputs[0].width();
-        let (mut keys, mut others) = ([Vec::new(), Vec::new()], Vec::new());
+        let left_width = relation.inputs[0].width();
+        let (mut keys, mut conditions) = ([Vec::new(), Vec::new()], Vec::new());
         for (at, condition) in on.iter().enumerate() {
             let is_key = as_of.as_ref().is_none_or(|as_of| as_of.keys.contains(&at));
-            match as_equi_join(condition, width).filter(|_| is_key) {
+            match as_equi_join(condition, left_width).filter(|_| is_key) {
                 Some((left, right, _)) => {
                     keys[0].push(left);
                     keys[1].push(right);
                 }
-                None => others.push(condition),
+                None => conditions.push(condition),
             }
         }
         let mut read = needed.clone();
-        read.extend(others.iter().flat_map(|condition| columns_read(condition)));
+        read.extend(conditions.iter().flat_map(|condition| columns_read(condition)));
         let sides = [0, 1].map(|side| {
             let input = &relation.inputs[side];
-            let own = read.iter().filter_map(|at| at.checked_sub(side * width)).collect();
+            let own = read.iter().filter_map(|at| at.checked_sub(side * left_width)).collect();
             let mut own = needed_of(input, &own, as_of.as_ref().map(|as_of| as_of.times[side]));
             let (input, key) = input.clone().with_keys(keys[side].clone());
             own.extend(variable(&input, &key));
@@ -219,7 +221,7 @@ impl GraphPlanner<'_> {
             && self.topology.find(bolt).is_some_and(|component| {
                 component.timing.watermark_slot.is_some() && component.timing.timer_slot == Some(2)
             });
-        let (kind, names) = match as_of {
+        let (kind, state_names) = match as_of {
             Some(_) => (TemporalJoin, ["left", "right"]),
             None if self.has_cell(bolt, SqlCell::LeftCleanup) => {
                 (IntervalJoin, ["IntervalJoinLeftCache", "IntervalJoinRightCache"])
@@ -240,30 +242,30 @@ impl GraphPlanner<'_> {
             let unique = upsert_keys.of(&relation.inputs[side]);
             let is_unique =
                 |by: &[usize]| unique.iter().any(|key| key.iter().all(|at| by.contains(at)));
-            let kinds = match kind {
+            let [plain, counting] = match kind {
                 WindowJoin => ["list"; 2],
                 Join if is_unique(key) => ["value", "value with match count"],
                 Join if is_unique(stored) => ["map by key", "map by key with match counts"],
                 Join => ["map", "map with match counts"],
                 _ => ["map"; 2],
             };
-            let layout = kinds[usize::from(counts_matches(side))];
-            new.states.push(state(names[side], layout, flow.fields(stored)));
+            let layout = if counts_matches(side) { counting } else { plain };
+            new.states.push(state(state_names[side], layout, flow.fields(stored)));
         }
         new.is_recorded = matches!(kind, Join | IntervalJoin)
             && !(is_semi || has_constants || left.has_updates || right.has_updates);
         let mut flow = Flow { from: [&left.from[..], &right.from].concat(), ..Flow::default() };
         flow.has_updates = left.has_updates || right.has_updates;
         for (side, (input, ..)) in sides.iter().enumerate() {
-            let own = relation.inputs[side].width();
+            let width = relation.inputs[side].width();
             let padded = |field: &StateField| {
                 field.clone().not_null(field.is_not_null && !counts_matches(1 - side))
             };
-            flow.columns.extend(input.columns[..own].iter().map(padded));
-            flow.copies.extend(input.copies[..own].iter().map(|at| Some(flow.width + (*at)?)));
+            flow.columns.extend(input.columns[..width].iter().map(padded));
+            flow.copies.extend(input.copies[..width].iter().map(|at| Some(flow.width + (*at)?)));
             flow.width += if is_semi && side == 1 { 0 } else { input.width };
         }
-        new.rules.extend(others.iter().map(|term| StateField::of(term, &flow.columns).meaning));
+        new.rules.extend(conditions.iter().map(|term| StateField::of(term, &flow.columns).meaning));
         new.rules.extend((*join_type == JoinType::Anti).then(|| "NOT EXISTS".to_string()));
         new.rules.extend(join_type.keeps_left().then(|| "LEFT JOIN".to_string()));
         new.rules.extend(join_type.keeps_right().then(|| "RIGHT JOIN".to_string()));
@@ -288,7 +290,7 @@ impl GraphPlanner<'_> {
         let mut flow = self.plan(input, &read, false);
         let mut stored = self.project(&mut flow, &read);
         let (row, sort_key) = (flow.fields(&stored), flow.fields(&sorted));
-        let both = [&sort_key[..], &row].concat();
+        let map_entry = [&sort_key[..], &row].concat();
         let waits = self.topology.find(bolt).is_some_and(|bolt| bolt.timing.timer_slot.is_some());
         let (kind, saved) = match self.has_cell(bolt, SqlCell::Row) {
             true if order[0].descending => (Deduplicate, state("deduplicate-state", "value", row)),
@@ -297,10 +299,10 @@ impl GraphPlanner<'_> {
                 let seen = vec![StateField::new("TRUE", "BOOLEAN")];
                 (Deduplicate, state("deduplicate-state", "value", seen))
             }
-            false if waits => (WindowRank, state("window_rank", "map", both)),
-            false if flow.has_updates => (Rank, state("data-state", "map", both)),
+            false if waits => (WindowRank, state("window_rank", "map", map_entry)),
+            false if flow.has_updates => (Rank, state("data-state", "map", map_entry)),
             false if *to == 1 => (Rank, state("Top1-Rank-State", "value", row)),
-            false => (Rank, state("data-state-with-append", "map", both)),
+            false => (Rank, state("data-state-with-append", "map", map_entry)),
         };
         // The key has the order of the input.
         let key = Vec::from_iter(ColumnSet::from_iter(variable(input, partition)));
@@ -350,8 +352,8 @@ impl GraphPlanner<'_> {
         }
         let mut stored = self.project(&mut flow, &read);
         let mut new = self.keyed(OverAggregate, bolt, &flow, &stored, partition);
-        let (all, is_bounded) = (Vec::from_iter(0..calls.len()), frame.preceding.is_some());
-        let accumulators = AccumulatorRow::new(calls, &all, &flow.columns, is_bounded, false);
+        let (all_calls, is_bounded) = (Vec::from_iter(0..calls.len()), frame.preceding.is_some());
+        let accumulators = AccumulatorRow::new(calls, &all_calls, &flow.columns, is_bounded, false);
         new.states = vec![
             state("accState", "value", accumulators.fields.clone()),
             state("inputState", "map", flow.fields(&stored)),
@@ -377,9 +379,9 @@ impl GraphPlanner<'_> {
     /// Plans a pattern or a sort. Both store whole rows.
     pub(super) fn plan_ordered(&mut self, relation: &Relation, bolt: &str) -> Flow {
         let input = &relation.inputs[0];
-        let all = variable(input, &Vec::from_iter(0..input.width())).into_iter().collect();
-        let mut flow = self.plan(input, &all, false);
-        let stored = self.project(&mut flow, &all);
+        let columns = variable(input, &Vec::from_iter(0..input.width())).into_iter().collect();
+        let mut flow = self.plan(input, &columns, false);
+        let stored = self.project(&mut flow, &columns);
         let Operator::Match(pattern) = &relation.operator else {
             let mut new = self.keyed(TemporalSort, bolt, &flow, &stored, &[]);
             new.states = vec![state("dataState", "map", flow.fields(&stored))];
@@ -400,9 +402,10 @@ impl GraphPlanner<'_> {
         new.states = vec![state("sharedBuffer-events", "map", flow.fields(&stored))];
         let mut variables = Vec::new();
         for stage in &pattern.stages {
-            let most = stage.times.1.map(|most| most.to_string()).unwrap_or_default();
+            let (least, most) = stage.times;
+            let most = most.map(|most| most.to_string()).unwrap_or_default();
             let lazy = if stage.greedy { "" } else { "?" };
-            variables.push((stage.name.clone(), format!("{{{},{most}}}{lazy}", stage.times.0)));
+            variables.push((stage.name.clone(), format!("{{{least},{most}}}{lazy}")));
             if let Some(condition) = &stage.condition {
                 let mut row = flow.columns.clone();
                 row.extend(

@@ -156,6 +156,7 @@ macro_rules! is_silent {
     };
 }
 
+/// Generates [`Action`], [`ActionKind`] and their methods. [`table`] describes the syntax.
 macro_rules! define {
     ($(
         $(#[doc = $doc:literal])*

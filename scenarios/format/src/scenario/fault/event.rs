@@ -96,6 +96,7 @@ macro_rules! events {
             }
         }
     };
+    // Internal rules: `=` sets a flag or a field of the subject, `@` matches an observation.
     (= $all:ident, true, $field:ident) => { $all.$field = true };
     (= $all:ident, true, $field:ident $named:ident) => { $all.$named = true };
     (= $all:ident, $field:ident) => { $all.$field = $field.into() };

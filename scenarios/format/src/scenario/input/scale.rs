@@ -7,8 +7,10 @@ use stormglass_sim::units::{Rate, Size};
 use super::{InputSettings, InputSource, MAX_RECORDS};
 use crate::scenario::Scenario;
 
-/// Number of records at which a chosen scale aims: in all, and per task of the widest component.
-const RECORDS: (u64, u64) = (10_000, 600);
+/// Number of records at which a chosen scale aims.
+const TARGET_RECORDS: u64 = 10_000;
+/// Raises the target, for each task of the widest component.
+const RECORDS_PER_TASK: u64 = 600;
 /// Number of keys below which a vocabulary is not scaled, so that tasks keep even shares.
 const MIN_KEYS: u64 = 2_000;
 /// Number of packets for the whole state, if their size is chosen.
@@ -27,9 +29,10 @@ impl Scenario {
         }
         let tasks =
             choice.vertices.values().map(|vertex| &vertex.tasks).chain(choice.parallelism.values());
-        let records = RECORDS.0.max(RECORDS.1 * tasks.max().map_or(0, |most| u64::from(*most)));
-        let mut round = (0..18).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
-        round.find(|scale| count / scale <= 2 * records).unwrap_or(1)
+        let widest = tasks.max().map_or(0, |most| u64::from(*most));
+        let records = TARGET_RECORDS.max(RECORDS_PER_TASK * widest);
+        let mut scales = (0..18).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
+        scales.find(|scale| count / scale <= 2 * records).unwrap_or(1)
     }
 
     /// Returns the simulated records per second of a stream of `topology.vertices`. A thin stream
@@ -111,9 +114,9 @@ impl Scenario {
         let state: u64 = self.topology.vertices.values().map(|vertex| vertex.state.0).sum();
         // A packet occupies a link for 20 to 100 ms, and the queue at the store must not end
         // connections.
-        let patient = (slowest as f64 * network.patience.as_secs_f64() / 8.0) as u64
+        let limit = (slowest as f64 * network.patience.as_secs_f64() / 8.0) as u64
             / u64::from(self.cluster.workers);
-        let packet = (state / PACKETS).clamp(slowest / 50, slowest / 10).min(patient).max(packet.0);
+        let packet = (state / PACKETS).clamp(slowest / 50, slowest / 10).min(limit).max(packet.0);
         (Size(packet), network.send_buffer.max(Size(packet.saturating_mul(3))))
     }
 }

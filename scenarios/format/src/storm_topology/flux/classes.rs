@@ -49,11 +49,8 @@ pub(super) fn refuse(entry: &Entry, help: &str) -> Diagnostic {
 fn references(entry: &Entry) -> Vec<Entry> {
     let own =
         entry.require("ref").into_iter().chain(entry.get("reflist").items().unwrap_or_default());
-    let inner = entry
-        .items()
-        .unwrap_or_default()
-        .into_iter()
-        .chain(entry.fields().unwrap_or_default().into_values());
+    let items = entry.items().unwrap_or_default();
+    let inner = items.into_iter().chain(entry.fields().unwrap_or_default().into_values());
     own.chain(inner.flat_map(|item| references(&item))).collect()
 }
 
@@ -116,8 +113,8 @@ impl FluxComponent {
         let loads = if number("onHeapMemoryLoad")?.is_some() { &LOADS[..] } else { &LOADS[..1] };
         for &(key, setting) in loads {
             let Some(load) = number(key)? else { continue };
-            component.conf.entry("topology.component.resources.map").or_insert(Value::Null)
-                [setting] = (load as f64).into();
+            let resources = component.conf.entry("topology.component.resources.map");
+            resources.or_insert(Value::Null)[setting] = (load as f64).into();
             let value = if key == "cpuLoad" { load.into() } else { (load as f64).into() };
             component.conf.insert(setting.into(), value);
         }
@@ -167,12 +164,10 @@ impl FluxComponent {
             ("addComponentConfig", [key, value]) => {
                 drop(self.conf.insert(key.string()?, value.json()))
             }
-            ("setEnv", [all]) => {
-                self.env = all
-                    .fields()?
-                    .into_iter()
-                    .map(|(name, value)| Ok((name, value.string()?)))
-                    .collect::<Result<_, Diagnostic>>()?
+            ("setEnv", [variables]) => {
+                let variables = variables.fields()?.into_iter();
+                let variables = variables.map(|(name, value)| Ok((name, value.string()?)));
+                self.env = variables.collect::<Result<_, Diagnostic>>()?
             }
             _ => {
                 return Err(entry
@@ -214,6 +209,7 @@ impl FluxComponent {
                 ));
             }
             if class.ends_with("KafkaSpoutConfig$Builder") {
+                // The arguments are the servers, and one topic or a list of them.
                 let topics = &bean.get("constructorArgs").json()[1];
                 let topic = topics[0].as_str().or(topics.as_str());
                 self.conf.extend(topic.map(|name| (KAFKA_TOPIC.into(), name.into())));

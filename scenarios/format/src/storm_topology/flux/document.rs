@@ -21,7 +21,7 @@ pub struct FluxFiles<'a> {
 
 /// Reads a file of Java properties.
 fn properties(text: &str) -> BTreeMap<String, String> {
-    let (mut all, mut lines) = (BTreeMap::new(), text.lines().map(str::trim_start));
+    let (mut values, mut lines) = (BTreeMap::new(), text.lines().map(str::trim_start));
     while let Some(line) = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '!'])) {
         let (mut key, mut text, mut rest) = (None, String::new(), line.chars());
         while let Some(next) = rest.next() {
@@ -47,9 +47,9 @@ fn properties(text: &str) -> BTreeMap<String, String> {
                 _ => text.push(next),
             }
         }
-        all.insert(key.unwrap_or_else(|| std::mem::take(&mut text)), text);
+        values.insert(key.unwrap_or_else(|| std::mem::take(&mut text)), text);
     }
-    all
+    values
 }
 
 impl FluxFiles<'_> {
@@ -65,14 +65,15 @@ impl FluxFiles<'_> {
                 text += line;
                 continue;
             };
+            // `${list[2]}` is an element of a property that is a list.
             let element = || {
                 let (list, index) = name.strip_suffix(']')?.rsplit_once('[')?;
                 let items = Entry::parse(known.as_ref()?.get(list)?, path).ok()?.items().ok()?;
                 items.get(index.parse::<usize>().ok()?)?.text().ok()
             };
             let value = match (self.environment.as_ref().zip(name.strip_prefix("ENV-")), &known) {
-                (Some((all, variable)), _) => all.get(variable).cloned(),
-                (None, Some(all)) => element().or_else(|| all.get(&name).cloned()),
+                (Some((environment, variable)), _) => environment.get(variable).cloned(),
+                (None, Some(known)) => element().or_else(|| known.get(&name).cloned()),
                 (None, None) => {
                     return Err(error_at(path, number, format!("`${{{name}}}` has no value"))
                         .help(
@@ -124,6 +125,7 @@ fn scalar(text: &str) -> Option<Value> {
         }
         [b'0', ..] => whole(&digits, 8),
         _ => {
+            // Colons separate digits of base 60: `1:30` is 90.
             let mut parts = digits.split(':');
             let first = whole(parts.next()?, 10)?;
             parts.try_fold(first, |sum, part| {
@@ -159,14 +161,13 @@ impl Entry {
             _ if self.node.is_null() => &[],
             _ => return Err(self.error("this must be a map").help("write `key: value`")),
         };
-        let mut all: BTreeMap<_, _> =
+        let mut fields: BTreeMap<_, _> =
             entries.iter().map(|(key, value)| (key.clone(), self.child(value))).collect();
-        for merged in
-            all.remove("<<").map_or(Vec::new(), |merged| merged.items().unwrap_or(vec![merged]))
-        {
-            all = merged.fields()?.into_iter().chain(all).collect();
+        let merges = fields.remove("<<").map(|maps| maps.items().unwrap_or(vec![maps]));
+        for merged in merges.unwrap_or_default() {
+            fields = merged.fields()?.into_iter().chain(fields).collect();
         }
-        Ok(all)
+        Ok(fields)
     }
 
     /// Checks that a map has no keys but these, which are separated by spaces.
@@ -222,12 +223,10 @@ impl Entry {
             YamlValue::Plain(text) => scalar(text).unwrap_or_else(|| text.as_str().into()),
             YamlValue::Quoted(text) => text.as_str().into(),
             YamlValue::List(items) => items.iter().map(|item| self.child(item).json()).collect(),
-            YamlValue::Map(_) => self
-                .fields()
-                .unwrap_or_default()
-                .into_iter()
-                .map(|(key, value)| (key, value.json()))
-                .collect(),
+            YamlValue::Map(_) => {
+                let fields = self.fields().unwrap_or_default();
+                fields.into_iter().map(|(key, value)| (key, value.json())).collect()
+            }
         }
     }
 }

@@ -69,19 +69,20 @@ fn stride(size: u64) -> u64 {
 pub(super) fn combinations(window: &FaultWindow<'_>) -> Vec<Combination> {
     let of_kind = |kind: &ActionKind| templates(*kind, window);
     let templates: Vec<FaultTemplate> = ActionKind::ALL.iter().flat_map(of_kind).collect();
-    let mut all: Vec<Combination> = Vec::new();
+    let mut combinations: Vec<Combination> = Vec::new();
     let mut add = |on: EventTriggerSpec, target: &Target, role: Role| {
         let trigger = window.placeholder_trigger(&on);
         // Two protocol roles may resolve to the same process.
-        let trigger_start = all
+        let trigger_start = combinations
             .iter()
-            .rposition(|aim| aim.on.event_name() != on.event_name())
+            .rposition(|known| known.on.event_name() != on.event_name())
             .map_or(0, |at| at + 1);
         for template in templates.iter().filter(|template| template.applies_to(role, target)) {
             let template = FaultTemplate { target: target.clone(), ..template.clone() };
-            let is_duplicate = all[trigger_start..].iter().any(|aim| aim.template == template);
+            let is_duplicate =
+                combinations[trigger_start..].iter().any(|known| known.template == template);
             if !is_duplicate && template.fits_budget(window.scenario, trigger.clone()) {
-                all.push(Combination { on: on.clone(), template });
+                combinations.push(Combination { on: on.clone(), template });
             }
         }
     };
@@ -105,5 +106,5 @@ pub(super) fn combinations(window: &FaultWindow<'_>) -> Vec<Combination> {
         let role = on.role();
         add(on, &Target::Reporter, role);
     }
-    all
+    combinations
 }

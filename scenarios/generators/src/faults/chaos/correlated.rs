@@ -49,9 +49,10 @@ pub(super) fn attrition(
         // Keep only the machines that are still down at that time.
         down_machines.retain(|(until, _)| *until > when);
         let victim_machine = machine(&fault.target);
-        let others =
+        let others_down =
             down_machines.iter().filter(|(_, machine)| *machine != victim_machine).count() as u32;
-        if others + 1 + limits.min_up > machines || when < at && number > 0 {
+        let is_moved_earlier = when < at;
+        if others_down + 1 + limits.min_up > machines || is_moved_earlier && number > 0 {
             continue;
         }
         let until = when + fault.action.lasting().copied().unwrap_or_default();

@@ -45,6 +45,7 @@ const PRECONDITIONS: [Precondition; 4] = [
 const MAX_TUPLES_BETWEEN: u32 = 400;
 /// Maximum time between an operation and the fault that disturbs it.
 const OPERATION_JITTER: Span = Span::millis(30);
+// Probabilities in parts per million.
 const HALF: u32 = 500_000;
 const QUARTER: u32 = 250_000;
 

@@ -77,7 +77,8 @@ const fn phase_profile(phase: Phase) -> (Precondition, Option<Actor>, &'static [
 
 /// Returns the precondition for a phase to occur while faults are injected.
 pub const fn phase_precondition(phase: Phase) -> Precondition {
-    phase_profile(phase).0
+    let (precondition, ..) = phase_profile(phase);
+    precondition
 }
 
 /// Returns a trigger for the start of `phase`, and the process that has `protocol_role` at that
@@ -140,7 +141,8 @@ fn has_operation(needed: Precondition, scenario: &Scenario) -> bool {
 }
 
 pub(super) fn events(scenario: &Scenario) -> Vec<EventKind> {
-    EventKind::ALL.iter().copied().filter(|event| event_profile(*event, scenario).0).collect()
+    let is_possible = |event: &EventKind| event_profile(*event, scenario).0;
+    EventKind::ALL.iter().copied().filter(is_possible).collect()
 }
 
 /// Returns whether an event can occur in a scenario, its precondition, and the highest occurrence

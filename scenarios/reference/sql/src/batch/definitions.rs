@@ -108,11 +108,8 @@ impl Fold {
 
     pub(super) fn merge(&mut self, call: &AggregateCall, other: &Fold) -> Outcome {
         if call.distinct {
-            return other
-                .lists
-                .iter()
-                .flat_map(|lists| &lists.seen)
-                .try_for_each(|value| self.add_value(call, value));
+            let mut seen = other.lists.iter().flat_map(|lists| &lists.seen);
+            return seen.try_for_each(|value| self.add_value(call, value));
         }
         let is_sum = matches!(call.function, Aggregate::Sum | Aggregate::Average);
         let ty = if is_sum { total_type(call) } else { argument_type(call) };

@@ -139,12 +139,12 @@ impl<'a> OverlappingWindows<'a> {
         let mut late = BTreeMap::<Row, BTreeMap<i64, i64>>::new();
         for LateRow { row, change, watermark, .. } in late_rows {
             let (first, end) = span_of(&slicing, row);
-            let (changes, delta) =
-                (late.entry(row.clone()).or_default(), if change.adds() { 1 } else { -1 });
+            let changes = late.entry(row.clone()).or_default();
+            let delta = if change.adds() { 1 } else { -1 };
+            // The change misses the windows that had closed when it arrived.
             *changes.entry(first).or_default() -= delta;
-            *changes
-                .entry(slicing.first_open_end(first, *watermark).unwrap_or(end))
-                .or_default() += delta;
+            let first_open = slicing.first_open_end(first, *watermark).unwrap_or(end);
+            *changes.entry(first_open).or_default() += delta;
         }
         OverlappingWindows {
             calls,
@@ -230,9 +230,11 @@ impl Stage for OverlappingWindows<'_> {
         let (mut keys, step, mut kept) =
             (std::mem::replace(&mut self.keys, ByKey::new()), self.slicing.windows.step, 0);
         keys.retain(until == i64::MAX, |key, spans| {
-            let (first, end) = spans
-                .keys()
-                .fold((i64::MAX, i64::MIN), |all, span| (all.0.min(span.0), all.1.max(span.1)));
+            let (first, end) =
+                spans.keys().fold((i64::MAX, i64::MIN), |(min, max), &(first, end)| {
+                    (min.min(first), max.max(end))
+                });
+            // The first end of a window after a time, from `first` to `end`.
             let next_after = |time: i64| {
                 first + (time.clamp(first - step, end - step) - first + step) / step * step
             };

@@ -66,11 +66,11 @@ impl<'a> NearJoin<'a> {
         let (mut limits, widths) = (BTreeMap::new(), widths(join));
         for condition in on {
             if let Node::Call(Operation::Compare([less, _, greater]), args) = &condition.node
-                && let Some(((a, x), (b, y))) =
+                && let Some(((a, a_offset), (b, b_offset))) =
                     column_with_offset(&args[0]).zip(column_with_offset(&args[1]))
             {
-                limits.extend((!greater).then_some(((a, b), x.saturating_add(y))));
-                limits.extend((!less).then_some(((b, a), x.saturating_add(y))));
+                limits.extend((!greater).then_some(((a, b), a_offset.saturating_add(b_offset))));
+                limits.extend((!less).then_some(((b, a), a_offset.saturating_add(b_offset))));
             }
         }
         let is_time = |at| {
@@ -78,14 +78,12 @@ impl<'a> NearJoin<'a> {
                 matches!(column.role, Role::Rowtime | Role::WindowEnd)
             })
         };
-        let (times, reach) = limits.iter().filter(|((left, _), _)| is_time(*left)).find_map(
-            |(&(left, right), limit)| {
-                Some((
-                    [left, right.checked_sub(widths[0])?],
-                    *limit.max(limits.get(&(right, left))?),
-                ))
-            },
-        )?;
+        let mut of_times = limits.iter().filter(|((left, _), _)| is_time(*left));
+        let (times, reach) = of_times.find_map(|(&(left, right), limit)| {
+            let times = [left, right.checked_sub(widths[0])?];
+            let reverse_limit = limits.get(&(right, left))?;
+            Some((times, *limit.max(reverse_limit)))
+        })?;
         let (keys, rows) = (equated(on, widths[0]), ByKey::new());
         Some(NearJoin {
             on,
@@ -138,6 +136,7 @@ impl Stage for NearJoin<'_> {
                     self.row_count -= 1;
                     if self.join_type.keeps(side) && !has_match {
                         row.resize(self.widths[0] + self.widths[1], Value::Null);
+                        // The nulls come before a right row.
                         row.rotate_right(side * self.widths[0]);
                         emit(&row)?;
                     }
@@ -246,7 +245,7 @@ pub(super) fn join_with_late(
         let other = 1 - late_row.side;
         let is_ahead =
             |row: &&Row| row[late_row.other_time_column] > Value::Int(late_row.watermark);
-        let mut found: BTreeMap<&Row, usize> = BTreeMap::new();
+        let mut partners: BTreeMap<&Row, usize> = BTreeMap::new();
         let same_key =
             by_key.entry(key_of(&keys, late_row.side, &late_row.row)?.iter(), Default::default);
         for candidate in same_key[other].iter().copied().filter(is_ahead).chain(old_matches) {
@@ -256,11 +255,11 @@ pub(super) fn join_with_late(
             };
             if condition.as_ref().map_or(Ok(true), |on| on.holds(&pair))? {
                 pairs.push(pair);
-                *found.entry(candidate).or_default() += 1;
+                *partners.entry(candidate).or_default() += 1;
             }
         }
-        unmatched.extend(found.is_empty().then_some(*late_row));
-        for (partner, copies) in found {
+        unmatched.extend(partners.is_empty().then_some(*late_row));
+        for (partner, copies) in partners {
             let known = matched[other].entry(partner.clone()).or_default();
             *known = copies.max(*known);
         }

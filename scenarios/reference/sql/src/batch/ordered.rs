@@ -47,7 +47,7 @@ impl Frames<'_> {
         let by_position = frame.by_rows
             || has(|function| matches!(function, Aggregate::RowNumber | Aggregate::Lag(_)));
         let time = |row: &Row| time_of(row, order.first().map(|by| by.column));
-        let (mut output, mut folded, mut needed) = (Row::new(), state.emitted, 0);
+        let (mut output, mut frame_end, mut first_needed) = (Row::new(), state.emitted, 0);
         let peer_groups = rows[state.emitted..].chunk_by(|a, b| compare_rows(order, a, b).is_eq());
         for peers in peer_groups.take_while(|peers| time(&peers[0]) <= until) {
             // A sum of doubles, for example, depends on the order of its values.
@@ -67,8 +67,9 @@ impl Frames<'_> {
             let (start, end) = (state.emitted, state.emitted + peers.len());
             (state.emitted, state.peer_groups) = (end, state.peer_groups + 1);
             for at in start..end {
+                // An unbounded frame keeps its folds, and adds only the new rows.
                 let first = match frame.preceding {
-                    None => folded,
+                    None => frame_end,
                     Some(before) if frame.by_rows => at.saturating_sub(before as usize),
                     Some(before) => rows
                         .partition_point(|row| time(row) < time(&rows[at]).saturating_sub(before)),
@@ -77,17 +78,17 @@ impl Frames<'_> {
                     folds.clear();
                 }
                 folds.resize_with(calls.len(), Fold::default);
-                (needed, folded) = (first, if frame.by_rows { at + 1 } else { end });
+                (first_needed, frame_end) = (first, if frame.by_rows { at + 1 } else { end });
                 output.clear();
                 push_row(&mut output, &rows[at]);
                 for (call, fold) in calls.iter().zip(&mut *folds) {
-                    rows[first..folded].iter().try_for_each(|row| fold.add_row(call, row))?;
+                    rows[first..frame_end].iter().try_for_each(|row| fold.add_row(call, row))?;
                     output.push(match call.function {
                         Aggregate::RowNumber => ((state.forgotten + at + 1) as i64).into(),
                         Aggregate::Rank => ((state.forgotten + start + 1) as i64).into(),
                         Aggregate::DenseRank => (state.peer_groups as i64).into(),
                         Aggregate::Lag(back) => {
-                            needed = needed.min(at.saturating_sub(back));
+                            first_needed = first_needed.min(at.saturating_sub(back));
                             at.checked_sub(back)
                                 .map_or(Ok(Value::Null), |at| call.args[0].eval(&rows[at]))?
                         }
@@ -97,8 +98,9 @@ impl Frames<'_> {
                 emit(&output)?;
             }
         }
-        rows.drain(..needed);
-        (state.emitted, state.forgotten) = (state.emitted - needed, state.forgotten + needed);
+        rows.drain(..first_needed);
+        (state.emitted, state.forgotten) =
+            (state.emitted - first_needed, state.forgotten + first_needed);
         Ok(())
     }
 }
@@ -144,7 +146,8 @@ impl Stage for Rankings<'_> {
     fn add(&mut self, _: usize, row: &[Value], _: Emit<'_>) -> BatchResult<()> {
         let rows = self.keys.entry(self.partition.iter().map(|at| &row[*at]), SmallVec::new);
         let is_before = |a: &[Value], b: &[Value]| compare_rows(self.order, a, b).is_lt();
-        let last = self.ranks.1.max(1) as usize - 1;
+        let (_, to) = self.ranks;
+        let last = to.max(1) as usize - 1;
         if last == 0
             && let [only] = &mut rows[..]
             && is_before(row, only)
@@ -163,7 +166,8 @@ impl Stage for Rankings<'_> {
         self.keys.len()
     }
     fn settle(&mut self, until: i64, emit: Emit<'_>) -> BatchResult<()> {
-        let within = |at: &usize| (self.ranks.0..=self.ranks.1).contains(&(*at as i64 + 1));
+        let (from, to) = self.ranks;
+        let within = |at: &usize| (from..=to).contains(&(*at as i64 + 1));
         self.keys.retain(until == i64::MAX, |key, rows| {
             if time_of(key, self.end) > until {
                 return Ok(true);

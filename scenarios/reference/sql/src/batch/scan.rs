@@ -51,7 +51,9 @@ pub(crate) fn undo_changes<'a, 'l>(
     Box::new(move |emit| {
         let has_more = scan(&mut |row| {
             let times = surplus.get_mut(row).filter(|times| **times > 0);
-            times.map(|times| *times -= 1).map_or_else(|| emit(row), Ok)
+            let Some(times) = times else { return emit(row) };
+            *times -= 1;
+            Ok(())
         })?;
         // A dropped retraction leaves its row in place.
         for (row, times) in surplus.iter().take_while(|_| !has_more) {
@@ -199,12 +201,10 @@ impl<T, A: Array<Item = Value>> ByKey<T, A> {
         self.key.clear();
         key.for_each(|value| value.push_to(&mut self.key));
         let (hash, next) = (fingerprint(&self.key), self.len());
-        let at = self
-            .index
-            .find(hash, |(_, at)| self.entries[*at].0.iter().eq(&self.key))
-            .map_or(next, |entry| entry.1);
+        let known = self.index.find(hash, |(_, at)| self.entries[*at].0.iter().eq(&self.key));
+        let at = known.map_or(next, |(_, at)| *at);
         if at == next {
-            self.index.insert_unique(hash, (hash, at), |entry| entry.0);
+            self.index.insert_unique(hash, (hash, at), |(hash, _)| *hash);
             self.entries.push((self.key[..].into(), new()));
         }
         &mut self.entries[at].1
@@ -225,7 +225,7 @@ impl<T, A: Array<Item = Value>> ByKey<T, A> {
         for (key, mut value) in std::mem::replace(&mut self.entries, kept) {
             if visit(&key, &mut value)? {
                 let hash = fingerprint(&key);
-                self.index.insert_unique(hash, (hash, self.entries.len()), |entry| entry.0);
+                self.index.insert_unique(hash, (hash, self.entries.len()), |(hash, _)| *hash);
                 self.entries.push((key, value));
             }
         }

@@ -52,6 +52,7 @@ impl TableScan {
                 return Ok(Some(cursor));
             }
             let tuples = cursor.parsed.tuples_of(record, offset).expect("the segment is parsed");
+            // Each tuple begins with the kind of its change.
             tuples.chunks(1 + self.table.columns.len()).try_for_each(|tuple| emit(&tuple[1..]))?;
             cursor.next += 1;
         }

@@ -27,19 +27,19 @@ fn variable_of(expr: &Expr) -> Option<&str> {
 impl Env<'_> {
     pub(super) fn matches(&self, input: &Grid, clause: &MatchRecognize) -> Known<Grid> {
         let labels = Vec::from_iter(
-            input.labels.iter().map(|label| (ANY_TABLE.to_string(), label.1.clone())),
+            input.labels.iter().map(|(_, name)| (ANY_TABLE.to_string(), name.clone())),
         );
         let (env, mut result) = (self.at(&labels, &[]), Grid::default());
         for key in &clause.partition {
             let Some(at) = env.column(key) else { return unknown("this PARTITION BY") };
             result.labels.push((String::new(), labels[at].1.clone()));
         }
-        result
-            .labels
-            .extend(clause.measures.iter().map(|measure| (String::new(), measure.1.name.clone())));
+        for (_, alias) in &clause.measures {
+            result.labels.push((String::new(), alias.name.clone()));
+        }
         for partition in env.partitions(&input.rows, &clause.partition)? {
             let order = env.sorted(&input.rows, partition, &clause.order, true)?;
-            let rows = Vec::from_iter(order.iter().map(|entry| &input.rows[entry.1]));
+            let rows = Vec::from_iter(order.iter().map(|(_, at)| &input.rows[*at]));
             let (mut start, mut is_open) = (0, false);
             while start < rows.len() {
                 let matched = match env.attempt(&rows[start..], clause)? {
@@ -54,13 +54,13 @@ impl Env<'_> {
                     }
                 };
                 let shown =
-                    clause.partition.iter().chain(clause.measures.iter().map(|measure| &measure.0));
+                    clause.partition.iter().chain(clause.measures.iter().map(|(expr, _)| expr));
                 result.rows.push(Env { matched: Some(&matched), ..env }.values(shown)?);
                 let skip = match &clause.skip {
                     SkipTo::NextRow => Some(1),
                     SkipTo::PastLastRow => Some(matched.len()),
-                    SkipTo::First(to) => matched.iter().position(|row| row.0 == to.name),
-                    SkipTo::Last(to) => matched.iter().rposition(|row| row.0 == to.name),
+                    SkipTo::First(to) => matched.iter().position(|(name, _)| *name == to.name),
+                    SkipTo::Last(to) => matched.iter().rposition(|(name, _)| *name == to.name),
                 };
                 start += skip.filter(|rows| *rows > 0).map_or_else(|| unknown("this SKIP"), Ok)?;
             }
@@ -83,18 +83,19 @@ impl Env<'_> {
         let time = |row: &Line| self.at(self.labels, row).millis(&clause.order[0].expr);
         let (mut matched, mut current) = (Matched::new(), 0);
         let taken = |matched: &Matched<'_>, variable: &Variable| {
-            matched.iter().filter(|row| row.0 == variable.name.name).count()
+            matched.iter().filter(|(name, _)| *name == variable.name.name).count()
         };
         for row in rows {
+            // The variables that the row fits, and whether each already has its maximum of rows.
             let mut fitting = Vec::new();
             for (at, variable) in pattern.iter().enumerate().skip(current) {
                 let count = taken(&matched, variable);
                 let with = [&matched[..], &[(variable.name.name.as_str(), *row)]].concat();
                 let condition =
-                    clause.define.iter().find(|definition| definition.0.name == variable.name.name);
+                    clause.define.iter().find(|(defined, _)| defined.name == variable.name.name);
                 if !(is_fixed(variable) && count == variable.min)
                     && (Env { matched: Some(&with), ..*self })
-                        .holds(condition.map(|definition| &definition.1))?
+                        .holds(condition.map(|(_, expr)| expr))?
                 {
                     fitting.push((at, Some(count) == variable.max));
                 }
@@ -119,7 +120,7 @@ impl Env<'_> {
     /// Returns the value of a column, of `FIRST`, `LAST` or an aggregate over the rows of a match.
     pub(super) fn navigate(&self, expr: &Expr, matched: &[(&str, &Line)]) -> Option<Known<Datum>> {
         let is_meant = |row: &&(&str, &Line)| variable_of(expr).is_none_or(|name| name == row.0);
-        let mut rows = Vec::from_iter(matched.iter().filter(is_meant).map(|row| row.1));
+        let mut rows = Vec::from_iter(matched.iter().filter(is_meant).map(|(_, row)| *row));
         let (is_first, arguments) = match &expr.kind {
             ExprKind::Name(_) => (false, std::slice::from_ref(expr)),
             ExprKind::Call(call) => match call.name.name.to_ascii_uppercase().as_str() {

@@ -154,25 +154,20 @@ fn calculate(a: &Datum, operator: Arithmetic, b: &Datum) -> Known<Datum> {
 
 fn function(name: &str, arguments: &[Datum]) -> Known<Datum> {
     require_alike(arguments).or_else(|_| unknown(format!("this call of {name}")))?;
-    let mut all = arguments.iter().cloned();
+    let mut values = arguments.iter().cloned();
     Ok(match (name, arguments) {
-        ("ARRAY", _) => Array(all.collect()),
-        ("COALESCE" | "IFNULL", _) => all.find(|value| *value != Null).unwrap_or(Null),
-        ("NULLIF", [a, b]) => {
-            if a == b {
-                Null
-            } else {
-                a.clone()
-            }
-        }
+        ("ARRAY", _) => Array(values.collect()),
+        ("COALESCE" | "IFNULL", _) => values.find(|value| *value != Null).unwrap_or(Null),
+        ("NULLIF", [a, b]) if a == b => Null,
+        ("NULLIF", [a, _]) => a.clone(),
         ("MOD", [a, b]) => calculate(a, Arithmetic::Remainder, b)?,
         ("GREATEST" | "ABS" | "CONCAT" | "CHAR_LENGTH", _) if arguments.contains(&Null) => Null,
-        ("GREATEST", _) => all.max().unwrap_or(Null),
-        ("LEAST", _) => all.min().unwrap_or(Null),
+        ("GREATEST", _) => values.max().unwrap_or(Null),
+        ("LEAST", _) => values.min().unwrap_or(Null),
         ("ABS", [Int(number)]) => int(number.checked_abs())?,
         ("CHAR_LENGTH", [Text(text)]) => Int(text.chars().count() as i64),
         ("CONCAT", [Text(_), ..]) => Text(
-            all.map(|value| if let Text(text) = value { text } else { String::new() }).collect(),
+            values.map(|value| if let Text(text) = value { text } else { String::new() }).collect(),
         ),
         _ => return unknown(format!("this call of {name}")),
     })
@@ -181,8 +176,8 @@ fn function(name: &str, arguments: &[Datum]) -> Known<Datum> {
 fn interval(number: &str, unit: &str) -> Known<Datum> {
     let units = [("SECOND", 1e3), ("MINUTE", 6e4), ("HOUR", 3.6e6), ("DAY", 8.64e7)];
     let length =
-        units.iter().find(|known| unit.trim_end_matches(['S', 's']).eq_ignore_ascii_case(known.0));
-    match length.zip(number.parse::<f64>().ok()).map(|(unit, number)| unit.1 * number) {
+        units.iter().find(|(name, _)| unit.trim_end_matches(['S', 's']).eq_ignore_ascii_case(name));
+    match length.zip(number.parse::<f64>().ok()).map(|(&(_, millis), number)| millis * number) {
         Some(millis) if millis.fract() == 0.0 => Ok(Interval(millis as i64)),
         _ => unknown("this interval"),
     }
@@ -283,6 +278,7 @@ impl Env<'_> {
             (ExprKind::Exists(query), _) => Bool(!self.subquery(query)?.rows.is_empty()),
             (ExprKind::Query(query), _) => column(query)?.pop().unwrap_or(Null),
             (ExprKind::Case { operand, .. }, _) => {
+                // An arm is a test and its result. `ELSE` has only a result.
                 let (wanted, arms) = values.split_at(operand.is_some().into());
                 require_alike(arms.chunks(2).filter_map(<[Datum]>::last))?;
                 for arm in arms.chunks(2) {
@@ -356,7 +352,7 @@ impl Env<'_> {
         };
         let mut over = over.clone();
         while let Some(name) = over.base.take() {
-            let Some((_, base)) = select.windows.iter().find(|window| window.0.name == name.name)
+            let Some((_, base)) = select.windows.iter().find(|(known, _)| known.name == name.name)
             else {
                 return unknown("this window");
             };
@@ -376,13 +372,13 @@ impl Env<'_> {
         let end = if by_rows {
             place
         } else {
-            order.iter().rposition(|entry| entry.0 == *key).unwrap_or(place)
+            order.iter().rposition(|(other, _)| other == key).unwrap_or(place)
         };
         let first = match (start.map(|start| self.value(&start)).transpose()?, &key[..]) {
             (None, _) => 0,
             (Some(Int(back)), _) if by_rows => place.saturating_sub(back as usize),
             (Some(Interval(back)), [Time(now)]) => {
-                order.partition_point(|entry| entry.0[0] < Time(now - back))
+                order.partition_point(|(other, _)| other[0] < Time(now - back))
             }
             _ => return unknown("this frame"),
         };
@@ -394,7 +390,7 @@ impl Env<'_> {
             }
             _ => self.aggregate(
                 call,
-                &Vec::from_iter(order[first..=end].iter().map(|entry| &rows[entry.1])),
+                &Vec::from_iter(order[first..=end].iter().map(|(_, at)| &rows[*at])),
             ),
         }
     }

@@ -49,9 +49,9 @@ impl RaftChecker {
             return;
         };
         let Some(term) = leader.logs.certain().and_then(|log| log.term_at(index)) else { return };
-        let durable_on = self.replicas.iter().filter(|(_, r)| r.has_durable(index, term));
-        let having = durable_on.map(|(node, _)| *node).collect();
-        let commit = LeaderCommit { index, durable_on: having, witness: **event };
+        let holders = self.replicas.iter().filter(|(_, r)| r.has_durable(index, term));
+        let durable_on = holders.map(|(node, _)| *node).collect();
+        let commit = LeaderCommit { index, durable_on, witness: **event };
         if let Some((voters, _)) = self.membership(event.node) {
             self.check_majority(&commit, (index, term), voters, event);
         }
@@ -73,7 +73,7 @@ impl RaftChecker {
         if self.committed.term_at(index) != Some(term) {
             return;
         }
-        let at = self.recent_commits.partition_point(|word| word.index < index);
+        let at = self.recent_commits.partition_point(|commit| commit.index < index);
         if let Some(commit) = self.recent_commits.get(at).cloned() {
             self.check_majority(&commit, (index, term), voters, event);
         }

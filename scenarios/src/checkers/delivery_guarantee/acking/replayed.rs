@@ -46,9 +46,12 @@ impl ReplayTracker {
     /// committed record.
     fn first_of_window(&self, partition: Partition, committed: u64) -> u64 {
         let log = &self.log.partitions[usize::from(partition.0)];
-        let Some(last) = committed.checked_sub(1).and_then(|at| log.arrival(at)) else { return 0 };
+        let last = committed.checked_sub(1).and_then(|offset| log.arrival(offset));
+        let Some(last) = last else {
+            return 0;
+        };
         let is_in_window =
-            |at: &u64| log.arrival(*at).is_some_and(|arrival| last.since(arrival) < self.window);
+            |offset: &u64| log.arrival(*offset).is_some_and(|at| last.since(at) < self.window);
         (0..committed).rev().take_while(is_in_window).last().unwrap_or(committed)
     }
 

@@ -1,6 +1,6 @@
 //! Verifies, if a service lists its rows, that the table of each transactional sink finally has
-//! exactly the committed rows (`output-equals-oracle`). `outputs` compares the committed rows with
-//! the oracle's.
+//! exactly the committed rows (`output-equals-oracle`). `ExpectedOutputs` compares the committed
+//! rows with the oracle's.
 //!
 //! Does not verify: the order of rows, or intermediate states.
 
@@ -58,11 +58,12 @@ impl CommittedRows {
         }
         let sinks = dataflow.topology.sinks().filter(|sink| sink.service == service);
         for sink in sinks.filter(is_transactional_sink) {
-            let digest_in = |all: &SortedMap<ComponentId, RowDigest>| all.get(&sink.id).copied();
+            let digest_in =
+                |digests: &SortedMap<ComponentId, RowDigest>| digests.get(&sink.id).copied();
             let found = digest_in(&tables).unwrap_or_default();
             let expected = digest_in(&self.0).unwrap_or_default();
             if found != expected {
-                let (component, rows, committed) = (sink.id, found.0, expected.0);
+                let (component, (rows, _), (committed, _)) = (sink.id, found, expected);
                 let finding = Finding::CommittedRowsDiffer { component, rows, committed };
                 findings.report(dataflow.subject_of(component), finding, []);
             }

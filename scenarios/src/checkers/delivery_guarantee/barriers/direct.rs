@@ -34,8 +34,9 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 use super::sums::{Sum, SumChecker};
 use crate::checkers::checker::{RunDescription, ServiceAddresses};
 
-/// Fingerprint of an output's key; 0 if the sink is not keyed.
+/// Fingerprint of an output's key.
 type Key = u64;
+const NO_KEY: Key = 0;
 
 /// A row of an idempotent sink.
 #[derive(Clone, Copy, Debug)]
@@ -141,12 +142,12 @@ impl DirectSinkChecker {
             let count = removed[usize::from(spout.id.0)].len();
             self.removed_before.insert((history.generation(), spout.id), count);
         }
-        for at in (0..self.written.len()).filter(|at| !history.is_spared(*at)) {
-            if let Some(confirmed) = self.confirmed.get_mut(&TaskId(at as u16)) {
+        for task in (0..self.written.len()).filter(|task| !history.is_spared(*task)) {
+            if let Some(confirmed) = self.confirmed.get_mut(&TaskId(task as u16)) {
                 *confirmed = 0;
             }
-            for write in std::mem::take(&mut self.written[at]) {
-                self.roll_back(TaskId(at as u16), write, dataflow);
+            for write in std::mem::take(&mut self.written[task]) {
+                self.roll_back(TaskId(task as u16), write, dataflow);
             }
         }
     }
@@ -186,11 +187,12 @@ impl DirectSinkChecker {
                 && self.confirmed.get(&task) == Some(&sequence) =>
             {
                 self.confirmed.insert(task, sequence + 1);
-                self.record_write(task, true, (0, (root, child, print)), dataflow);
+                let is_current = true;
+                self.record_write(task, is_current, (NO_KEY, (root, child, print)), dataflow);
             }
             Observation::Appended { task, generation, root, child, print } => {
                 let is_current = generation == history.generation_of(task);
-                self.record_write(task, is_current, (0, (root, child, print)), dataflow);
+                self.record_write(task, is_current, (NO_KEY, (root, child, print)), dataflow);
             }
             Observation::Upserted { task, generation, sequence, key, root, child, print } => {
                 let is_current = generation == history.generation_of(task);
@@ -348,12 +350,11 @@ impl DirectSinkChecker {
             let Some((component, delivery)) = direct_sink(dataflow, task) else { continue };
             let task_writes = visible.iter().find(|visible| visible.task == task);
             let actual = task_writes.map_or(&[][..], |visible| &visible.outputs);
-            let mismatch = actual.iter().zip(&outputs).find(|(theirs, mine)| theirs != mine);
+            let mismatch = actual.iter().zip(&outputs).find(|(found, expected)| found != expected);
             if let Some((actual_write, oracle_write)) = mismatch {
-                let written = |&(key, output): &(Key, SinkOutput)| SinkWrite {
-                    tuple: tuple_id(output),
-                    fingerprint: output.2,
-                    key,
+                let written = |&(key, output): &(Key, SinkOutput)| {
+                    let (.., fingerprint) = output;
+                    SinkWrite { tuple: tuple_id(output), fingerprint, key }
                 };
                 let (found, expected) = (written(actual_write), written(oracle_write));
                 let finding = Finding::WriteDiffers { task, found, expected };
@@ -361,7 +362,7 @@ impl DirectSinkChecker {
             }
             sums.iter().for_each(|(key, value)| self.sums.add_expected((component, *key), *value));
             if delivery == Delivery::Idempotent {
-                let row = |(key, mine)| ((component, key), (mine, history.generation_of(task)));
+                let row = |(key, output)| ((component, key), (output, history.generation_of(task)));
                 self.expected.extend(outputs.into_iter().map(row));
             }
         }
@@ -369,8 +370,8 @@ impl DirectSinkChecker {
 
     /// Whether a row is from a write that was rolled back, and later than the oracle's last one.
     fn is_rolled_back(&self, (component, key): (u16, Key), row: &Row) -> bool {
-        let is_later = |(output, generation): &(SinkOutput, Generation)| {
-            output.2 != row.fingerprint && *generation <= row.generation
+        let is_later = |((.., print), generation): &(SinkOutput, Generation)| {
+            *print != row.fingerprint && *generation <= row.generation
         };
         self.rolled_back.contains_key(&(component, key, row.fingerprint))
             && self.expected.get(&(component, key)).is_none_or(is_later)
@@ -469,10 +470,9 @@ impl DirectSinkChecker {
             };
             findings.report(dataflow.subject_of(component), finding, []);
         }
-        let unexpected = self
-            .rows
-            .iter()
-            .find(|(key, row)| !self.expected.contains_key(key) && !is_explained(**key, row));
+        let mut rows = self.rows.iter();
+        let unexpected =
+            rows.find(|(key, row)| !self.expected.contains_key(key) && !is_explained(**key, row));
         if let Some((&(component, key), row)) = unexpected {
             let (component, generation) = (ComponentId(component), row.generation);
             let finding = Finding::RowUnexpected { component, key, generation };

@@ -113,14 +113,15 @@ impl ExpiryChecker {
 
     /// Ends a sink's transaction, which may be empty, and begins the next.
     pub(crate) fn on_snapshot(&mut self, key: TransactionKey, at: Instant) {
-        let began = self.start_times.insert(key.0, at);
+        let (task, ..) = key;
+        let began = self.start_times.insert(task, at);
         self.ended.insert(key, OpenPeriod { began: began.unwrap_or(at), ended: at });
     }
 
     /// Drops transactions before a completed checkpoint that never reached the receiver: they were
     /// empty.
     pub(crate) fn on_checkpoint_completed(&mut self, checkpoint: CheckpointId) {
-        self.ended.retain(|(_, _, ends), _| *ends >= checkpoint);
+        self.ended.retain(|(_, _, ended_by), _| *ended_by >= checkpoint);
     }
 
     /// Records a pre-commit. Repeated pre-commits are ignored.
@@ -172,7 +173,7 @@ impl ExpiryChecker {
     ) {
         let (expiring, later): (SortedMap<_, _>, _) = std::mem::take(&mut self.pre_committed)
             .into_iter()
-            .partition(|((task, ..), (_, held))| *held <= up_to && is_selected(*task));
+            .partition(|((task, ..), (_, at))| *at <= up_to && is_selected(*task));
         self.pre_committed = later;
         for (key, (open, _)) in expiring {
             self.expired.push(ExpiredTransaction::new(key, open, cause, staging));
@@ -190,10 +191,8 @@ impl ExpiryChecker {
 
     /// Returns the number of outputs of completed checkpoints that were destroyed with a log.
     pub(crate) fn destroyed_outputs(&self) -> u64 {
-        let destroyed = self
-            .expired
-            .iter()
-            .filter(|expired| expired.is_lost && expired.cause == ExpiryCause::Destroyed);
+        let lost = self.expired.iter().filter(|expired| expired.is_lost);
+        let destroyed = lost.filter(|expired| expired.cause == ExpiryCause::Destroyed);
         destroyed.map(|expired| expired.outputs.len() as u64).sum()
     }
 
@@ -230,10 +229,10 @@ impl ExpiryChecker {
 
     /// Reports lost outputs at the end of the run, unless outages beyond the assumption explain
     /// them.
-    pub(crate) fn finish(&mut self, dataflow: &Dataflow, at: Instant, findings: &mut Findings) {
+    pub(crate) fn finish(&mut self, dataflow: &Dataflow, now: Instant, findings: &mut Findings) {
         let ExpiryChecker { timeout, assumes_short_outages: assumed, .. } = *self;
         let outage = |expired: &ExpiredTransaction| {
-            expired.open.outage(expired.commit_requested.unwrap_or(at), timeout)
+            expired.open.outage(expired.commit_requested.unwrap_or(now), timeout)
         };
         let lost = || self.expired.iter().filter(|expired| expired.is_timeout_loss());
         let outputs: u64 = lost().map(|expired| expired.outputs.len() as u64).sum();
@@ -251,7 +250,7 @@ impl ExpiryChecker {
             Some(expired.commit_requested?.since(expired.open.began))
         };
         let open_times: Option<Vec<Span>> = lost().map(open_time).collect();
-        let longest_open = open_times.and_then(|all| all.into_iter().max());
+        let longest_open = open_times.and_then(|times| times.into_iter().max());
         let enough = longest_open.map(|open| Span::secs(open.as_nanos() / 1_000_000_000 + 1));
         match lost().find(|expired| !is_excused(expired)) {
             Some(first) => {
@@ -262,7 +261,7 @@ impl ExpiryChecker {
                     ExpiryCause::TimedOut(seen) => vec![seen],
                     ExpiryCause::Destroyed | ExpiryCause::Abandoned => Vec::new(),
                 };
-                let at = events.first().map_or(at, |seen| seen.at);
+                let at = events.first().map_or(now, |seen| seen.at);
                 let subject = dataflow.subject(task);
                 findings.raise(Violation { subject, finding, at, events });
             }

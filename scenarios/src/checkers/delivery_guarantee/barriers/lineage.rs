@@ -25,6 +25,7 @@ use crate::outcome::DuplicateFacts;
 
 /// Maximum depth below the root at which child numbers are tracked.
 const EXACT_DEPTH: u32 = 2;
+const MAX_LISTED_RECORDS: usize = 5;
 
 /// Tracks which records have taken effect in which component.
 #[derive(Clone, Debug)]
@@ -211,7 +212,7 @@ impl Lineage {
             if let ComponentKind::Sink(_) = component.kind {
                 let effects = &mut all_effects[index_of(component)];
                 (effects.applied, effects.total) = (visible.applied.clone(), visible.total);
-                effects.applied.iter_mut().for_each(|track| track.allowed_repeats += 1);
+                effects.applied.iter_mut().for_each(|tuples| tuples.allowed_repeats += 1);
             }
         }
     }
@@ -236,7 +237,7 @@ impl Lineage {
                     let root = Root::new(Partition(partition as u16), offset);
                     if !covered.in_flight.contains(&root) {
                         lost += 1;
-                        first.extend(Some(root).filter(|_| first.len() < 5));
+                        first.extend(Some(root).filter(|_| first.len() < MAX_LISTED_RECORDS));
                     }
                 }
             }
@@ -272,7 +273,7 @@ impl ComponentEffects {
     ) -> Option<&'e ExecutionEntry> {
         let mut first = None;
         // Cache the sender's set, because inputs arrive in batches.
-        let mut from = (Sender::BROKER, self.applied.first_mut());
+        let (mut sender, mut applied) = (Sender::BROKER, self.applied.first_mut());
         for entry in entries {
             if entry.group().is_none() {
                 if self.has_broadcasts {
@@ -280,13 +281,14 @@ impl ComponentEffects {
                 }
                 continue;
             }
-            if from.0 != entry.from {
-                from = (entry.from, self.applied.get_mut(sender_index(dataflow, entry.from)));
+            if sender != entry.from {
+                sender = entry.from;
+                applied = self.applied.get_mut(sender_index(dataflow, sender));
             }
             self.total += 1;
-            let is_new = from.1.as_mut().is_none_or(|track| match tracks_children {
-                true => track.insert(entry.root, entry.child),
-                false => !(track.contains(entry.root, Child::ROOT) && was_covered(entry.root)),
+            let is_new = applied.as_mut().is_none_or(|tuples| match tracks_children {
+                true => tuples.insert(entry.root, entry.child),
+                false => !(tuples.contains(entry.root, Child::ROOT) && was_covered(entry.root)),
             });
             if !is_new {
                 self.duplicates += 1;

@@ -115,7 +115,8 @@ impl RestoreChecker {
         let may_publish = self.completed_since(transaction).any(|completed| completed.may_publish);
         covering.filter(|_| may_publish).ok_or(covering)
     }
-    /// Returns the completed checkpoints of a generation with ids from `from` on, newest first.
+    /// Returns the completed checkpoints of a transaction's generation from its own on, newest
+    /// first.
     #[inline]
     fn completed_since(
         &self,

@@ -98,9 +98,10 @@ impl Snapshots {
 
     /// Adds published outputs to the snapshots of the checkpoints that cover them.
     pub(crate) fn on_published(&mut self, key: TransactionKey, outputs: &[SinkOutput]) {
-        for retained in self.retained.iter_mut().flat_map(|kept| kept.since(key.2)) {
+        let (task, _, checkpoint) = key;
+        for retained in self.retained.iter_mut().flat_map(|kept| kept.since(checkpoint)) {
             // Ignore mismatches: the checkers of this run report them.
-            retained.snapshot.lineage.on_published(key.0, outputs);
+            retained.snapshot.lineage.on_published(task, outputs);
             outputs.iter().for_each(|output| drop(retained.unpublished.check_output(key, *output)));
         }
     }

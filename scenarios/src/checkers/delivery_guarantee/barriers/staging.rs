@@ -57,7 +57,7 @@ impl Staging {
     }
 
     pub(crate) fn uncommitted(&self) -> impl Iterator<Item = TransactionKey> {
-        self.uncommitted.iter().map(|(name, _)| *name)
+        self.uncommitted.iter().map(|(key, _)| *key)
     }
 
     /// Commits a transaction that should have `records` outputs, or a part of that size.

@@ -69,27 +69,27 @@ impl SumChecker {
     /// Adds a record that a completed checkpoint covers to the expected sum.
     pub(crate) fn add_expected(&mut self, key: SumKey, value: i64) {
         let expected = self.expected.entry(key).or_default();
-        (expected.value, expected.records) =
-            (expected.value.wrapping_add(value), expected.records + 1);
+        expected.value = expected.value.wrapping_add(value);
+        expected.records += 1;
     }
 
     /// Returns the visible and the expected sum of each row that exists or should exist.
     fn rows(&self) -> impl Iterator<Item = (SumKey, Sum, Sum)> {
-        let sum_in = |rows: &BTreeMap<SumKey, Sum>, at| rows.get(at).copied().unwrap_or_default();
+        let sum_in = |rows: &BTreeMap<SumKey, Sum>, key| rows.get(key).copied().unwrap_or_default();
         let keys: BTreeSet<&SumKey> = self.visible.keys().chain(self.expected.keys()).collect();
         let rows = keys.into_iter().filter(|_| !self.is_incomparable);
-        rows.map(move |at| {
-            let visible = sum_in(&self.visible, at);
-            let covered = self.covered.as_ref().map(|rows| sum_in(rows, at));
-            let expected = sum_in(&self.expected, at);
+        rows.map(move |key| {
+            let visible = sum_in(&self.visible, key);
+            let covered = self.covered.as_ref().map(|rows| sum_in(rows, key));
+            let expected = sum_in(&self.expected, key);
             let is_ahead = covered == Some(expected) && visible.records > expected.records;
-            (*at, if is_ahead { expected } else { visible }, expected)
+            (*key, if is_ahead { expected } else { visible }, expected)
         })
     }
 
     /// Returns the number of records that the sums include more than once.
     pub(crate) fn duplicates(&self) -> u64 {
-        self.rows().map(|(_, found, due)| found.records.saturating_sub(due.records)).sum()
+        self.rows().map(|(_, found, expected)| found.records.saturating_sub(expected.records)).sum()
     }
 
     /// Compares the sums. Call this at the end, if checkpoints cover the whole input.

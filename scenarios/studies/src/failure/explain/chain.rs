@@ -80,9 +80,9 @@ type RowSet = u128;
 
 /// Executes the run and returns its outcome and the causal chain of its first violation.
 ///
-/// A short chain has only the latest observation of each kind; `all` also keeps earlier ones. The
-/// chain is empty if no invariant is broken.
-pub fn chain(setup: &Setup, all: bool) -> (RunOutcome, CausalChain) {
+/// A short chain has only the latest observation of each kind; a long one also keeps earlier ones.
+/// The chain is empty if no invariant is broken.
+pub fn chain(setup: &Setup, is_long: bool) -> (RunOutcome, CausalChain) {
     let outcome = setup
         .clone()
         .recording(|record| (record.control_events, record.causes) = (true, true))
@@ -91,8 +91,8 @@ pub fn chain(setup: &Setup, all: bool) -> (RunOutcome, CausalChain) {
         return (outcome, CausalChain::default());
     };
     let graph =
-        CausalGraph { past, places: &ClusterLayout::new(&setup.scenario), outcome: &outcome };
-    let (rows, left_out) = graph.select_rows(violation, all);
+        CausalGraph { past, layout: &ClusterLayout::new(&setup.scenario), outcome: &outcome };
+    let (rows, omitted) = graph.select_rows(violation, is_long);
     let before = graph.happened_before(&rows);
     let links = rows.iter().enumerate().map(|(number, row)| ChainLink {
         at: row.at,
@@ -105,14 +105,14 @@ pub fn chain(setup: &Setup, all: bool) -> (RunOutcome, CausalChain) {
             Some(CausingMessage { from, name: past.message(event)?.to_string() })
         }),
     });
-    let chain = CausalChain { links: links.collect(), omitted: left_out };
+    let chain = CausalChain { links: links.collect(), omitted };
     (outcome, chain)
 }
 
 /// A finished run with the causal relations between its kernel events.
 struct CausalGraph<'a> {
     past: &'a CausalLog,
-    places: &'a ClusterLayout,
+    layout: &'a ClusterLayout,
     outcome: &'a RunOutcome,
 }
 
@@ -123,7 +123,7 @@ impl CausalGraph<'_> {
             self.past.all().filter(|(_, event)| event.time == at && event.node.is_some());
         simultaneous
             .filter(|(_, event)| node.is_none() || event.node == node)
-            .map(|(at, _)| at)
+            .map(|(number, _)| number)
             .last()
     }
 
@@ -141,8 +141,8 @@ impl CausalGraph<'_> {
     }
 
     /// Selects the rows to show, causes first. Also returns the number of omitted observations.
-    fn select_rows(&self, violation: &Violation, all: bool) -> (Vec<Row>, usize) {
-        let max_rows = if all { MAX_OBSERVATIONS_LONG } else { MAX_OBSERVATIONS_SHORT };
+    fn select_rows(&self, violation: &Violation, is_long: bool) -> (Vec<Row>, usize) {
+        let max_rows = if is_long { MAX_OBSERVATIONS_LONG } else { MAX_OBSERVATIONS_SHORT };
         let mut rows = self.witnesses(violation);
         let mut targets: Vec<u64> = rows.iter().filter_map(|row| row.event).collect();
         targets.extend(self.event_at(violation.at, None));
@@ -150,7 +150,7 @@ impl CausalGraph<'_> {
             targets.extend(self.past.all().map(|(event, _)| event).last());
         }
         let is_before = self.causal_past(&targets);
-        let mut latest: Vec<usize> = Vec::new();
+        let mut shown: Vec<usize> = Vec::new();
         let mut kinds = Vec::new();
         let observations = self.outcome.control_events.iter().enumerate().rev();
         // The start of the cluster explains nothing, unless a fault or a witness falls into it.
@@ -158,7 +158,7 @@ impl CausalGraph<'_> {
         let running = events.find(|(_, event)| matches!(event, Observation::Running { .. }));
         let fault_times = self.outcome.faults.iter().filter_map(|fault| fault.at);
         let first = fault_times.chain(rows.iter().map(|row| row.at)).fold(violation.at, Ord::min);
-        let started = running.map(|(stamp, _)| stamp.time).filter(|at| !all && *at <= first);
+        let started = running.map(|(stamp, _)| stamp.time).filter(|at| !is_long && *at <= first);
         let preceding = observations
             .filter(|(_, (stamp, _))| is_before(stamp.event) && Some(stamp.time) > started);
         let mut omitted = Vec::new();
@@ -167,20 +167,20 @@ impl CausalGraph<'_> {
                 continue;
             }
             let kind = (stamp.node, observation.kind().name);
-            if !all && kinds.contains(&kind) || rows.len() + latest.len() >= max_rows {
+            if !is_long && kinds.contains(&kind) || rows.len() + shown.len() >= max_rows {
                 omitted.push(index);
             } else {
                 kinds.push(kind);
-                latest.push(index);
+                shown.push(index);
             }
         }
         // An equal step of another task, or an earlier one, is often the other half of the cause.
-        if !all && omitted.len() <= FEW_REPEATS {
-            latest.append(&mut omitted);
+        if !is_long && omitted.len() <= FEW_REPEATS {
+            shown.append(&mut omitted);
         }
-        latest.sort_unstable();
-        rows.extend(latest.iter().map(|place| {
-            let (stamp, observation) = &self.outcome.control_events[*place];
+        shown.sort_unstable();
+        rows.extend(shown.iter().map(|index| {
+            let (stamp, observation) = &self.outcome.control_events[*index];
             let (at, node) = (stamp.time, Some(stamp.node));
             Row { at, event: Some(stamp.event), node, content: ChainEvent::Observed(*observation) }
         }));
@@ -203,20 +203,20 @@ impl CausalGraph<'_> {
     }
 
     fn target(&self, fault: &FaultOutcome) -> Option<NodeId> {
-        let nodes = Role::ALL.iter().flat_map(|role| self.places.nodes(*role));
-        nodes.into_iter().find(|node| self.places.name(*node) == fault.target.0)
+        let nodes = Role::ALL.iter().flat_map(|role| self.layout.nodes(*role));
+        nodes.into_iter().find(|node| self.layout.name(*node) == fault.target.0)
     }
 
     /// Removes the faults on which no shown row depends, and keeps at most the latest
     /// [`MAX_FAULTS`] of the rest.
     fn drop_unrelated_faults(&self, rows: Vec<Row>) -> Vec<Row> {
         let before = self.happened_before(&rows);
-        let needed = |at: usize| before.iter().any(|set| set & (1 << at) != 0);
+        let needed = |index: usize| before.iter().any(|set| set & (1 << index) != 0);
         let is_fault = |row: &Row| matches!(row.content, ChainEvent::Fault(_));
         let mut retained: Vec<Row> = Vec::new();
-        for (at, row) in rows.iter().enumerate().rev() {
+        for (index, row) in rows.iter().enumerate().rev() {
             let faults = retained.iter().filter(|row| is_fault(row)).count();
-            if !is_fault(row) || needed(at) && faults < MAX_FAULTS {
+            if !is_fault(row) || needed(index) && faults < MAX_FAULTS {
                 retained.push(*row);
             }
         }
@@ -256,14 +256,14 @@ impl CausalGraph<'_> {
             let fault_rows = rows.iter().enumerate().filter(|(_, row)| {
                 row.event.is_none() && row.at <= until && (node.is_none() || row.node == node)
             });
-            fault_rows.fold(0, |set, (at, _)| set | 1 << at)
+            fault_rows.fold(0, |set, (index, _)| set | 1 << index)
         };
         let mut sets = vec![0; rows.len()];
         let mut rows_by_event: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
-        for (at, row) in rows.iter().enumerate() {
-            row.event
-                .into_iter()
-                .for_each(|event| rows_by_event.entry(event).or_default().push(at));
+        for (index, row) in rows.iter().enumerate() {
+            if let Some(event) = row.event {
+                rows_by_event.entry(event).or_default().push(index);
+            }
         }
         // Indexed by event number; numbers are consecutive from 1.
         let mut event_sets: Vec<RowSet> = vec![0];
@@ -278,13 +278,14 @@ impl CausalGraph<'_> {
                     set |= highest_bit(faults(event.time, None));
                 }
             }
-            for at in rows_by_event.get(&number).into_iter().flatten() {
-                if let ChainEvent::Observed(Observation::Suspected { node, .. }) = rows[*at].content
+            for index in rows_by_event.get(&number).into_iter().flatten() {
+                if let ChainEvent::Observed(Observation::Suspected { node, .. }) =
+                    rows[*index].content
                 {
                     set |= faults(event.time, Some(node));
                 }
-                sets[*at] = set;
-                set |= 1 << at;
+                sets[*index] = set;
+                set |= 1 << index;
             }
             event_sets.push(set);
         }
@@ -315,7 +316,7 @@ const fn highest_bit(set: RowSet) -> RowSet {
 /// Returns the predecessors of `row` that do not precede another of its predecessors (transitive
 /// reduction).
 fn direct_predecessors(before: &[RowSet], row: usize) -> Vec<usize> {
-    let members = |set: RowSet| (0..before.len()).filter(move |at| set & (1 << at) != 0);
-    let implied = members(before[row]).fold(0, |set, at| set | before[at]);
+    let members = |set: RowSet| (0..before.len()).filter(move |index| set & (1 << index) != 0);
+    let implied = members(before[row]).fold(0, |set, index| set | before[index]);
     members(before[row] & !implied).collect()
 }

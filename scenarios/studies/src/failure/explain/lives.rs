@@ -115,7 +115,8 @@ pub fn wrong_tables(trace: &Trace, outcome: &RunOutcome) -> Vec<TableDifference>
         let row = |(json, times): &(String, u64), sign: i64| {
             let (values, found) =
                 published.get(json).cloned().unwrap_or_else(|| (parse_row(json, &rows.fields), 0));
-            (values, [found + sign * *times as i64, found])
+            let expected = found + sign * *times as i64;
+            (values, [expected, found])
         };
         let missing = difference.missing.iter().map(|text| row(text, 1));
         let surplus =
@@ -315,15 +316,16 @@ impl<'a> LifeFinder<'a> {
         let mut writes = self.lineage.writes_of(sink, &change.row.values);
         let is_sum = writes.is_empty() || self.lineage.is_aggregating(sink);
         if is_sum {
+            // The last value is the sum.
             let key = change.row.values.split_last().map_or(&[][..], |(_, key)| key);
             writes = self.lineage.steps_of_key(sink, key);
         }
-        writes.retain(|at| trace.entries[*at].at <= change.at);
+        writes.retain(|index| trace.entries[*index].at <= change.at);
         if !is_sum {
-            let mut visible = writes.iter().filter(|at| self.lineage.became_visible(**at));
-            let input_of = |at: &usize| trace.step(*at).map(|step| step.input);
+            let mut visible = writes.iter().filter(|index| self.lineage.became_visible(**index));
+            let input_of = |index: &usize| trace.step(*index).map(|step| step.input);
             let input = visible.nth(copy).or(writes.last()).and_then(input_of);
-            writes.retain(|at| input_of(at) == input);
+            writes.retain(|index| input_of(index) == input);
         }
         let (entries, has_more) = self.lineage.ancestors(&writes, MAX_RECORDS);
         self.lives(BTreeSet::new(), entries, has_more, None)
@@ -339,9 +341,9 @@ impl<'a> LifeFinder<'a> {
     /// Also follows the keys of a wrong row, whose later tuples may have failed to retract it.
     fn around_row(&self, component: ComponentId, row: &[Value]) -> (BTreeSet<usize>, bool) {
         let steps = self.steps_of_row(component, row);
-        let (mut found, has_more) = self.around(&steps);
+        let (mut entries, has_more) = self.around(&steps);
         let path = steps.iter().max().into_iter().flat_map(|last| self.lineage.path_to(*last));
-        let mut later = BTreeSet::from_iter(path.flat_map(|at| self.lineage.next_of_key(at)));
+        let mut later = BTreeSet::from_iter(path.flat_map(|index| self.lineage.next_of_key(index)));
         // A tuple without an effect is no ancestor of the row, but it may be the mistake.
         let trace = self.lineage.trace;
         let is_ignored = |step: &TaskStep| {
@@ -349,21 +351,19 @@ impl<'a> LifeFinder<'a> {
                 && step.emitted.is_empty()
                 && !step.changes_state()
         };
-        let between = found.iter().flat_map(|at| self.lineage.next_of_key(*at));
-        later.extend(between.filter(|at| trace.step(*at).is_some_and(is_ignored)).take(FEW));
-        found.extend(self.lineage.tuples_around(later));
-        self.lineage.add_siblings(&mut found);
-        (found, has_more)
+        let between = entries.iter().flat_map(|index| self.lineage.next_of_key(*index));
+        later.extend(between.filter(|index| trace.step(*index).is_some_and(is_ignored)).take(FEW));
+        entries.extend(self.lineage.tuples_around(later));
+        self.lineage.add_siblings(&mut entries);
+        (entries, has_more)
     }
 
     /// Returns the steps that lead to `steps`, and those that their tuples go through afterwards.
     fn around(&self, steps: &[usize]) -> (BTreeSet<usize>, bool) {
-        let (mut found, has_more) = self.lineage.ancestors(steps, MAX_RECORDS);
-        found.extend(
-            self.lineage
-                .consequences(steps.iter().copied().filter(|at| found.contains(at)).collect()),
-        );
-        (found, has_more)
+        let (mut entries, has_more) = self.lineage.ancestors(steps, MAX_RECORDS);
+        let reached = steps.iter().copied().filter(|index| entries.contains(index)).collect();
+        entries.extend(self.lineage.consequences(reached));
+        (entries, has_more)
     }
 
     /// Returns the steps that wrote a row, or else those whose tuples share its rarest values.
@@ -384,8 +384,8 @@ impl<'a> LifeFinder<'a> {
         let mut scores = BTreeMap::<usize, usize>::new();
         let candidates = row.iter().filter_map(|value| by_value.get(value));
         for steps in candidates.filter(|steps| steps.len() < COMMON) {
-            for at in steps {
-                *scores.entry(*at).or_default() += COMMON + COMMON / steps.len();
+            for index in steps {
+                *scores.entry(*index).or_default() += COMMON + COMMON / steps.len();
             }
         }
         let emits_row = |step: &TaskStep| {
@@ -396,8 +396,8 @@ impl<'a> LifeFinder<'a> {
                 .map(|(_, values)| shown_values(&trace.topology, emitter, values));
             emitter.id == component && tuples.any(|values| values.ends_with(row))
         };
-        for (at, score) in &mut scores {
-            if trace.step(*at).is_some_and(emits_row) {
+        for (index, score) in &mut scores {
+            if trace.step(*index).is_some_and(emits_row) {
                 *score = usize::MAX;
             }
         }
@@ -436,7 +436,7 @@ impl<'a> LifeFinder<'a> {
         let mut lives = self.lives(records, steps, has_more || is_partial, Some(violation.at));
         lives.is_guess = (is_guess || has_no_clue) && !is_input_short;
         let diverged = trace.divergence.as_ref().and_then(|divergence| divergence.found);
-        let end = diverged.map_or(violation.at, |at| trace.entries[at].at.max(violation.at));
+        let end = diverged.map_or(violation.at, |index| trace.entries[index].at.max(violation.at));
         lives.events.retain(|(at, event)| *at <= end || matches!(event, LifeEvent::Arrived(_)));
         lives
     }
@@ -461,7 +461,7 @@ impl<'a> LifeFinder<'a> {
                 clues.results.extend(steps_before(trace, violation, has_key).take(FEW));
             }
             let observed = self.lineage.observations(Concern::Key(*fingerprint)).iter().rev();
-            let earlier = observed.filter(|at| trace.entries[**at].at <= violation.at);
+            let earlier = observed.filter(|index| trace.entries[**index].at <= violation.at);
             clues.context.extend(earlier.take(FEW));
         }
         if let Finding::KeyGroupDiffers { group, .. } | Finding::KeyGroupMissing { group, .. } =
@@ -496,7 +496,7 @@ impl<'a> LifeFinder<'a> {
         let trace = self.lineage.trace;
         let mut clues = Clues::default();
         let Some(divergence) = &trace.divergence else { return clues };
-        let found = divergence.found.and_then(|at| trace.step(at));
+        let found = divergence.found.and_then(|index| trace.step(index));
         let Some(step) = divergence.expected.as_ref().or(found) else { return clues };
         let mut last = divergence.found.or(divergence.previous).unwrap_or(0);
         if found.is_none() {
@@ -547,7 +547,7 @@ impl<'a> LifeFinder<'a> {
         let arrivals = records
             .iter()
             .filter_map(|root| Some((trace.record(*root)?.arrival, LifeEvent::Arrived(*root))));
-        let timed = |at: usize| (trace.entries[at].at, LifeEvent::Entry(at));
+        let timed = |index: usize| (trace.entries[index].at, LifeEvent::Entry(index));
         let mut events = BTreeSet::from_iter(arrivals.chain(entries.iter().copied().map(timed)));
         let Some((&(from, _), &(until, _))) = events.first().zip(events.last()) else {
             return Lives::default();
@@ -556,11 +556,11 @@ impl<'a> LifeFinder<'a> {
         let is_unsaved = |step: &TaskStep| step.changes_state() && !lineage.is_saved(step);
         let is_cut_off = entries
             .iter()
-            .any(|at| lineage.is_cut_off(*at) || trace.step(*at).is_some_and(is_unsaved));
+            .any(|index| lineage.is_cut_off(*index) || trace.step(*index).is_some_and(is_unsaved));
         let mut restarts = self.outcome.restarts.iter().map(|restart| restart.decided());
         let restart = restarts.find(|at| is_cut_off && *at > from);
         let span = from..=until.max(violated.or(restart).unwrap_or(until));
-        let nodes = BTreeSet::from_iter(entries.iter().map(|at| trace.entries[*at].node));
+        let nodes = BTreeSet::from_iter(entries.iter().map(|index| trace.entries[*index].node));
         let control = self.control_events(&entries, &nodes, &span, violated.is_some());
         events.extend(control.into_iter().map(timed));
         events.extend(self.faults(&nodes, &span, violated.is_some()));
@@ -599,7 +599,7 @@ impl<'a> LifeFinder<'a> {
             }
         };
         let tasks =
-            BTreeSet::from_iter(entries.iter().filter_map(|at| Some(trace.step(*at)?.task)));
+            BTreeSet::from_iter(entries.iter().filter_map(|index| Some(trace.step(*index)?.task)));
         let concerns = tasks.into_iter().map(Concern::Restores).chain([Concern::Job]);
         let observed = concerns.flat_map(|concern| lineage.observations(concern));
         observed.copied().filter(is_relevant).collect()
@@ -652,7 +652,8 @@ fn latest_steps<'a>(
     last: usize,
     mut is_wanted: impl FnMut(&TaskStep) -> bool + 'a,
 ) -> impl Iterator<Item = usize> + 'a {
-    trace.steps().rev().filter(move |(at, step)| *at <= last && is_wanted(step)).map(|(at, _)| at)
+    let steps = trace.steps().rev();
+    steps.filter(move |(index, step)| *index <= last && is_wanted(step)).map(|(index, _)| index)
 }
 
 /// Returns the indices of the steps up to a violation that pass a test, latest first.
@@ -661,8 +662,8 @@ fn steps_before<'a>(
     violation: &'a Violation,
     mut is_wanted: impl FnMut(&TaskStep) -> bool + 'a,
 ) -> impl Iterator<Item = usize> + 'a {
-    let earlier = trace.steps().rev().filter(|(at, _)| trace.entries[*at].at <= violation.at);
-    earlier.filter(move |(_, step)| is_wanted(step)).map(|(at, _)| at)
+    let earlier = trace.steps().rev().filter(|(index, _)| trace.entries[*index].at <= violation.at);
+    earlier.filter(move |(_, step)| is_wanted(step)).map(|(index, _)| index)
 }
 
 /// Whether a step belongs to the component that a violation blames, if it blames one.

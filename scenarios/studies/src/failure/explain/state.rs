@@ -9,8 +9,9 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 
-/// Maximum number of elements shown of a list, map or set: normally, and when deeply nested.
-const MAX_ELEMENTS: (usize, usize) = (8, 3);
+/// Maximum number of elements shown of a list, map or set.
+const MAX_ELEMENTS: usize = 8;
+const MAX_DEEP_ELEMENTS: usize = 3;
 /// Line width in columns. Values that are nested too deeply are cut off at half of it.
 const WIDTH: usize = 100;
 /// Indentation from which a value counts as deeply nested. Beyond twice this, a value is cut to one
@@ -100,25 +101,25 @@ impl DebugTree {
             let start: String = line.chars().take(WIDTH / 2).collect();
             return format!("{start} ...\n");
         }
-        let inner = " ".repeat(indent + 2);
+        let margin = " ".repeat(indent + 2);
         let before = if open == '{' && !self.head.is_empty() { " " } else { "" };
         let mut out = format!("{}{before}{open}\n", self.head);
-        let named = self.children.iter().all(|(key, _)| key.is_some()) && !self.head.is_empty();
-        let members = if indent < DEEP_INDENT { MAX_ELEMENTS.0 } else { MAX_ELEMENTS.1 };
-        let shown = if named { self.children.len() } else { members.min(self.children.len()) };
+        let is_struct = self.children.iter().all(|(key, _)| key.is_some()) && !self.head.is_empty();
+        let limit = if indent < DEEP_INDENT { MAX_ELEMENTS } else { MAX_DEEP_ELEMENTS };
+        let shown = if is_struct { self.children.len() } else { limit.min(self.children.len()) };
         for (index, (key, value)) in self.children[..shown].iter().enumerate() {
             let label = key.as_ref().map_or(String::new(), |key| format!("{}: ", key.to_line()));
             let old = was.and_then(|was| was.child(key.as_ref(), index));
-            let text = match old == Some(value) && value.to_line().chars().count() > SHORT_VALUE_LEN
-            {
+            let is_unchanged = old == Some(value);
+            let text = match is_unchanged && value.to_line().chars().count() > SHORT_VALUE_LEN {
                 true => "(as at first)\n".to_string(),
                 false => value.render(old, indent + 2),
             };
-            out.push_str(&format!("{inner}{label}{text}"));
+            out.push_str(&format!("{margin}{label}{text}"));
         }
         match self.children.len() - shown {
             0 => {}
-            left => out.push_str(&format!("{inner}({left} more)\n")),
+            left => out.push_str(&format!("{margin}({left} more)\n")),
         }
         out.push_str(&format!("{}{}\n", " ".repeat(indent), closing_bracket(open)));
         out

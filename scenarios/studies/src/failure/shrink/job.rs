@@ -24,16 +24,16 @@ const NAMING_TABLES: [&str; 8] = [
 ];
 
 /// Returns the value without one of its parts; `None` if it has no such part.
-fn without(value: &TreeNode, separator: &str, at: usize) -> Option<TreeNode> {
+fn without(value: &TreeNode, separator: &str, index: usize) -> Option<TreeNode> {
     let mut smaller = value.clone();
     match &mut smaller.tree {
-        SettingsTree::List(all) if at < all.len() => _ = all.remove(at),
+        SettingsTree::List(items) if index < items.len() => _ = items.remove(index),
         SettingsTree::Text(text) => {
             let mut parts = Vec::from_iter(text.split_inclusive(separator));
-            if at >= parts.len() {
+            if index >= parts.len() {
                 return None;
             }
-            parts.remove(at);
+            parts.remove(index);
             *text = parts.concat();
         }
         _ => return None,
@@ -46,13 +46,14 @@ impl Shrinker<'_> {
     pub(super) fn shrink_job(&mut self) {
         for (path, separator) in PARTS {
             let smaller =
-                |candidate: &Candidate, at| without(candidate.text.get(path)?, separator, at);
-            let parts = (0..).take_while(|at| smaller(&self.search.best, *at).is_some()).count();
-            for at in (0..parts).rev() {
+                |candidate: &Candidate, index| without(candidate.text.get(path)?, separator, index);
+            let parts =
+                (0..).take_while(|index| smaller(&self.search.best, *index).is_some()).count();
+            for index in (0..parts).rev() {
                 if self.search.is_exhausted() {
                     return;
                 }
-                let Some(value) = smaller(&self.search.best, at) else { return };
+                let Some(value) = smaller(&self.search.best, index) else { return };
                 let mut next = self.search.best.clone();
                 next.text.set(path, value);
                 while let Some(orphan) = self.refused_key(&next) {
@@ -69,6 +70,7 @@ impl Shrinker<'_> {
         let problem =
             scenario.and_then(|scenario| scenario.topology(self.search.failure.registry)).err()?;
         let line = problem.location.filter(|_| problem.source == self.search.failure.source)?.line;
+        // A candidate's TOML has one key per line.
         let path = candidate.text.paths().into_iter().nth(line - 1)?;
         let named =
             |table| Some(format!("{table}{}", path.strip_prefix(table)?.split('.').next()?));

@@ -70,9 +70,10 @@ impl Shrinker<'_> {
     /// necessary because they shift the timing of the others.
     pub(super) fn replace_faults_with_forks(&mut self) {
         while self.search.best.plan.faults.len() > FEW_FAULTS {
-            let (best, all) = (self.search.best.clone(), 0..self.search.best.plan.faults.len());
-            let candidates = all.clone().flat_map(|removed| {
-                let remaining: Vec<usize> = all.clone().filter(|at| *at != removed).collect();
+            let best = self.search.best.clone();
+            let indices = 0..best.plan.faults.len();
+            let candidates = indices.clone().flat_map(|removed| {
+                let remaining = Vec::from_iter(indices.clone().filter(|index| *index != removed));
                 let at = best.plan.faults[removed].at().unwrap_or(Instant::ZERO);
                 let without = best.with_faults(&remaining);
                 (1..=FORKS_PER_FAULT).map(move |n| without.with_fork(at, n))
@@ -123,8 +124,8 @@ impl Shrinker<'_> {
             };
             // `phases.lull` is the recovery deadline that the progress invariant checks.
             let protected = PROTECTED_KEYS.iter().chain(progress.then_some(&"phases.lull"));
-            let stores = ["cluster.stores", "store.replication", "operation"];
-            protected.chain(&stores).any(|kept| is_within(path, kept))
+            let left_to_other_passes = ["cluster.stores", "store.replication", "operation"];
+            protected.chain(&left_to_other_passes).any(|kept| is_within(path, kept))
                 || topics.iter().any(is_topic_key)
         };
         let removal_unit = |path: String| {

@@ -65,7 +65,7 @@ impl Shrinker<'_> {
         for number in 0.. {
             let times = self.search.best.times();
             let Some(&at) = times.get(number) else { return };
-            let before = number.checked_sub(1).map_or(Instant::ZERO, |before| times[before]);
+            let before = number.checked_sub(1).map_or(Instant::ZERO, |previous| times[previous]);
             let topics = self.topics();
             let candidates = GAPS.iter().filter_map(|gap| {
                 let by = at.since(before).as_nanos().checked_sub(gap.as_nanos())?;
@@ -97,9 +97,9 @@ impl Shrinker<'_> {
             let numbers = round_numbers_between(floor, current).into_iter();
             let tried = numbers.filter_map(|n| Some((n, make_candidate(&self.search.best, n)?)));
             let (numbers, candidates): (Vec<u64>, _) = tried.unzip();
-            let Some(at) = self.search.accept_first(candidates) else { return };
-            floor = at.checked_sub(1).map_or(floor, |before| numbers[before]);
-            current = numbers[at];
+            let Some(accepted) = self.search.accept_first(candidates) else { return };
+            floor = accepted.checked_sub(1).map_or(floor, |before| numbers[before]);
+            current = numbers[accepted];
         }
     }
 
@@ -162,7 +162,7 @@ impl Shrinker<'_> {
     /// Accepts the first candidate that reproduces the failure, after retargeting its faults from
     /// removed processes to remaining ones.
     fn accept_first_clamped(&mut self, candidates: Vec<Candidate>) {
-        let mut all = Vec::new();
+        let mut retargeted = Vec::new();
         for candidate in candidates {
             let Ok(scenario) = self.search.failure.scenario(&candidate) else { continue };
             let members = |role| scenario.cluster.members(role);
@@ -174,9 +174,9 @@ impl Shrinker<'_> {
                     fault.action = fault.action.map(Some(&to), &mut Unchanged);
                 }
             }
-            all.push(clamped);
+            retargeted.push(clamped);
         }
-        self.search.accept_first(all);
+        self.search.accept_first(retargeted);
     }
 
     /// Returns the topics of the best candidate, in the order of their partitions in the input log.
@@ -184,26 +184,26 @@ impl Shrinker<'_> {
         let Ok(setup) = self.search.failure.setup(&self.search.best) else { return Vec::new() };
         let others =
             setup.scenario.topics.iter().map(|(name, topic)| (format!("topics.{name}"), topic));
-        let all = [("input".to_string(), &setup.scenario.input)].into_iter().chain(others);
+        let inputs = [("input".to_string(), &setup.scenario.input)].into_iter().chain(others);
         let log = setup.read_input();
         let mut logs = log.partitions.iter();
-        all.map(|(key, input)| {
-            let (count, rate) = match input.source {
-                InputSource::Words { .. } => ("words.count", Some(input.rate)),
-                InputSource::Csv { .. } => ("csv.limit", Some(input.rate)),
-                InputSource::Jsonl { .. } => ("jsonl.limit", Some(input.rate)),
-                InputSource::Generator { .. } => ("generator.limit", Some(input.rate)),
-                InputSource::Rows { .. } => ("rows.limit", Some(input.rate)),
-                InputSource::Topic { .. } => ("topic.limit", None),
-            };
-            let (count_key, partitions) = (format!("{key}.{count}"), input.partitions);
-            let topic_logs = logs.by_ref().take(partitions.into());
-            let records = topic_logs.map(|log| log.origin().len()).sum::<u64>();
-            let records =
-                records * input.source.file().map_or(setup.scenario.effective_scale(), |_| 1);
-            Topic { key, count_key, records, partitions, rate }
-        })
-        .collect()
+        inputs
+            .map(|(key, input)| {
+                let (count, rate) = match input.source {
+                    InputSource::Words { .. } => ("words.count", Some(input.rate)),
+                    InputSource::Csv { .. } => ("csv.limit", Some(input.rate)),
+                    InputSource::Jsonl { .. } => ("jsonl.limit", Some(input.rate)),
+                    InputSource::Generator { .. } => ("generator.limit", Some(input.rate)),
+                    InputSource::Rows { .. } => ("rows.limit", Some(input.rate)),
+                    InputSource::Topic { .. } => ("topic.limit", None),
+                };
+                let (count_key, partitions) = (format!("{key}.{count}"), input.partitions);
+                let topic_logs = logs.by_ref().take(partitions.into());
+                let records = topic_logs.map(|log| log.origin().len()).sum::<u64>();
+                let scale = input.source.file().map_or(setup.scenario.effective_scale(), |_| 1);
+                Topic { key, count_key, records: records * scale, partitions, rate }
+            })
+            .collect()
     }
 }
 

@@ -32,10 +32,10 @@ impl Shrinker<'_> {
             self.simplify_trigger(fault);
         }
         self.round_quantities(&|_| true);
-        faults.clone().for_each(|fault| self.round_quantities(&|at| at == fault));
+        faults.clone().for_each(|fault| self.round_quantities(&|other| other == fault));
         self.round_times(&|_| true);
         let count = faults.len() + self.search.best.plan.operations.len();
-        (0..count).for_each(|index| self.round_times(&|at| at == index));
+        (0..count).for_each(|index| self.round_times(&|other| other == index));
         self.sort_faults();
     }
 
@@ -48,11 +48,11 @@ impl Shrinker<'_> {
 
     /// Shortens and rounds the quantities of the selected faults.
     fn round_quantities(&mut self, is_selected: &dyn Fn(usize) -> bool) {
-        let rounded_with = |pick: Rounding| {
+        let rounded_with = |mut rounding: Rounding| {
             let mut next = self.search.best.clone();
             let chosen = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| is_selected(*at));
             for (_, fault) in chosen {
-                fault.action = fault.action.map(None, &mut { pick });
+                fault.action = fault.action.map(None, &mut rounding);
             }
             next
         };
@@ -67,14 +67,14 @@ impl Shrinker<'_> {
         let candidates = TIME_STEPS.iter().map(|step| {
             let mut next = self.search.best.clone();
             let count = next.plan.faults.len();
-            let faults = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| is_selected(*at));
-            for (_, fault) in faults {
+            let faults = next.plan.faults.iter_mut().enumerate();
+            for (_, fault) in faults.filter(|(index, _)| is_selected(*index)) {
                 if let Trigger::At(at) = &mut fault.trigger {
                     *at = round_to_step(*at, *step);
                 }
             }
             let operations = next.plan.operations.iter_mut().enumerate();
-            for (_, operation) in operations.filter(|(at, _)| is_selected(count + at)) {
+            for (_, operation) in operations.filter(|(index, _)| is_selected(count + index)) {
                 operation.at = round_to_step(operation.at, *step);
             }
             next.plan.operations.sort_by_key(|operation| operation.at);
@@ -115,11 +115,11 @@ impl Shrinker<'_> {
 /// Returns simpler versions of a trigger, the simplest first.
 fn simpler_triggers(on: &PlannedEventTrigger) -> Vec<PlannedEventTrigger> {
     let plain = |nth| EventTrigger::new(on.event, nth);
-    let mut all = vec![plain(1), plain(on.nth)];
+    let mut variants = vec![plain(1), plain(on.nth)];
     let mut add_variant = |change: &dyn Fn(&mut PlannedEventTrigger)| {
         let mut next = on.clone();
         change(&mut next);
-        all.push(next);
+        variants.push(next);
     };
     add_variant(&|on| on.after = None);
     add_variant(&|on| on.since = None);
@@ -142,9 +142,9 @@ fn simpler_triggers(on: &PlannedEventTrigger) -> Vec<PlannedEventTrigger> {
             on.since = at.map(|at| at.since(Instant::ZERO));
         });
     }
-    all.retain(|next| next != on);
-    all.dedup();
-    all
+    variants.retain(|next| next != on);
+    variants.dedup();
+    variants
 }
 
 /// Counts the conditions of a trigger and of the triggers it follows, other than event and

@@ -210,6 +210,7 @@ impl ScriptReader<'_> {
             let help = format!("columns are matched by position; write CAST(... AS {})", to.ty);
             return fail_at(location, message, help);
         }
+        // Binds the conversion like a written `CAST`, in a scope that names only this column.
         let mut columns = vec![Column::new("", Null); from];
         columns.push(Column { name: to.name.clone(), ..relation.columns[from].clone() });
         let name = Ident::new(&to.name, location);
@@ -259,7 +260,8 @@ impl ScriptReader<'_> {
             statement: parsed.number,
             location: parsed.location.clone(),
         };
-        if parsed.is_explained { &mut self.explained } else { &mut self.inserts }.push(insert);
+        let inserts = if parsed.is_explained { &mut self.explained } else { &mut self.inserts };
+        inserts.push(insert);
         Ok(())
     }
 }

@@ -20,13 +20,14 @@ impl ScriptReader<'_> {
         location: &TextRange,
     ) -> Result<(), Refusal> {
         let is_constant = |side: usize| constant_rows(&relation.inputs[side]).is_some();
-        let streamed = match &relation.operator {
+        let streamed_inputs = match &relation.operator {
             Operator::Values(rows) => {
                 let (rows, width) = (rows.clone(), relation.width());
                 let (columns, start) = (relation.columns.clone(), self.one_record(location)?);
                 let joined_columns = [&start.columns[..], &columns].concat();
                 let join_type = JoinType::Inner;
                 let join = Step::LookUp { rows, on: None, join_type, width };
+                // Column 0 belongs to the generated record.
                 let values =
                     (1..).zip(&columns).map(|(at, column)| Expression::column(at, column.ty));
                 let values = Step::Project(values.collect());
@@ -40,7 +41,7 @@ impl ScriptReader<'_> {
             },
             _ => 0..relation.inputs.len(),
         };
-        relation.inputs[streamed]
+        relation.inputs[streamed_inputs]
             .iter_mut()
             .try_for_each(|input| self.stream_values(input, location))
     }

@@ -60,6 +60,7 @@ pub struct Lasting;
 /// The receiving end of a link.
 #[derive(Debug)]
 pub struct LinkEnd;
+/// A field that may be absent.
 #[derive(Debug)]
 pub struct Maybe<K>(PhantomData<K>);
 /// One of a closed set of names.
