@@ -62,7 +62,10 @@ impl From<String> for ChildFailure {
 /// Reads a recorded failure. Old cases have only its message.
 fn read_failure<'de, D: serde::Deserializer<'de>>(from: D) -> Result<ChildFailure, D::Error> {
     match serde_json::Value::deserialize(from)? {
-        serde_json::Value::String(message) => Ok(message.into()),
+        serde_json::Value::String(message) => {
+            let (why, output) = message.split_once(". Last output:\n").unwrap_or((&message, ""));
+            Ok(ChildFailure { why: why.into(), last_output: output.into() })
+        }
         fields => serde_json::from_value(fields).map_err(serde::de::Error::custom),
     }
 }

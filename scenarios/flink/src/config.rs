@@ -5,7 +5,9 @@
 
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
-use stormglass_flink_rules::options::{FlinkOptions, GivenOption, OptionValue, ScenarioKey};
+use stormglass_flink_rules::options::{
+    DEFAULTS, FlinkOptions, GivenOption, OptionValue, ScenarioKey,
+};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_format::yaml::error_at;
@@ -181,14 +183,15 @@ impl FlinkConfig {
             let key = options.get(option.key).map_or(option.key, |given| &given.key);
             format!("{}, `{key}`", self.source)
         };
-        let options = options.clone().with_defaults();
         if has_script {
+            let defaults = Override::at(&["topology", "flink-options", DEFAULTS], "flink");
+            overrides.push(defaults.with_origin(&self.source));
             overrides.extend(options.given().iter().map(|GivenOption { option, text, .. }| {
                 Override::at(&["topology", "flink-options", option.key], text.as_str())
                     .with_origin(&origin(option))
             }));
         } else {
-            let keys = complete_keys(&options).into_iter();
+            let keys = complete_keys(&options.clone().with_defaults()).into_iter();
             overrides.extend(
                 keys.map(|set| Override::new(set.key, set.value).with_origin(&origin(set.option))),
             );

@@ -189,3 +189,21 @@ fn an_old_case_keeps_the_old_meaning_of_set() {
     assert_eq!(keys_of_case(&both, None), keys_of_case(pause, Some(2)));
     assert_ne!(keys_of_case(&both, None), keys_of_case(&both, Some(2)));
 }
+
+#[test]
+fn the_defaults_of_a_cluster_take_one_setting() {
+    let config = FlinkConfig::parse("rest.port: 1", "config.yaml", Default::default()).unwrap();
+    let overrides = config.overrides(&config.options(|_| true).unwrap(), true);
+    let written: Vec<String> = overrides.iter().map(ToString::to_string).collect();
+    assert_eq!(written, ["cluster.profile=flink", "topology.flink-options.defaults=flink"]);
+}
+
+/// The two keys of the parallelism were one option then.
+#[test]
+fn the_rules_of_an_old_case_also_hold_for_its_cluster() {
+    use stormglass_flink_rules::options::{FlinkOptions, LEGACY_RULES, OptionValue};
+    let mut options = FlinkOptions::default();
+    options.set("table.exec.resource.default-parallelism", "3").unwrap();
+    options.set(LEGACY_RULES, "on").unwrap();
+    assert_eq!(*options.value("parallelism.default"), OptionValue::Whole(3));
+}

@@ -18,6 +18,9 @@ pub use scenario_keys::ScenarioKey;
 use table::{Effect, FlinkOption};
 pub use values::{OptionValue, ValueType};
 
+/// A key among a cluster's options. With the value `flink`, unset options have Flink's default.
+pub const DEFAULTS: &str = "defaults";
+
 #[derive(Clone, Debug, Default)]
 pub struct FlinkOptions {
     version: FlinkVersion,
@@ -77,9 +80,16 @@ impl FlinkOptions {
     /// # Errors
     /// The remedy for an invalid value.
     pub fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
-        self.is_legacy |= key == LEGACY_RULES;
-        if let Some(given) = self.read(key, text)? {
-            self.insert(given);
+        match (key, text) {
+            (DEFAULTS, "flink") => *self = self.clone().with_defaults(),
+            (DEFAULTS, _) => return Err("write flink, or remove the key".into()),
+            (LEGACY_RULES, _) => {
+                self.is_legacy = true;
+                for earlier in std::mem::take(&mut self.given) {
+                    self.set(&earlier.key, &earlier.text)?;
+                }
+            }
+            _ => self.read(key, text)?.into_iter().for_each(|given| self.insert(given)),
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use stormglass_cluster::cluster::control::RestartStrategy;
-use stormglass_flink_rules::options::{FlinkOptions, LEGACY_RULES};
+use stormglass_flink_rules::options::{DEFAULTS, FlinkOptions, LEGACY_RULES};
 use stormglass_multilang::{Programs, PythonFile};
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
@@ -118,8 +118,12 @@ impl Document {
             let message = format!("`{key}` cannot be '{}': {message}", set.value);
             return Some(script.locate(SettingsError::new(set.location.clone(), message, "")));
         }
-        let of_cluster = self.tree.find("topology.flink-options")?.get(key)?;
-        Some(self.file.diagnostic(of_cluster.value.error(message, "")))
+        let of_cluster = self.tree.find("topology.flink-options")?;
+        let (entry, message) = match of_cluster.get(key) {
+            Some(written) => (written, message.to_string()),
+            None => (of_cluster.get(DEFAULTS)?, format!("the default of `{key}`: {message}")),
+        };
+        Some(self.file.diagnostic(entry.value.error(message, "")))
     }
 }
 
