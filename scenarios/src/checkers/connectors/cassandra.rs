@@ -23,7 +23,6 @@ use stormglass_cluster::observation::table::TableEvent;
 use stormglass_connectors::cassandra::model::rows::RowKey;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
@@ -44,7 +43,7 @@ pub(crate) struct TableUpdateChecker {
     counters: BTreeMap<RowKey, Counter>,
     /// Lower bound for the response to each pending request, by worker and request number: a
     /// counter value, or the version of a conditional row.
-    pending: SortedMap<(NodeId, u32), i64>,
+    pending: BTreeMap<(NodeId, u32), i64>,
     /// By worker, task, table and timestamp: rows that were written together.
     batches: BTreeMap<(NodeId, TaskId, ComponentId, i64), BTreeSet<RowKey>>,
 }
@@ -116,7 +115,7 @@ impl Checker for TableUpdateChecker {
             looked_up: BTreeSet::new(),
             registers: BTreeMap::new(),
             counters: BTreeMap::new(),
-            pending: SortedMap::new(),
+            pending: BTreeMap::new(),
             batches: BTreeMap::new(),
         }
     }

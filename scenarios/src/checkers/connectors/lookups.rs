@@ -31,7 +31,6 @@ use stormglass_format::scenario::{Role, Scenario};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
@@ -56,7 +55,7 @@ pub(crate) struct TableChecker {
     /// Rows with conditional writes, whose timestamps are assigned by the table nodes.
     conditional: BTreeSet<RowKey>,
     /// Minimum timestamp that each pending lookup must return, by worker and request number.
-    pending_lookups: SortedMap<(NodeId, u32), Option<i64>>,
+    pending_lookups: BTreeMap<(NodeId, u32), Option<i64>>,
 }
 
 /// The guarantees of a component's table.
@@ -135,7 +134,7 @@ impl Checker for TableChecker {
             acknowledged: BTreeMap::new(),
             visible: BTreeMap::new(),
             conditional: BTreeSet::new(),
-            pending_lookups: SortedMap::new(),
+            pending_lookups: BTreeMap::new(),
         }
     }
 

@@ -4,13 +4,12 @@
 //! different tuples when the record is read again, so the tuples of an earlier delivery need not
 //! recur.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 use stormglass_api::ids::{Child, ComponentId, Root};
 use stormglass_api::topology::Topology;
 use stormglass_api::topology::stream::TableAccess;
-use stormglass_sim::sorted::SortedSet;
 
 /// The executed tuples of the records whose offsets are not committed yet.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +20,7 @@ struct LastDelivery {
     /// Tuples that keyed components and sinks have executed.
     executed: SmallVec<[(ComponentId, Child); 2]>,
     /// Unanchored tuples, which may be lost.
-    unanchored: SortedSet<(ComponentId, Child)>,
+    unanchored: BTreeSet<(ComponentId, Child)>,
     /// Each spout that has read the record, and whether its tree was acked.
     readers: SmallVec<[(u16, bool); 1]>,
     /// Whether further tuples are ignored, because they may belong to a tree other than the one
