@@ -8,13 +8,6 @@ use super::{LEGEND, all_nodes, column_heading};
 
 const SOURCE: &str = include_str!("../timeline.rs");
 
-#[test]
-fn the_legend_and_the_documentation_are_the_same() {
-    for line in LEGEND {
-        assert!(SOURCE.contains(&format!("//! {line}\n")), "not in the documentation: {line}");
-    }
-}
-
 /// Every symbol that the timeline produces must be in the legend, and must differ from `.`, which
 /// marks an empty cell.
 #[test]

@@ -113,7 +113,11 @@ pub(super) fn measures(drawing: &Drawing) -> Vec<Measure> {
     }
 }
 
-fn footnotes(manifest: &Manifest, scenario: &Scenario, swept: &SweepResults) -> Vec<String> {
+pub(super) fn footnotes(
+    manifest: &Manifest,
+    scenario: &Scenario,
+    swept: &SweepResults,
+) -> Vec<String> {
     let failed: usize = swept.points.iter().map(|point| point.failed()).sum();
     let verdicts = match failed {
         0 => "all of which hold".to_string(),

@@ -86,7 +86,8 @@ fn the_same_sweep_gives_the_same_bytes() {
         };
         sweep.run(&Registry::default(), &load, jobs, &|_| true, on_row).unwrap();
         let swept = &stormglass_studies::sweep::SweepResults::new(&asked.grid, rows);
-        let input = figure::FigureInput { swept, scenario: &asked.scenario, notes: &[] };
+        let notes = &show::footnotes(&manifest, &asked.scenario, swept);
+        let input = figure::FigureInput { swept, scenario: &asked.scenario, notes };
         show::render_files(&manifest, swept, &manifest.drawing.plot(&input), None)
     };
     let single = files(1);
