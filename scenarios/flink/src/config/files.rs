@@ -94,7 +94,8 @@ fn number_or_flag(text: &str) -> Option<String> {
     match text {
         "true" | "True" | "TRUE" | "false" | "False" | "FALSE" => Some(text.to_lowercase()),
         _ if let Some(number) = integer => Some(number.to_string()),
-        _ if real? % 1.0 == 0.0 => Some(format!("{:.1}", real?)),
-        _ => Some(real?.to_string()),
+        _ => {
+            real.map(|real| if real % 1.0 == 0.0 { format!("{real:.1}") } else { real.to_string() })
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! A check as text, and as JUnit XML.
 
-use quick_junit::{Report, TestCase, TestSuite};
+use quick_junit::{Report, TestCase, TestCaseStatus, TestSuite};
 use stormglass_flink::hazard_search::STATE_SAMPLE;
 use stormglass_studies::sweep::grid::Unit;
 
@@ -101,18 +101,21 @@ fn state(report: &CheckReport, terminal: Terminal) -> String {
 /// Returns one test case for the script, and one for each hazard. An allowed one is skipped.
 pub(super) fn junit(report: &CheckReport) -> String {
     let mut suite = TestSuite::new(&report.script);
-    let mut add = |name: &str, exit, message: &str, text: String| {
-        let mut status = junit_status(exit);
+    let mut add = |name: &str, mut status: TestCaseStatus, message: &str, text: String| {
         status.set_message(message).set_description(&text);
         let mut case = TestCase::new(name, status);
         case.set_classname(&report.script).set_system_out(text);
         suite.add_test_case(case);
     };
-    add("check", report.exit, &report.summary, report.warnings.join("\n"));
+    add("check", junit_status(report.exit), &report.summary, report.warnings.join("\n"));
     for finding in &report.findings {
-        let exit = if finding.allowed { ExitStatus::CouldNotJudge } else { ExitStatus::Broken };
+        let status = if finding.allowed {
+            TestCaseStatus::skipped()
+        } else {
+            junit_status(ExitStatus::Broken)
+        };
         let text = hazard(&report.script, finding, Terminal::NONE);
-        add(&format!("{} in {}", finding.hazard, finding.sink), exit, &finding.cause, text);
+        add(&format!("{} in {}", finding.hazard, finding.sink), status, &finding.cause, text);
     }
     Report::unnamed().add_test_suite(suite).to_string().expect("writing to memory cannot fail")
 }
