@@ -109,9 +109,9 @@ impl Mixer {
         let (rounds, rest) = input.as_chunks::<32>();
         for round in rounds {
             let (words, _) = round.as_chunks();
-            let [a, b, c, d] = [0, 1, 2, 3].map(|at| u64::from_le_bytes(words[at]));
-            lanes[0].add(a, b);
-            lanes[1].add(c, d);
+            let word = |at: usize| u64::from_le_bytes(words[at]);
+            lanes[0].add(word(0), word(1));
+            lanes[1].add(word(2), word(3));
         }
         self.fast_pair(lanes[0].0, lanes[1].0);
         self.tail(0, rest);
