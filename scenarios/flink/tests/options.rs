@@ -2,7 +2,7 @@
 
 use stormglass_flink::config::FlinkConfig;
 use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
-use stormglass_flink_rules::options::{FlinkOptions, ValueType};
+use stormglass_flink_rules::options::{FlinkOptions, LEGACY_RULES, OptionValue, ValueType};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_sql::{FlinkVersion, ScriptNoteKind, ScriptSettings};
@@ -201,7 +201,6 @@ fn the_defaults_of_a_cluster_take_one_setting() {
 /// The two keys of the parallelism were one option then.
 #[test]
 fn the_rules_of_an_old_case_also_hold_for_its_cluster() {
-    use stormglass_flink_rules::options::{FlinkOptions, LEGACY_RULES, OptionValue};
     let mut options = FlinkOptions::default();
     options.set("table.exec.resource.default-parallelism", "3").unwrap();
     options.set(LEGACY_RULES, "on").unwrap();

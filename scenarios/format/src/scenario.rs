@@ -84,7 +84,7 @@ mod tests;
 mod threshold;
 mod topology;
 
-pub use alternative::{Alternative, DrawSpec};
+pub use alternative::DrawSpec;
 pub use assumption::Assumption;
 pub use cluster::{
     CalibrationFacts, ClusterSettings, DiskSettings, Failover, LimitSettings, NetworkSettings,
@@ -109,7 +109,7 @@ pub use fault::{FaultSpec, TriggerSpec};
 pub use input::topic::TopicPlace;
 pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
 pub use operation::{Operation, OperationSpec};
-pub use overrides::Override;
+pub use overrides::{Alternative, Override};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
 pub use script::{
     MAX_SCRIPT_INTERVAL, ScenarioScript, default_faults, flink_version, folder_of, is_script,

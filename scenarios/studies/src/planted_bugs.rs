@@ -1,8 +1,8 @@
 //! Planted bugs, and the invariants that must catch them.
 //!
 //! In reading order: `matrix` says how to catch each planted bug. [`worlds`] draws runs from the
-//! general catalog, [`blind_search`] looks for all bugs in those runs, and [`canaries`] are searches with
-//! a known result. [`hunt`] runs the scenario that reaches one bug quickly
+//! general catalog, [`blind_search`] looks for all bugs in those runs, and [`canaries`] are
+//! searches with a known result. [`hunt`] runs the scenario that reaches one bug quickly
 //! ([`catalog::bug_scenarios`](stormglass_scenarios::catalog::bug_scenarios)).
 //! [`fork`] compares a run with its own clone.
 

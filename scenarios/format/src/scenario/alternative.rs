@@ -13,7 +13,7 @@ use stormglass_sim::settings::{
 use stormglass_sim::units::Share;
 
 use super::document::{migrate_keys, parse_shipped};
-use super::overrides::Override;
+use super::overrides::{Alternative, Override};
 
 /// A choice that each seed makes.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,17 +21,6 @@ pub struct DrawSpec {
     /// Name of the choice in reports, such as `backend`.
     pub name: String,
     pub one_of: Vec<Alternative>,
-}
-
-/// One group of settings that a seed may draw.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Alternative {
-    /// Short label: the scenario's `label` key, or else the values that are set.
-    pub label: String,
-    /// Overrides key by key, as cases record them.
-    pub settings: Vec<Override>,
-    /// Overrides as a table of keys.
-    pub(crate) overrides: TreeNode,
 }
 
 /// A choice that each seed makes.

@@ -22,8 +22,7 @@ use stormglass_sql_formats::function_calls::{JsonCode, JsonFunctions};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::alternative::Alternative;
-use super::overrides::Override;
+use super::overrides::{Alternative, Override};
 use super::script::{ScenarioScript, flink_version};
 use super::topology::component::FunctionSpec;
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};

@@ -145,3 +145,14 @@ impl fmt::Display for Override {
         f.write_str(&self.text)
     }
 }
+
+/// One group of settings that a seed may draw.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Alternative {
+    /// Short label: the scenario's `label` key, or else the values that are set.
+    pub label: String,
+    /// Overrides key by key, as cases record them.
+    pub settings: Vec<Override>,
+    /// Overrides as a table of keys.
+    pub(crate) overrides: TreeNode,
+}
