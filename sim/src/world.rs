@@ -32,7 +32,7 @@ use crate::time::Instant;
 use crate::watch::{Stamp, Watcher};
 use crate::world::causality::CausalLog;
 use crate::world::queue::{Handle, Queue};
-use crate::world::trace::{Trace, TraceMark};
+use crate::world::run_digest::{Trace, TraceMark};
 
 pub mod causality;
 mod context;
@@ -43,9 +43,9 @@ mod kernel;
 mod limits;
 mod planted;
 pub(crate) mod queue;
+pub mod run_digest;
 #[cfg(test)]
 mod tests;
-pub mod trace;
 mod transport;
 
 /// A simulated world with one type of process and one watcher.
@@ -401,8 +401,8 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         let mut process = node.process.take().expect("a living process is not in a handler");
         let mixer = &mut kernel.trace.mixer;
         let address = (me.word() << 16) | u64::from(lane.0);
-        mixer.fast_pair(now.0, (trace::kind(&event) << 56) | address);
-        trace::hash_event(&event, mixer);
+        mixer.fast_pair(now.0, (run_digest::kind(&event) << 56) | address);
+        run_digest::hash_event(&event, mixer);
         if self.describes_events {
             cold_path();
             self.last_event = Some(alloc::format!("{me} {event:?}"));

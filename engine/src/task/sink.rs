@@ -1,4 +1,4 @@
-//! A sink task, whose [`connector`] drives the writer of its service.
+//! A sink task. [`two_phase_commit`] drives the writer of its service.
 //!
 //! A slow service exerts back-pressure on the sink and its upstream tasks: at most a window of
 //! records is unacknowledged.
@@ -23,9 +23,9 @@ use super::inputs::Inputs;
 use super::links::{Env, TaskResult};
 use crate::task::bugs;
 
-mod connector;
+mod two_phase_commit;
 
-use connector::ConnectorSink;
+use two_phase_commit::ConnectorSink;
 
 /// Maximum number of unacknowledged records, not counting those sent with a pre-commit.
 const WINDOW: u32 = 4_000;

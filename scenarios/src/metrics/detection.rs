@@ -2,7 +2,8 @@
 //!
 //! A suspicion is correct if the suspect's incarnation in the newest generation has ended, if the
 //! suspect is paused, or if the link between it and the suspecting coordinator is cut in at least
-//! one direction. Slow links and packet loss do not justify a suspicion.
+//! one direction. Slow links and packet loss do not justify a suspicion. A restart or a failed task
+//! that the worker reports itself is never a false suspicion.
 
 use stormglass_cluster::observation::{Observation, Suspicion};
 use stormglass_sim::fault::{Fault, Impairment, Links};
@@ -124,15 +125,15 @@ impl DetectionMetrics {
         self.unclassified.iter().map(|suspicion| suspicion.node)
     }
 
-    /// Classifies the suspicions since the last sample. `died` returns the last crash time of a
-    /// process.
-    pub(super) fn classify(&mut self, died: impl Fn(NodeId) -> Option<Instant>) {
+    /// Classifies the suspicions since the last sample. A crash is not observed, so `last_crash`
+    /// returns its time.
+    pub(super) fn classify(&mut self, last_crash: impl Fn(NodeId) -> Option<Instant>) {
         for NewSuspicion { at, node, reason, started, unreachable_since } in
             std::mem::take(&mut self.unclassified)
         {
             self.suspicions += 1;
-            let died = died(node).filter(|died| *died >= started && *died <= at);
-            if let Some(since) = died.into_iter().chain(unreachable_since).min() {
+            let crashed = last_crash(node).filter(|time| (started..=at).contains(time));
+            if let Some(since) = crashed.into_iter().chain(unreachable_since).min() {
                 self.delay.add(at.since(since).as_nanos());
             } else if !matches!(reason, Suspicion::Reincarnated | Suspicion::TaskFailed) {
                 self.false_suspicions += 1;

@@ -24,7 +24,7 @@ use crate::watch::IoStep;
 use crate::world::datagrams::MessageFault;
 use crate::world::planted::{PlantedBugs, RareEvents};
 use crate::world::queue::{Handle, Queue};
-use crate::world::trace::Trace;
+use crate::world::run_digest::Trace;
 
 /// An entry of the event queue: an event with its destination, or an internal action of the kernel.
 #[derive(Clone, Debug)]

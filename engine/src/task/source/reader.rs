@@ -41,6 +41,7 @@ pub(super) struct HostedReader {
 impl HostedReader {
     pub(super) fn new(task: TaskId, component: &Component, cluster: &Cluster) -> Self {
         let mut code = component.source.new_reader().expect("each spout was given a reader");
+        // Only the first topic, which begins with partition 0, can be the output of another job.
         if component.partitions.start == 0
             && let Some(publisher) = &cluster.joins.publisher
         {
@@ -93,7 +94,7 @@ impl Source {
         None
     }
 
-    /// Calls the reader in the middle of another handler, so that records follow in a new event.
+    /// Calls the reader. Its records are posted as a new event, because another handler is running.
     fn request(
         &mut self,
         env: &mut Env,

@@ -30,13 +30,10 @@ impl<'a> PhysicalPlanner<'a> {
     pub(super) fn plan_insert(&mut self) -> SqlResult<SinkInput> {
         let (insert, target) = (self.insert, self.target());
         let (query, columns) = (&insert.relation, &insert.relation.columns);
+        // The operators of this insert read and set these two while they are planned.
         self.sinks_change_events = insert.is_keyed && scans_change_events(query, self.tables);
         self.has_mini_batch = false;
-        let shown = field_names(columns).into_iter().zip(columns);
-        let encoder =
-            insert.target.map(|at| &self.tables[at]).filter(|table| table.writes_records());
-        let encoder = encoder.map(|table| SinkEncoder(Arc::new(table.clone())));
-        let format = Step::Format(shown.map(|(name, column)| (name, column.ty)).collect(), encoder);
+        let format = self.format_step();
         let constraints = target.and_then(|table| insert.constraints(table));
         let drops_updates = insert.settings.drops_nulls
             && constraints.as_ref().is_some_and(|constraints| constraints.needs_whole_rows);
@@ -71,6 +68,23 @@ impl<'a> PhysicalPlanner<'a> {
         let can_drop_updates = drops_updates && stream.changes.has_updates && key.is_some();
         let event_time_operators = std::mem::take(&mut self.event_time_operators);
         Ok(SinkInput { stream, key, relation, event_time_operators, can_drop_updates })
+    }
+
+    /// Returns the last step of the current insert, which gives rows the form of their sink.
+    fn format_step(&self) -> Step {
+        let columns = &self.insert.relation.columns;
+        let named = field_names(columns).into_iter().zip(columns);
+        let table = self.insert.target.map(|at| &self.tables[at]);
+        let encoder = table
+            .filter(|table| table.writes_records())
+            .map(|table| SinkEncoder(Arc::new(table.clone())));
+        Step::Format(named.map(|(name, column)| (name, column.ty)).collect(), encoder)
+    }
+
+    /// Whether the rows of the current insert are unique by exactly these columns.
+    fn is_upsert_key(&self, key: &[usize]) -> bool {
+        let key = ColumnSet::from_iter(key.iter().copied());
+        self.upsert_keys().of(&self.insert.relation).iter().any(|other| other.iter().eq(&key))
     }
 
     fn check_accepts_updates(&mut self, table: &TableDescription) -> SqlResult {
@@ -118,33 +132,33 @@ impl<'a> PhysicalPlanner<'a> {
         let (target, key) = (self.target(), first_input.key.clone());
         let sink = self.topology.sink(&self.insert.sink, 1);
         for from in inputs.iter().flat_map(|(_, input)| &input.stream.emitters) {
+            // The first field is the kind of the change.
             let names = key.iter().flatten().map(|at| self.fields[from][at + 1].as_str());
             match key {
                 Some(_) => sink.fields(from, &names.collect::<Vec<_>>()),
                 None => sink.shuffle(from),
             };
         }
-        match target {
-            Some(table) if table.is_transactional() => sink,
-            _ if key.is_some() => sink.idempotent(),
-            Some(table) if table.connector != TableConnector::Scenario => sink.plain(),
-            _ => sink,
-        };
+        // A sink is transactional by default.
+        if !target.is_some_and(|table| table.is_transactional()) {
+            if key.is_some() {
+                sink.idempotent();
+            } else if target.is_some_and(|table| table.connector != TableConnector::Scenario) {
+                sink.plain();
+            }
+        }
         let has_updates = inputs.iter().any(|(_, input)| input.stream.changes.has_updates);
         if let Some(table) = target.filter(|_| key.is_some() && inputs.len() > 1 && has_updates) {
             self.add_caveat(CaveatKind::SharedSink(table.clone()), None);
         }
-        let is_timed = |input: &SinkInput| input.relation.uses_event_time();
-        let has_transient_rows =
-            |(_, input): &(_, SinkInput)| input.stream.changes.has_deletes || is_timed(input);
-        let is_unique = |key: &Vec<usize>| {
-            let keys = self.upsert_keys().of(&self.insert.relation);
-            inputs.len() == 1
-                && keys.iter().any(|other| other.iter().eq(&ColumnSet::from_iter(key.clone())))
-        };
-        let replay_can_differ = self.is_order_sensitive
-            || inputs.iter().any(has_transient_rows)
-            || has_updates && !key.as_ref().is_some_and(is_unique);
+        // A replay need not overwrite a row that a failed attempt has written.
+        let has_transient_rows = inputs
+            .iter()
+            .any(|(_, input)| input.stream.changes.has_deletes || input.relation.uses_event_time());
+        let is_unique =
+            inputs.len() == 1 && key.as_ref().is_some_and(|key| self.is_upsert_key(key));
+        let replay_can_differ =
+            self.is_order_sensitive || has_transient_rows || (has_updates && !is_unique);
         let can_drop_updates = inputs.iter().any(|(_, input)| input.can_drop_updates);
         let (mut queries, operators): (Vec<_>, Vec<_>) = inputs
             .into_iter()
