@@ -61,7 +61,7 @@ fn a_recovery_checker_has_a_handler_for_the_observations_that_it_matches() {
         ("GroupCut", "fn on_snapshot_state("),
         ("OperatorCut", "fn on_snapshot_state("),
     ];
-    for entry in fs::read_dir(checkers_path("recovery")).unwrap() {
+    for entry in fs::read_dir(checkers_path("delivery_guarantee")).unwrap() {
         let module = entry.unwrap().path().with_extension("");
         let code = code_of(&module);
         let matched = frequent_matches(&code);
