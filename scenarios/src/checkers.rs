@@ -51,6 +51,7 @@ pub(crate) mod whole_input;
 
 use checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription};
 use checkpoints::files::{DurableFilesChecker, FileDefect};
+use data_plane::audit::AuditCheck;
 use data_plane::late_tuples::LateReports;
 use delivery_guarantee::Recovery;
 use delivery_guarantee::barriers::snapshot::CheckerSnapshot;
@@ -174,6 +175,7 @@ pub(crate) struct Checkers {
     pub(crate) dataflow: Arc<Dataflow>,
     common: Common,
     pub(crate) recovery: Recovery,
+    pub(crate) audit: AuditCheck,
     whole_input: WholeInputCheck,
     late: LateReports,
     injected: FaultEffects,
@@ -192,6 +194,7 @@ impl Checkers {
             dataflow: Arc::clone(&run.dataflow),
             common: Common::new(run),
             recovery: Recovery::new(run),
+            audit: AuditCheck::new(run),
             whole_input: WholeInputCheck::new(run),
             late: LateReports::default(),
             injected: FaultEffects { clock_ppm: run.clock_ppm, ..FaultEffects::default() },
@@ -290,6 +293,7 @@ impl Checkers {
             }
             _ => self.common.on_observation(&mut self.findings.begin_event(witness)),
         }
+        self.audit.on_observation(observation);
         self.recovery.on_observation(&mut self.findings.begin_event(witness));
     }
 
@@ -305,9 +309,12 @@ impl Checkers {
         self.common.on_detail(node, detail);
     }
 
-    /// Passes a report of any type to the checkers of services.
+    /// Passes a report of any type to the checker that reads it.
     pub(crate) fn on_report(&mut self, at: Instant, node: NodeId, report: &dyn std::any::Any) {
         self.findings.now = at;
+        if let Some(event) = report.downcast_ref() {
+            return self.audit.on_event(node, event, &mut self.findings);
+        }
         if let Some(failure) = report.downcast_ref() {
             return self.common.poison_input.on_child_failure(failure);
         }
@@ -380,6 +387,7 @@ impl Checkers {
             .databases
             .compare(is_complete && self.aborted_at().is_none(), &mut self.findings);
         self.recovery.finish(&mut self.findings);
+        self.audit.finish(&mut self.findings);
         let undecided = self.common.undecided().map(|_| Skipped::Undecided);
         self.findings.record_check(CheckKind::Cluster, undecided.map_or(Ok(()), Err));
     }

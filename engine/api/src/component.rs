@@ -13,6 +13,7 @@ use core::fmt;
 use smol_str::SmolStr;
 use stormglass_sim::time::Instant;
 
+use crate::audit::Effects;
 use crate::component::csv::RecordLayout;
 use crate::ids::{Partition, Root, TaskId};
 use crate::log::RecordRange;
@@ -226,6 +227,11 @@ pub trait BoltContext: Collector {
             key.iter().cloned().chain([Value::Int(state.slot.into()), value]).collect();
         self.emit_to(&write_stream_name(component), &values);
     }
+    // The effects of the current call, if it is audited.
+    #[doc(hidden)]
+    fn audited(&mut self) -> Option<&mut Effects> {
+        None
+    }
     // Only for the built-in operators and SQL, see `crate::planted`.
     #[doc(hidden)]
     fn bug(&mut self, _bug: PlantedBug) -> bool {
@@ -392,6 +398,11 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     /// [`BoltContext::looked_up`]. Of the tuple's id, only the generation is set at this point.
     /// Fields that this method changes must not influence outputs or state.
     fn request(&mut self, _tuple: &Tuple<'_>) -> Option<LookupRequest> {
+        None
+    }
+    /// Returns the settings of a built-in operator, from which the [`audit`](crate::audit) derives
+    /// its specification. A user's bolt has none.
+    fn definition(&self) -> Option<&dyn Any> {
         None
     }
 }

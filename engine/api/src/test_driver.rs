@@ -56,14 +56,18 @@
 //! ```
 
 use alloc::boxed::Box;
+use alloc::rc::Rc;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
+use crate::audit::{AuditEvent, KeySample};
 use crate::component::{Bolt, BoltContext, Collector, Outcome, Record, Spout, SpoutContext};
 use crate::grouping::java;
-use crate::ids::{ComponentId, Generation, Partition, Root, TaskId};
+use crate::ids::{CheckpointId, ComponentId, Generation, Partition, Root, TaskId};
+use crate::planted::PlantedBug;
+use crate::recorder::{Recorder, RecordingHost, TaskState};
 use crate::state::ValueState;
 use crate::state::cell::{Cell, Ttl};
 use crate::state_table::operator::OperatorState;
@@ -106,6 +110,12 @@ pub struct BoltHarness {
     foreign_rows: Vec<Vec<Value>>,
     /// Answer to the look-up of the next tuple.
     answer: Option<Vec<Value>>,
+    recorder: Option<Box<Recorder>>,
+}
+
+/// Receives the steps of the built-in operators in a harness.
+pub trait AuditListener: core::fmt::Debug {
+    fn on_event(&self, event: &AuditEvent);
 }
 
 /// Tuples that the bolt has emitted, acked, failed or reported as late.
@@ -117,6 +127,7 @@ struct BoltOutput {
     late: Vec<LateTuple>,
     /// Number of random numbers drawn so far, including those before a restore.
     draws: i64,
+    listener: Option<Rc<dyn AuditListener>>,
 }
 
 /// Returns the next of a fixed sequence of random numbers.
@@ -218,7 +229,19 @@ impl BoltHarness {
             wall_clock: 0,
             foreign_rows: Vec::new(),
             answer: None,
+            recorder: None,
         }
+    }
+
+    pub fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    /// Reports each step from now on, if the bolt is a built-in operator.
+    pub fn audit(&mut self, listener: Rc<dyn AuditListener>) {
+        let component = self.topology.component(self.component_id);
+        self.recorder = Recorder::new(component, component.first_task, KeySample::All);
+        self.output.listener = Some(listener);
     }
 
     fn current_watermark(&self) -> i64 {
@@ -228,6 +251,12 @@ impl BoltHarness {
     /// Takes a snapshot of the task's state.
     pub fn snapshot(&self) -> HarnessSnapshot {
         let BoltHarness { keyed, operator, clock, .. } = self;
+        if let (Some(recorder), Some(listener)) = (&self.recorder, &self.output.listener) {
+            let component = self.topology.component(self.component_id);
+            let state = TaskState { component, keyed: keyed.as_ref(), operator: operator.as_ref() };
+            // No checkpoint completes here, so each snapshot can be restored.
+            listener.on_event(&recorder.clone().on_saved(Some(CheckpointId(0)), state));
+        }
         HarnessSnapshot { keyed: keyed.clone(), operator: operator.clone(), clock: clock.clone() }
     }
 
@@ -240,6 +269,7 @@ impl BoltHarness {
         let new_clock = || WatermarkValve::new(&self.topology, component, u16::MAX);
         self.clock = clock.map(|clock| if event_time { clock } else { new_clock() });
         (self.keyed, self.operator) = (keyed, operator);
+        self.recorder.iter_mut().for_each(|recorder| recorder.on_restored());
     }
 
     /// Returns the tuples emitted since the last call, in order.
@@ -311,7 +341,10 @@ impl BoltHarness {
             foreign_rows: &self.foreign_rows,
             answer: request.and(self.answer.take()),
         };
-        self.bolt.execute(&tuple, &mut cx)?;
+        match &mut self.recorder {
+            Some(recorder) => recorder.execute(&mut *self.bolt, &tuple, &mut cx)?,
+            None => self.bolt.execute(&tuple, &mut cx)?,
+        }
         if !component.manual_ack && !self.output.failed.contains(&self.executed) {
             self.output.acked.push(self.executed);
         }
@@ -358,21 +391,26 @@ impl BoltHarness {
     /// Fires the timers of `domain` up to and including `now`.
     fn fire_timers(&mut self, domain: TimeDomain, now: i64) -> Outcome {
         let component = self.topology.component(self.component_id);
-        while let Some((at, key)) =
-            self.keyed.as_mut().and_then(|state| state.pop_timer(domain, now))
-        {
-            let mut cx = HarnessContext {
-                component,
-                keyed: self.keyed.as_mut(),
-                operator: self.operator.as_mut(),
-                watermark: self.clock.as_ref().map_or(i64::MIN, WatermarkValve::watermark),
-                output: &mut self.output,
-                current_tuple: None,
-                wall_clock: self.wall_clock,
-                foreign_rows: &[],
-                answer: None,
-            };
-            self.bolt.on_timer(&Timer { domain, at, key: &key }, &mut cx)?;
+        let mut cx = HarnessContext {
+            component,
+            keyed: self.keyed.as_mut(),
+            operator: self.operator.as_mut(),
+            watermark: self.clock.as_ref().map_or(i64::MIN, WatermarkValve::watermark),
+            output: &mut self.output,
+            current_tuple: None,
+            wall_clock: self.wall_clock,
+            foreign_rows: &[],
+            answer: None,
+        };
+        while let Some((at, key)) = cx.keyed.as_mut().and_then(|all| all.pop_timer(domain, now)) {
+            let timer = Timer { domain, at, key: &key };
+            match &mut self.recorder {
+                Some(recorder) => recorder.on_timer(&mut *self.bolt, &timer, &mut cx)?,
+                None => self.bolt.on_timer(&timer, &mut cx)?,
+            }
+        }
+        if let Some(recorder) = &mut self.recorder {
+            recorder.on_timers_fired(domain, now, &mut cx);
         }
         Ok(())
     }
@@ -432,7 +470,23 @@ impl Collector for HarnessContext<'_> {
     }
 }
 
+impl RecordingHost for HarnessContext<'_> {
+    fn task_state(&self) -> TaskState<'_> {
+        let (keyed, operator) = (self.keyed.as_deref(), self.operator.as_deref());
+        TaskState { component: self.component, keyed, operator }
+    }
+    fn peek_clock(&self) -> i64 {
+        self.wall_clock.saturating_mul(1_000_000)
+    }
+    fn report_audit(&mut self, event: &AuditEvent) {
+        self.output.listener.iter().for_each(|listener| listener.on_event(event));
+    }
+}
+
 impl BoltContext for HarnessContext<'_> {
+    fn bug(&mut self, bug: PlantedBug) -> bool {
+        self.component.planted_bugs.contains(&bug)
+    }
     fn get(&self, state: ValueState) -> Option<&Value> {
         self.keyed.as_deref()?.get(state.slot)
     }

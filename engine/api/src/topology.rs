@@ -280,6 +280,11 @@ impl Component {
         let first = self.first_task.0;
         (first..first + self.parallelism).map(TaskId)
     }
+    /// Returns the [`Bolt::definition`] of a built-in operator.
+    pub fn definition(&self) -> Option<&dyn Any> {
+        let ComponentKind::Bolt(bolt) = &self.kind else { return None };
+        bolt.definition()
+    }
     pub fn assert_looks_up(&self) {
         assert!(
             self.table != TableAccess::None,

@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
+use stormglass_api::audit::KeySample;
 use stormglass_api::ids::{ServiceId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::storage_engine::StorageEngine;
@@ -38,6 +39,8 @@ pub mod wire;
 pub struct Cluster {
     pub topology: Arc<Topology>,
     pub partitions: u16,
+    /// The keys for which built-in operators report their steps.
+    pub audited_keys: KeySample,
     /// All input records of the run.
     pub input: InputLog,
     /// The records of the topics that lie in finished files.

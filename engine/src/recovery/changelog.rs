@@ -95,7 +95,7 @@ impl ChangelogTask {
         );
         let changes = match &mut runtime.role {
             Role::Source(source) => source.snapshot(env),
-            Role::Bolt(bolt) => bolt.states.take_changes(),
+            Role::Bolt(bolt) => bolt.states.take_changes(runtime.id, env),
             Role::Sink(_) => Snapshot::default(),
         };
         let changes =

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::component::{Bolt, Collector, ComponentError};
 use stormglass_api::ids::{Child, KeyGroup, Root, TaskId, Tree};
+use stormglass_api::recorder::Recorder;
 use stormglass_api::state_table::{Key, KeyedState};
 use stormglass_api::time::task_watermark::{WatermarkEvent, WatermarkValve};
 use stormglass_api::time::{TimeDomain, Timer};
@@ -78,7 +79,7 @@ impl BoltTask {
         outbox: &mut Outbox,
         env: &mut Env,
     ) -> TaskResult {
-        let States { keyed, operator, clock, .. } = &mut self.states;
+        let States { keyed, operator, clock, recorder, .. } = &mut self.states;
         let mut keyed = keyed.as_mut().map(Arc::make_mut);
         let first = keyed.as_mut().and_then(|keyed| keyed.first_timer(TimeDomain::Processing));
         if first.is_none_or(|first| first > until) {
@@ -93,7 +94,10 @@ impl BoltTask {
         while let Some((at, key)) = cx.next_processing_timer() {
             fired += 1;
             let timer = Timer { domain: TimeDomain::Processing, at, key: &key };
-            fire(&mut *self.bolt, &timer, &mut cx).map_err(|error| cx.on_error(error))?;
+            fire(&mut *self.bolt, recorder, &timer, &mut cx).map_err(|error| cx.on_error(error))?;
+        }
+        if let Some(recorder) = recorder {
+            recorder.on_timers_fired(TimeDomain::Processing, until, &mut cx);
         }
         env.flush_observations();
         // A flush only executes buffered tuples, whose CPU time is spent.
@@ -136,7 +140,7 @@ impl BoltTask {
     ) -> TaskResult {
         let emitter = env.component(data.from);
         let (from, source, generation) = (data.from, emitter.id, env.generation);
-        let States { keyed, operator, clock, .. } = &mut self.states;
+        let States { keyed, operator, clock, recorder, .. } = &mut self.states;
         if let Some(keyed) = keyed {
             keyed.prefetch(data.batch.heads().map(|(head, _)| head.hash));
         }
@@ -161,8 +165,9 @@ impl BoltTask {
                 for (head, values) in tuples {
                     cx.foreign_rows = rows.next().unwrap_or_default();
                     let mark = WatermarkEvent::from_value(&values[0]);
-                    fired += on_time_mark(&mut *self.bolt, clock, head, from, mark, &mut cx)
-                        .map_err(|error| cx.on_error(error))?;
+                    fired +=
+                        on_time_mark(&mut *self.bolt, recorder, clock, head, from, mark, &mut cx)
+                            .map_err(|error| cx.on_error(error))?;
                 }
                 continue;
             }
@@ -183,7 +188,14 @@ impl BoltTask {
                 cx.observe_executed(from.into(), group);
                 (tuple.values, tuple.root, tuple.id) = (values, root, cx.anchor_to(head));
                 let describe = || tuple_step(from, head.stream, grouping, values);
-                let outcome = cx.step(describe, |cx| self.bolt.execute(&tuple, cx));
+                let outcome = cx.step(describe, |cx| {
+                    if let Some(recorder) = recorder
+                        && recorder.wants(head.hash)
+                    {
+                        return recorder.execute(&mut *self.bolt, &tuple, cx);
+                    }
+                    self.bolt.execute(&tuple, cx)
+                });
                 let unused = cx.unused_streams();
                 if unused != 0 && !cx.is_unacked() {
                     cx.env.buffer_observation(Observation::Ended {
@@ -228,6 +240,7 @@ fn begin_round(rounds: &mut u32, cx: &mut Emitter) {
 #[inline(never)]
 fn on_time_mark(
     bolt: &mut dyn Bolt,
+    recorder: &mut Option<Box<Recorder>>,
     clock: &mut WatermarkValve,
     head: &Head,
     from: TaskId,
@@ -251,7 +264,10 @@ fn on_time_mark(
         cx.prefetch_timers(now);
         while let Some((at, key)) = cx.next_event_timer(now) {
             fired += 1;
-            fire(bolt, &Timer { domain: TimeDomain::Event, at, key: &key }, cx)?;
+            fire(bolt, recorder, &Timer { domain: TimeDomain::Event, at, key: &key }, cx)?;
+        }
+        if let Some(recorder) = recorder {
+            recorder.on_timers_fired(TimeDomain::Event, now, cx);
         }
         if !forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
@@ -262,9 +278,18 @@ fn on_time_mark(
     Ok(fired)
 }
 
-fn fire(bolt: &mut dyn Bolt, timer: &Timer<'_>, cx: &mut Emitter) -> Result<(), ComponentError> {
+fn fire(
+    bolt: &mut dyn Bolt,
+    recorder: &mut Option<Box<Recorder>>,
+    timer: &Timer<'_>,
+    cx: &mut Emitter,
+) -> Result<(), ComponentError> {
     let Timer { domain, at, key } = *timer;
-    cx.step(|| (StepKind::Timer { domain, at }, Some(key.to_vec())), |cx| bolt.on_timer(timer, cx))
+    let describe = || (StepKind::Timer { domain, at }, Some(key.to_vec()));
+    cx.step(describe, |cx| match recorder {
+        Some(recorder) => recorder.on_timer(bolt, timer, cx),
+        None => bolt.on_timer(timer, cx),
+    })
 }
 
 /// Makes the key of a tuple the current key.

@@ -6,10 +6,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use stormglass_api::audit::AuditEvent;
 use stormglass_api::component::{BoltContext, Collector, ComponentError, SpoutContext, TaskHost};
 use stormglass_api::ids::{Child, KeyGroup, Root, Sender, StreamId, TaskId, Tree};
 use stormglass_api::operators::window::LATE;
 use stormglass_api::planted::PlantedBug;
+use stormglass_api::recorder::{RecordingHost, TaskState};
 use stormglass_api::state::ValueState;
 use stormglass_api::state::cell::{Cell, CellKind, Ttl};
 use stormglass_api::state_table::operator::OperatorState;
@@ -640,6 +642,22 @@ impl Collector for Emitter<'_, '_, '_> {
         let word = self.env.cx.random();
         self.record_answer(word);
         word
+    }
+}
+
+impl RecordingHost for Emitter<'_, '_, '_> {
+    fn task_state(&self) -> TaskState<'_> {
+        let (keyed, operator) = (self.keyed.as_deref(), self.operator.as_deref());
+        TaskState { component: self.component, keyed, operator }
+    }
+    fn peek_clock(&self) -> i64 {
+        self.env.cx.wall_clock().nanos() as i64
+    }
+    fn report_audit(&mut self, event: &AuditEvent) {
+        // A panic of the auditor is not the user's.
+        let user_task = self.env.user_task.take();
+        self.env.cx.detail(event);
+        self.env.user_task = user_task;
     }
 }
 

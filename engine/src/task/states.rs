@@ -1,9 +1,11 @@
 //! Keyed and operator state of a bolt task.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
+use stormglass_api::recorder::{Recorder, TaskState};
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::operator::OperatorState;
 use stormglass_api::state_table::rows::GroupedKey;
@@ -46,6 +48,8 @@ pub(crate) struct States {
     pub(crate) clock: Option<WatermarkValve>,
     /// Storage of keyed state outside the heap.
     backing: Backing,
+    /// Set for a built-in operator.
+    pub(crate) recorder: Option<Box<Recorder>>,
 }
 
 impl States {
@@ -56,7 +60,16 @@ impl States {
         let operator = (!cells.is_empty()).then(|| OperatorState::new(cells));
         let clock = component.timing.watermark_slot;
         let clock = clock.map(|_| WatermarkValve::new(topology, component, cluster.partitions));
-        States { keyed, operator, clock, backing: Backing::default() }
+        let recorder = Recorder::new(component, task, cluster.audited_keys);
+        States { keyed, operator, clock, backing: Backing::default(), recorder }
+    }
+
+    /// Reports to the audit that the task can be restored with its present state.
+    fn report_saved(&mut self, task: TaskId, checkpoint: Option<CheckpointId>, env: &mut Env) {
+        let Some(recorder) = &mut self.recorder else { return };
+        let (keyed, operator) = (self.keyed.as_deref(), self.operator.as_ref());
+        let state = TaskState { component: env.component(task), keyed, operator };
+        env.cx.detail(&recorder.on_saved(checkpoint, state));
     }
 
     fn keyed(&mut self) -> Option<&mut KeyedState> {
@@ -102,6 +115,7 @@ impl States {
         component: &Component,
         env: &mut Env,
     ) -> bool {
+        self.recorder.iter_mut().for_each(|recorder| recorder.on_restored());
         let origin = env.cluster.origin.as_ref();
         let origin = origin.filter(|origin| Some(origin.completed.checkpoint) == env.restored);
         let drops_unclaimed = origin.is_some_and(|origin| origin.drops_unclaimed);
@@ -201,7 +215,8 @@ impl States {
     }
 
     /// Returns the changes since the last call, as an incremental snapshot.
-    pub(crate) fn take_changes(&mut self) -> Snapshot {
+    pub(crate) fn take_changes(&mut self, task: TaskId, env: &mut Env) -> Snapshot {
+        self.report_saved(task, None, env);
         let changed = self.keyed().map_or(Vec::new(), |keyed| {
             let keys = keyed.take_changes();
             let mut changed = keyed.delta(&keys);
@@ -275,6 +290,7 @@ impl States {
         env: &mut Env,
     ) {
         let generation = env.generation;
+        self.report_saved(task, Some(checkpoint), env);
         snapshot.states = declared_schemas(env.component(task));
         snapshot.operator = self.operator.as_mut().map(OperatorState::snapshot);
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {
@@ -332,6 +348,7 @@ impl States {
         version: Option<CheckpointId>,
         uploads: &mut SnapshotUploads,
     ) {
+        self.recorder.iter_mut().for_each(|recorder| recorder.on_restored());
         if let (Some(remote), Some(state)) = (&mut self.backing.remote, &self.keyed) {
             *remote = remote.on_rolled_back(version, state, uploads);
         }

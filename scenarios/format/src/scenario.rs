@@ -42,6 +42,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
+use stormglass_api::audit::KeySample;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::cluster::wire::WireSettings;
 use stormglass_cluster::cluster::{
@@ -67,6 +68,7 @@ use crate::problem::Diagnostic;
 
 mod alternative;
 mod assumption;
+mod audit;
 mod cluster;
 mod control;
 mod document;
@@ -86,6 +88,7 @@ mod topology;
 
 pub use alternative::DrawSpec;
 pub use assumption::Assumption;
+pub use audit::AuditScope;
 pub use cluster::{
     CalibrationFacts, ClusterSettings, DiskSettings, Failover, LimitSettings, NetworkSettings,
     Phases, Profile, QuerySettings,
@@ -232,6 +235,9 @@ pub struct Scenario {
     /// change a result.
     #[setting(default)]
     pub allow_hazards: Vec<String>,
+    /// The keys for which built-in operators are audited.
+    #[setting(default)]
+    pub audit: AuditScope,
     /// Texts of scripts by file name, in place of the files. Saved cases hold their script here.
     #[setting(default)]
     pub scripts: BTreeMap<String, String>,
@@ -300,6 +306,15 @@ pub enum JobKind {
 const DEFAULT_LULL: Span = Span::secs(60);
 
 impl Scenario {
+    pub fn audited_keys(&self, records: u64, seed: u64) -> KeySample {
+        if self.audits_all(records) { KeySample::All } else { KeySample::Drawn { seed } }
+    }
+
+    /// Whether all keys are audited in a run with this many records.
+    pub fn audits_all(&self, records: u64) -> bool {
+        self.audit == AuditScope::All || records <= AuditScope::MAX_UNSAMPLED_RECORDS
+    }
+
     /// Creates a scenario with default settings and no faults.
     pub fn new(name: &str, topology: &str, rate: Rate, source: InputSource) -> Scenario {
         let input = InputSettings::new(Rate::per_second(1), InputSource::words(1, 1, 0.0));

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use stormglass_api::audit::KeySample;
 use stormglass_api::ids::{Generation, Partition, ServiceId, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::Topology;
@@ -33,6 +34,7 @@ pub(crate) struct RunDescription {
     pub(crate) scenario: Arc<Scenario>,
     pub(crate) dataflow: Arc<Dataflow>,
     pub(crate) log: InputLog,
+    pub(crate) audited_keys: KeySample,
     /// The input before compaction, if its topic was compacted.
     pub(crate) uncompacted: Option<InputLog>,
     /// Coordinators, indexed by Raft replica id. All are voters until the membership changes.
@@ -64,6 +66,7 @@ impl RunDescription {
             dataflow: Arc::new(Dataflow::new(Arc::clone(topology))),
             log: log.clone(),
             uncompacted: None,
+            audited_keys: scenario.audited_keys(log.len(), plan.seed),
             coordinators: layout.nodes(Role::Coordinator),
             stores: layout.nodes(Role::Store),
             receiver: layout.single(Role::Receiver),

@@ -41,6 +41,11 @@ impl<T> Retention<T> {
         self.retained.iter().find(|(id, ..)| *id == checkpoint).map(|(.., value)| value)
     }
 
+    /// Returns the oldest checkpoint, once no savepoint of an earlier run can be retained.
+    pub(crate) fn oldest_if_full(&self) -> Option<CheckpointId> {
+        self.retained.first().filter(|_| self.retained.len() >= self.limit).map(|(id, ..)| *id)
+    }
+
     pub(crate) fn newest(&self) -> Option<(CheckpointId, &T)> {
         self.retained.last().map(|(id, _, value)| (*id, value))
     }

@@ -113,7 +113,7 @@ pub(crate) fn boot<W: Watcher<Node>>(
     origin: Option<Arc<InitialSavepoint>>,
     world: &mut World<Node, W>,
 ) {
-    let cluster = engine_settings::cluster(layout, scenario, topology, log);
+    let cluster = engine_settings::cluster(layout, scenario, topology, log, plan.seed);
     let retention = records::retention(&scenario.input, plan.seed);
     let cluster = Arc::new(Cluster { origin, retention, ..cluster });
     for (machine, file, data) in input_files(layout, scenario, &cluster) {

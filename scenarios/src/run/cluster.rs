@@ -109,6 +109,7 @@ impl SimulatedCluster {
         let origin = savepoint.as_ref().map(|savepoint| {
             let snapshot = savepoint.checkers_for(&description.dataflow);
             observer.checkers.inherit(log, savepoint.checkpoint(), &snapshot);
+            observer.checkers.audit.auditor.inherit(&savepoint.auditor);
             observer.metrics.inherit(savepoint.checkpoint(), snapshot.spout_positions());
             savepoint.origin(topology)
         });

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use stormglass_api::ids::{Attempt, CheckpointId, Generation};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Component, Topology};
+use stormglass_audit::auditor::Auditor;
 use stormglass_cluster::model::checkpoint::{
     CheckpointKind, CompletedCheckpoint, InitialSavepoint,
 };
@@ -45,6 +46,7 @@ pub struct Savepoint {
     /// The input, which the next run continues to read.
     pub(crate) log: InputLog,
     pub(crate) checkers: CheckerSnapshot,
+    pub(crate) auditor: Auditor,
     /// The changes that sinks had made visible, as far as the run has recorded them.
     pub(crate) rows: Vec<SinkRows>,
     /// The sinks of which `rows` has all changes.
@@ -69,6 +71,7 @@ impl Savepoint {
         topology: &Arc<Topology>,
         log: &InputLog,
         checkers: CheckerSnapshot,
+        auditor: Auditor,
         read: impl Fn(&FileRef) -> Option<Payload>,
     ) -> Result<Self, Diagnostic> {
         let inline = |part: &Arc<SnapshotHandle>| {
@@ -93,6 +96,7 @@ impl Savepoint {
             file_count,
             log: log.clone(),
             checkers,
+            auditor,
             rows: Vec::new(),
             complete_sinks: Vec::new(),
         })

@@ -4,7 +4,7 @@ use stormglass_format::budget::Name;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
-use crate::finding::{UserText, named};
+use crate::finding::{OutputRow, UserText, named};
 
 /// A part of the verdict.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -18,6 +18,10 @@ pub enum CheckKind {
     State,
     /// Published outputs equal those of the oracle.
     Outputs,
+    /// The built-in operators before a sink emit what their specifications compute.
+    Audit,
+    /// As `audit`, for the keys that the seed has drawn, because the input is long.
+    SampledAudit,
     /// State or outputs that the topology declares commutative are the same in another order.
     AnyOrder,
     /// The table of a sink equals the one that is computed from the whole input without bolts.
@@ -113,6 +117,10 @@ named! {
     /// The table differs because of a hazard that the scenario allows.
     HazardAllowed { hazard: Name, rows: u64 } = "hazard-allowed":
         "the allowed hazard {hazard} made {rows:row} wrong",
+    /// An operator has restored a state that no known inputs explain, as after an upgrade that
+    /// changes it. Its other keys are audited.
+    UnknownState { bolt: Name, key: OutputRow } = "unknown-state":
+        "the inputs behind the state that {bolt} restored for the key {key} are unknown",
     /// The metric of a threshold was never measured.
     NoSample = "no-sample": "the run has no sample of it",
     /// A checker of the cluster could not reach a decision.

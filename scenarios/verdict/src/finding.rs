@@ -400,6 +400,11 @@ findings! {
         another table: {rows:row} wrong, such as {example|one too many}. This is a defect of \
         Stormglass: please report it",
 
+    [OperatorEqualsSpecification]
+    /// A step of a built-in operator differs from its specification.
+    OperatorDiffers { task: TaskId, difference: UserText, root: Option<Root> } = "operator-differs":
+        "{task} {difference}{root:, on a tuple of *|}",
+
     [Repeatable]
     /// A restarted bolt gives a different result than a copy that was not restarted.
     StateInField { component: ComponentId, root: Root } = "state-in-field":

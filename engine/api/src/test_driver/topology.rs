@@ -1,12 +1,13 @@
 //! All bolts of a topology, each as one task, without a cluster.
 
 use alloc::collections::VecDeque;
+use alloc::rc::Rc;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use super::{BoltHarness, Emitted, HarnessSnapshot, draw, instant_at};
+use super::{AuditListener, BoltHarness, Emitted, HarnessSnapshot, draw, instant_at};
 use crate::component::{Collector, Outcome, Record, SpoutContext};
 use crate::grouping::java;
 use crate::ids::{ComponentId, Root, TaskId};
@@ -115,6 +116,15 @@ impl TopologyHarness {
             draws: 0,
             race: None,
         }
+    }
+
+    pub fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    /// Reports each step of the built-in operators from now on.
+    pub fn audit(&mut self, listener: Rc<dyn AuditListener>) {
+        self.bolts.iter_mut().flatten().for_each(|bolt| bolt.audit(Rc::clone(&listener)));
     }
 
     /// Returns the rows that sinks have published since the last call, in order.

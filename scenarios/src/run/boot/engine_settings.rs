@@ -39,6 +39,7 @@ pub(super) fn cluster(
     scenario: &Scenario,
     topology: &Arc<Topology>,
     log: &InputLog,
+    seed: u64,
 ) -> Cluster {
     let joining = scenario.joining_supervisors();
     let supervisors = (1..).zip(layout.nodes(Role::Supervisor));
@@ -47,6 +48,7 @@ pub(super) fn cluster(
     Cluster {
         topology: Arc::clone(topology),
         partitions: log.partitions.len() as u16,
+        audited_keys: scenario.audited_keys(log.len(), seed),
         input: log.clone(),
         input_files: input_files(scenario, log),
         coordinators: layout.nodes(Role::Coordinator),

@@ -58,5 +58,6 @@ fn export(
 ) -> Result<Arc<Savepoint>, Diagnostic> {
     let read = |file: &FileRef| cluster.intact_copies(file).next();
     let Setup { topology, log, .. } = &*cluster.setup;
-    Savepoint::new(completed, topology, log, snapshot, read).map(Arc::new)
+    let auditor = cluster.world.watcher().checkers.audit.auditor.clone();
+    Savepoint::new(completed, topology, log, snapshot, auditor, read).map(Arc::new)
 }

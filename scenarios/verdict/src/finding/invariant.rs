@@ -32,6 +32,8 @@ invariants! {
         "the state in a checkpoint is what the bolts compute from the input that it covers",
     OutputEqualsOracle = "output-equals-oracle":
         "published outputs are what the bolts compute from the input",
+    OperatorEqualsSpecification = "operator-equals-specification":
+        "a built-in operator emits what its specification computes from the same inputs",
     Repeatable = "repeatable":
         "a bolt gives the same results for the same input and state, also after a restart",
     LegalOrder = "legal-order":

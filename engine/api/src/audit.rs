@@ -1,0 +1,160 @@
+//! The steps of built-in operators, as a host of bolts reports them for the audit.
+//!
+//! A bolt is audited if it has a [`definition`](crate::component::Bolt::definition). The host calls
+//! it through a [`Recorder`](crate::recorder::Recorder), which reports each [`AuditEvent`]. Reports
+//! have no effect on the run.
+
+use alloc::vec::Vec;
+
+use smol_str::SmolStr;
+use stormglass_sim::hash::Mixer;
+
+use crate::ids::{CheckpointId, ComponentId, Root, TaskId};
+use crate::time::TimeDomain;
+use crate::value::Value;
+
+/// The keys that are audited.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum KeySample {
+    All,
+    /// One key in [`KeySample::ONE_IN`] on average, and the first key of each task.
+    Drawn {
+        seed: u64,
+    },
+}
+
+impl KeySample {
+    pub const ONE_IN: u64 = 12;
+
+    /// Whether the key with this hash is drawn.
+    #[inline]
+    pub fn contains(self, hash: i32) -> bool {
+        let KeySample::Drawn { seed } = self else { return true };
+        let mut mixer = Mixer::new();
+        mixer.pair(seed, hash as u64);
+        mixer.finish64() <= u64::MAX / KeySample::ONE_IN
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct AuditEvent {
+    pub component: ComponentId,
+    pub task: TaskId,
+    /// Whether this is the first event since the task has started or restored its state.
+    pub is_first: bool,
+    /// The watermark of the task, in milliseconds.
+    pub watermark: i64,
+    /// The wall clock of the machine, in nanoseconds.
+    pub clock: i64,
+    pub kind: AuditEventKind,
+}
+
+#[derive(Clone, Debug)]
+pub enum AuditEventKind {
+    Call(Call),
+    /// All timers up to `until` have fired, in the calls before this event.
+    TimersFired {
+        domain: TimeDomain,
+        until: i64,
+    },
+    /// The task has saved its state, for a checkpoint or else to its changelog. `keys` are those
+    /// with state that were called since the last time.
+    Saved {
+        checkpoint: Option<CheckpointId>,
+        keys: Vec<SavedKey>,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub struct SavedKey {
+    pub key: Vec<Value>,
+    /// The fingerprint of its state.
+    pub state: u64,
+}
+
+/// The execution of a tuple or timer.
+#[derive(Clone, Debug, Default)]
+pub struct Call {
+    /// Empty if the bolt has no keyed state.
+    pub key: Vec<Value>,
+    /// `None` for a timer.
+    pub origin: Option<TupleOrigin>,
+    pub values: Vec<Value>,
+    /// The fingerprint of the key's state before the call, if that state comes from a restore.
+    pub restored: Option<u64>,
+    /// Whether the key has state or timers after the call.
+    pub has_state: bool,
+    pub effects: Effects,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct TupleOrigin {
+    /// Index of the bolt's subscription.
+    pub input: usize,
+    pub root: Root,
+}
+
+/// An answer that a bolt has got from its context.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Reading {
+    /// Nanoseconds, from `wall_clock` or `stamp`.
+    WallClock(i64),
+    Random(u64),
+    /// The answer of `looked_up`.
+    LookUp(Option<Vec<Value>>),
+    /// The answer of `read`, and the component that was asked.
+    State(SmolStr, Option<Value>),
+}
+
+/// Everything that a bolt has emitted and read in one step, in order.
+#[derive(Clone, Debug, Default)]
+pub struct Effects {
+    values: Vec<Value>,
+    /// The stream of each tuple, or `None` for an intermediate result, and its place in `values`.
+    tuples: Vec<(Option<SmolStr>, core::ops::Range<usize>)>,
+    pub readings: Vec<Reading>,
+}
+
+impl Effects {
+    /// The emitted tuples, each with the name of its stream.
+    pub fn emitted(&self) -> impl Iterator<Item = (&str, &[Value])> + Clone {
+        let tuples = self.tuples.iter();
+        tuples.filter_map(|(stream, place)| Some((stream.as_deref()?, &self.values[place.clone()])))
+    }
+
+    /// The tuples of [`Effects::push_intermediate`].
+    pub fn intermediate(&self) -> impl Iterator<Item = &[Value]> + Clone {
+        let tuples = self.tuples.iter().filter(|(stream, _)| stream.is_none());
+        tuples.map(|(_, place)| &self.values[place.clone()])
+    }
+
+    /// Records a tuple that an operator passes to the steps that are chained to it.
+    pub fn push_intermediate(&mut self, kind: Value, row: &[Value]) {
+        let start = self.values.len();
+        self.values.push(kind);
+        self.values.extend_from_slice(row);
+        self.tuples.push((None, start..self.values.len()));
+    }
+
+    pub fn push_emitted(&mut self, stream: &str, values: &[Value]) {
+        let start = self.values.len();
+        self.values.extend_from_slice(values);
+        self.tuples.push((Some(stream.into()), start..self.values.len()));
+    }
+
+    /// Adds the effects of a later call.
+    pub fn append(&mut self, later: &Effects) {
+        let offset = self.values.len();
+        self.values.extend_from_slice(&later.values);
+        for (stream, place) in &later.tuples {
+            self.tuples.push((stream.clone(), offset + place.start..offset + place.end));
+        }
+        self.readings.extend_from_slice(&later.readings);
+    }
+
+    pub fn clear(&mut self) {
+        self.values.clear();
+        self.tuples.clear();
+        self.readings.clear();
+    }
+}

@@ -1,0 +1,326 @@
+//! Records the calls of a built-in operator for the [`audit`](crate::audit).
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::ops::RangeInclusive;
+
+use stormglass_sim::time::Instant;
+
+use crate::audit::{
+    AuditEvent, AuditEventKind, Call, Effects, KeySample, Reading, SavedKey, TupleOrigin,
+};
+use crate::component::{Bolt, BoltContext, Collector, Outcome, TaskHost};
+use crate::grouping::java;
+use crate::ids::{CheckpointId, ComponentId, TaskId};
+use crate::planted::PlantedBug;
+use crate::state::ValueState;
+use crate::state::cell::{Cell, Ttl};
+use crate::state_table::operator::OperatorState;
+use crate::state_table::{Key, KeyedState};
+use crate::time::{BEGINNING, LateKind, TimeDomain, Timer};
+use crate::topology::stream::DEFAULT_STREAM;
+use crate::topology::{Component, Grouping};
+use crate::tuple::{MessageId, Tuple};
+use crate::value::{Value, fingerprint};
+
+/// The state of a task.
+#[derive(Clone, Copy, Debug)]
+pub struct TaskState<'a> {
+    pub component: &'a Component,
+    pub keyed: Option<&'a KeyedState>,
+    pub operator: Option<&'a OperatorState>,
+}
+
+impl<'a> TaskState<'a> {
+    /// Returns the cells of a key, unless all are empty. Without keyed state these are the cells of
+    /// the task, but not its watermark, which is the last.
+    fn cells(self, key: &[Value]) -> Option<&'a [Value]> {
+        let cells = match self.keyed {
+            Some(keyed) => keyed.row(key)?,
+            None => {
+                let all = self.operator?.values();
+                &all[..self.component.timing.watermark_slot.map_or(all.len(), usize::from)]
+            }
+        };
+        cells.iter().any(|cell| *cell != Value::Null).then_some(cells)
+    }
+}
+
+/// The context of a bolt whose calls are recorded.
+pub trait RecordingHost: BoltContext {
+    fn task_state(&self) -> TaskState<'_>;
+    /// Returns the wall clock in nanoseconds, without any effect on the run.
+    fn peek_clock(&self) -> i64;
+    fn report_audit(&mut self, event: &AuditEvent);
+}
+
+/// Calls the bolt of one task, and reports what it does for the audited keys.
+#[derive(Clone, Debug)]
+pub struct Recorder {
+    component: ComponentId,
+    task: TaskId,
+    sample: KeySample,
+    is_keyed: bool,
+    /// The hash of the first key, which is audited so that no operator with few keys is left out.
+    first_hash: Option<i32>,
+    /// Number of tuples so far, by which a bolt without keys is sampled.
+    tuples: i32,
+    has_reported: bool,
+    /// The keys with state that were called since the state was last saved, and the earlier ones.
+    unsaved: BTreeSet<Key>,
+    saved: BTreeSet<Key>,
+    /// Buffers for the next call.
+    call: Call,
+}
+
+impl Recorder {
+    /// Returns the recorder of a task, if its component is a built-in operator.
+    pub fn new(component: &Component, task: TaskId, sample: KeySample) -> Option<Box<Recorder>> {
+        component.definition()?;
+        let is_keyed = component.is_keyed();
+        let needs_all_tuples = !is_keyed && component.has_state();
+        Some(Box::new(Recorder {
+            component: component.id,
+            task,
+            sample: if needs_all_tuples { KeySample::All } else { sample },
+            is_keyed,
+            first_hash: None,
+            tuples: 0,
+            has_reported: false,
+            unsaved: BTreeSet::new(),
+            saved: BTreeSet::new(),
+            call: Call::default(),
+        }))
+    }
+
+    /// Starts anew, because the task's state has been replaced.
+    pub fn on_restored(&mut self) {
+        self.has_reported = false;
+        self.unsaved.clear();
+        self.saved.clear();
+    }
+
+    /// Whether the next call, whose key has this hash, is audited.
+    #[inline]
+    pub fn wants(&mut self, hash: i32) -> bool {
+        self.tuples = self.tuples.wrapping_add(1);
+        let hash = if self.is_keyed { hash } else { self.tuples };
+        self.sample.contains(hash) | (*self.first_hash.get_or_insert(hash) == hash)
+    }
+
+    /// Executes a tuple that it [wants](Recorder::wants).
+    ///
+    /// # Errors
+    /// The bolt's. The call is then not reported, because the task fails.
+    pub fn execute(
+        &mut self,
+        bolt: &mut dyn Bolt,
+        tuple: &Tuple<'_>,
+        host: &mut dyn RecordingHost,
+    ) -> Outcome {
+        let Tuple { input, root, values, .. } = *tuple;
+        if self.is_keyed
+            && let Grouping::Fields(fields) = &host.task_state().component.inputs[input].grouping
+        {
+            self.call.key.extend(fields.iter().map(|at| values[usize::from(*at)].clone()));
+        }
+        self.call.origin = Some(TupleOrigin { input, root });
+        self.call.values.extend_from_slice(values);
+        self.record(host, &mut |cx| bolt.execute(tuple, cx))
+    }
+
+    /// Fires a timer of any key.
+    ///
+    /// # Errors
+    /// As [`Recorder::execute`].
+    pub fn on_timer(
+        &mut self,
+        bolt: &mut dyn Bolt,
+        timer: &Timer<'_>,
+        host: &mut dyn RecordingHost,
+    ) -> Outcome {
+        if !self.wants(java::deep_hash_code(timer.key.iter())) {
+            return bolt.on_timer(timer, host);
+        }
+        self.call.key.extend_from_slice(timer.key);
+        self.call.origin = None;
+        self.record(host, &mut |cx| bolt.on_timer(timer, cx))
+    }
+
+    /// Reports that all timers up to `until` have fired, also if there were none.
+    pub fn on_timers_fired(
+        &mut self,
+        domain: TimeDomain,
+        until: i64,
+        host: &mut dyn RecordingHost,
+    ) {
+        self.report(AuditEventKind::TimersFired { domain, until }, host);
+    }
+
+    /// Returns the event which says that the state has been saved.
+    pub fn on_saved(
+        &mut self,
+        checkpoint: Option<CheckpointId>,
+        state: TaskState<'_>,
+    ) -> AuditEvent {
+        let mut keys = Vec::new();
+        for key in core::mem::take(&mut self.unsaved) {
+            // A remote backend may have dropped an unchanged row from its cache.
+            if let Some(cells) = state.cells(&key) {
+                keys.push(SavedKey { key: key.clone(), state: fingerprint(cells) });
+            }
+            self.saved.insert(key);
+        }
+        self.event(AuditEventKind::Saved { checkpoint, keys })
+    }
+
+    fn record(
+        &mut self,
+        host: &mut dyn RecordingHost,
+        run: &mut dyn FnMut(&mut dyn BoltContext) -> Outcome,
+    ) -> Outcome {
+        let mut call = core::mem::take(&mut self.call);
+        let is_unsaved = self.unsaved.contains(&call.key);
+        call.restored = match is_unsaved || self.saved.remove(&call.key) {
+            true => None,
+            false => host.task_state().cells(&call.key).map(fingerprint),
+        };
+        run(&mut RecordingContext { inner: host, effects: &mut call.effects })?;
+        call.has_state = host.task_state().cells(&call.key).is_some();
+        if call.has_state && !is_unsaved {
+            self.unsaved.insert(call.key.clone());
+        } else if is_unsaved && !call.has_state {
+            self.unsaved.remove(&call.key);
+        }
+        if let AuditEventKind::Call(mut call) = self.report(AuditEventKind::Call(call), host) {
+            call.key.clear();
+            call.values.clear();
+            call.effects.clear();
+            self.call = call;
+        }
+        Ok(())
+    }
+
+    /// Reports an event, and returns its contents so that their buffers can be used again.
+    fn report(&mut self, kind: AuditEventKind, host: &mut dyn RecordingHost) -> AuditEventKind {
+        let (watermark, clock) = (host.watermark(), host.peek_clock());
+        let event = AuditEvent { watermark, clock, ..self.event(kind) };
+        host.report_audit(&event);
+        event.kind
+    }
+
+    fn event(&mut self, kind: AuditEventKind) -> AuditEvent {
+        let is_first = !core::mem::replace(&mut self.has_reported, true);
+        let Recorder { component, task, .. } = *self;
+        AuditEvent { component, task, is_first, watermark: BEGINNING, clock: 0, kind }
+    }
+}
+
+/// Forwards to another context, and keeps the emissions and readings.
+struct RecordingContext<'a> {
+    inner: &'a mut dyn BoltContext,
+    effects: &'a mut Effects,
+}
+
+impl Collector for RecordingContext<'_> {
+    fn emit(&mut self, values: &[Value]) {
+        self.effects.push_emitted(DEFAULT_STREAM, values);
+        self.inner.emit(values);
+    }
+    fn emit_to(&mut self, stream: &str, values: &[Value]) {
+        self.effects.push_emitted(stream, values);
+        self.inner.emit_to(stream, values);
+    }
+    fn emit_direct(&mut self, task: TaskId, stream: &str, values: &[Value]) {
+        self.effects.push_emitted(stream, values);
+        self.inner.emit_direct(task, stream, values);
+    }
+    fn task(&self) -> TaskId {
+        self.inner.task()
+    }
+    fn now(&mut self) -> Instant {
+        self.inner.now()
+    }
+    fn wall_clock(&mut self) -> i64 {
+        let now = self.inner.wall_clock();
+        self.effects.readings.push(Reading::WallClock(now));
+        now
+    }
+    fn random(&mut self) -> u64 {
+        let number = self.inner.random();
+        self.effects.readings.push(Reading::Random(number));
+        number
+    }
+    fn host(&mut self) -> Option<&mut dyn TaskHost> {
+        self.inner.host()
+    }
+}
+
+impl BoltContext for RecordingContext<'_> {
+    fn audited(&mut self) -> Option<&mut Effects> {
+        Some(self.effects)
+    }
+    fn stamp(&mut self) -> i64 {
+        let now = self.inner.stamp();
+        self.effects.readings.push(Reading::WallClock(now));
+        now
+    }
+    fn emit_anchored(&mut self, anchor: Option<MessageId>, stream: &str, values: &[Value]) {
+        self.effects.push_emitted(stream, values);
+        self.inner.emit_anchored(anchor, stream, values);
+    }
+    fn emit_with_anchors(&mut self, anchors: &[MessageId], stream: &str, values: &[Value]) {
+        self.effects.push_emitted(stream, values);
+        self.inner.emit_with_anchors(anchors, stream, values);
+    }
+    fn looked_up(&mut self) -> Option<Vec<Value>> {
+        let row = self.inner.looked_up();
+        self.effects.readings.push(Reading::LookUp(row.clone()));
+        row
+    }
+    fn read(&mut self, component: &str, state: ValueState) -> Option<Value> {
+        let value = self.inner.read(component, state);
+        self.effects.readings.push(Reading::State(component.into(), value.clone()));
+        value
+    }
+    fn get(&self, state: ValueState) -> Option<&Value> {
+        self.inner.get(state)
+    }
+    fn put(&mut self, state: ValueState, value: Value) {
+        self.inner.put(state, value);
+    }
+    fn clear(&mut self) {
+        self.inner.clear();
+    }
+    fn cell(&self, cell: &Cell) -> Option<&Value> {
+        self.inner.cell(cell)
+    }
+    fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
+        self.inner.update(cell, change);
+    }
+    fn horizon(&mut self, ttl: Ttl) -> i64 {
+        self.inner.horizon(ttl)
+    }
+    fn feeds_timers(&mut self, times: &dyn Fn() -> RangeInclusive<i64>) {
+        self.inner.feeds_timers(times);
+    }
+    fn change_timer(&mut self, domain: TimeDomain, at: i64, sets: bool) {
+        self.inner.change_timer(domain, at, sets);
+    }
+    fn watermark(&self) -> i64 {
+        self.inner.watermark()
+    }
+    fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        self.inner.late(kind, time, values);
+    }
+    fn ack(&mut self, tuple: MessageId) {
+        self.inner.ack(tuple);
+    }
+    fn fail(&mut self, tuple: MessageId) {
+        self.inner.fail(tuple);
+    }
+    fn bug(&mut self, bug: PlantedBug) -> bool {
+        self.inner.bug(bug)
+    }
+}

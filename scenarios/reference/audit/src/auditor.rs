@@ -1,0 +1,337 @@
+//! Feeds the steps of each built-in operator to its specification, in the order of the run.
+//!
+//! Steps of failed attempts and repeated inputs are audited like all others. Does not verify that a
+//! task gets the right tuples and restores the right state, which the checkers of the delivery
+//! guarantee do.
+
+use std::any::Any;
+use std::cell::{RefCell, RefMut};
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use stormglass_api::audit::{AuditEvent, AuditEventKind, Call, Effects, KeySample, TupleOrigin};
+use stormglass_api::grouping::java;
+use stormglass_api::ids::{CheckpointId, ComponentId, Root, TaskId};
+use stormglass_api::test_driver::{AuditListener, BoltHarness, TopologyHarness};
+use stormglass_api::time::{END, TimeDomain};
+use stormglass_api::topology::{Component, Topology};
+use stormglass_api::tuple::{MessageId, Tuple};
+use stormglass_api::value::Value;
+use stormglass_sim::node::NodeId;
+
+use crate::specification::{AppliedRule, Cause, Mismatch, Specification, Step};
+
+mod task;
+mod versions;
+
+use task::TaskAudit;
+use versions::Versions;
+
+/// Returns the specification of a key without inputs, for the definition of an operator.
+pub type Specifications = fn(&dyn Any) -> Option<Box<dyn Specification>>;
+
+/// Maximum number of rows that the text of a violation lists.
+const MAX_SHOWN_ROWS: usize = 4;
+
+/// The first step of an operator that differs from its specification.
+#[derive(Clone, Debug)]
+pub struct AuditViolation {
+    pub component: ComponentId,
+    pub task: TaskId,
+    pub key: Vec<Value>,
+    pub occasion: Occasion,
+    pub mismatch: Mismatch,
+}
+
+/// The cause of a wrong step.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Occasion {
+    /// A tuple that stems from this record.
+    Tuple(Root),
+    /// The advance of the watermark to this time, in milliseconds.
+    Watermark(i64),
+    Clock,
+}
+
+/// Completes a sentence whose subject is the operator.
+impl fmt::Display for AuditViolation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Mismatch { expected, actual } = &self.mismatch;
+        write!(f, "emitted {} in place of {}", rows_text(actual), rows_text(expected))?;
+        if !self.key.is_empty() {
+            write!(f, " for the key {}", row_text(&self.key))?;
+        }
+        match self.occasion {
+            Occasion::Tuple(_) => Ok(()),
+            Occasion::Watermark(END) => write!(f, " at the final watermark"),
+            Occasion::Watermark(time) => write!(f, " at the watermark {time} ms"),
+            Occasion::Clock => write!(f, " at a timer in processing time"),
+        }
+    }
+}
+
+fn row_text(row: &[Value]) -> String {
+    format!("({})", Vec::from_iter(row.iter().map(Value::to_string)).join(", "))
+}
+
+fn rows_text(rows: &[Vec<Value>]) -> String {
+    let shown = Vec::from_iter(rows.iter().take(MAX_SHOWN_ROWS).map(|row| row_text(row))).join(" ");
+    match rows.len() {
+        0 => "nothing".to_string(),
+        1..=MAX_SHOWN_ROWS => shown,
+        all => format!("{shown} and {} more", all - MAX_SHOWN_ROWS),
+    }
+}
+
+/// A task in one process. A replaced task can run for a while beside its successor.
+#[derive(Clone, Debug)]
+struct Instance {
+    task: TaskId,
+    process: Option<NodeId>,
+    is_replaced: bool,
+    audit: TaskAudit,
+}
+
+#[derive(Clone, Debug)]
+struct OperatorAudit {
+    initial: Box<dyn Specification>,
+    instances: Vec<Instance>,
+    versions: Versions,
+    /// Sorted, each once.
+    rules: Vec<AppliedRule>,
+    /// The first key whose restored state no known inputs explain.
+    unknown_key: Option<Vec<Value>>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Auditor {
+    topology: Arc<Topology>,
+    sample: KeySample,
+    /// By component.
+    operators: Vec<Option<OperatorAudit>>,
+    violation: Option<AuditViolation>,
+}
+
+impl Auditor {
+    pub fn new(topology: Arc<Topology>, sample: KeySample, specifications: Specifications) -> Self {
+        let operator = |component: &Component| {
+            Some(OperatorAudit {
+                initial: specifications(component.definition()?)?,
+                instances: Vec::new(),
+                versions: Versions::default(),
+                rules: Vec::new(),
+                unknown_key: None,
+            })
+        };
+        let operators = topology.components().iter().map(operator).collect();
+        Auditor { topology, sample, operators, violation: None }
+    }
+
+    /// Continues the audit of the job from whose savepoint this one starts.
+    pub fn inherit(&mut self, earlier: &Auditor) {
+        for (component, new) in self.topology.components().iter().zip(&mut self.operators) {
+            let old = earlier.topology.find(&component.name);
+            let old = old.and_then(|old| earlier.operator(old.id));
+            let (Some(old), Some(new)) = (old, new) else { continue };
+            new.versions.clone_from(&old.versions);
+            new.rules.clone_from(&old.rules);
+            new.unknown_key.clone_from(&old.unknown_key);
+            // Settings contain functions and trait objects, which have no `PartialEq`.
+            if format!("{:?}", old.initial) != format!("{:?}", new.initial) {
+                new.versions.upgrade(&*new.initial);
+            }
+        }
+    }
+
+    /// Audits an event of a task in `process`. Nothing is audited after the first violation.
+    pub fn on_event(&mut self, process: Option<NodeId>, event: &AuditEvent) {
+        if self.violation.is_none()
+            && let Some(operator) = &mut self.operators[usize::from(event.component.0)]
+        {
+            self.violation = operator.on_event(&self.topology, self.sample, process, event).err();
+        }
+    }
+
+    /// Forgets the inputs that only checkpoints before `oldest` need.
+    pub fn forget_before(&mut self, oldest: CheckpointId) {
+        for OperatorAudit { instances, versions, .. } in self.operators.iter_mut().flatten() {
+            for instance in instances.iter_mut().filter(|instance| !instance.is_replaced) {
+                instance.audit.forget_before(oldest, versions);
+            }
+        }
+    }
+
+    pub fn violation(&self) -> Option<&AuditViolation> {
+        self.violation.as_ref()
+    }
+
+    /// The rules that have acted on audited keys of a bolt, also in attempts that failed.
+    pub fn rules(&self, bolt: ComponentId) -> &[AppliedRule] {
+        self.operator(bolt).map_or(&[], |operator| &operator.rules)
+    }
+
+    pub fn is_sampled(&self) -> bool {
+        self.sample != KeySample::All
+    }
+
+    pub fn has_specification(&self, bolt: ComponentId) -> bool {
+        self.operator(bolt).is_some()
+    }
+
+    /// Returns a key that could not be audited, because the bolt has restored a state for it that
+    /// no known inputs explain.
+    pub fn unknown_key(&self, bolt: ComponentId) -> Option<&[Value]> {
+        self.operator(bolt)?.unknown_key.as_deref()
+    }
+
+    fn operator(&self, bolt: ComponentId) -> Option<&OperatorAudit> {
+        self.operators[usize::from(bolt.0)].as_ref()
+    }
+}
+
+impl OperatorAudit {
+    fn on_event(
+        &mut self,
+        topology: &Topology,
+        sample: KeySample,
+        process: Option<NodeId>,
+        event: &AuditEvent,
+    ) -> Result<(), AuditViolation> {
+        let task = instance_of(&mut self.instances, process, event);
+        match &event.kind {
+            AuditEventKind::Call(call) => {
+                let is_known = task.admit(call, &*self.initial, &self.versions);
+                if !is_known && sample.contains(java::deep_hash_code(call.key.iter())) {
+                    self.unknown_key.get_or_insert_with(|| call.key.clone());
+                }
+                let Some(origin) = call.origin else {
+                    task.on_timer(call);
+                    return Ok(());
+                };
+                let tuple = tuple_of(topology, event.component, origin, call);
+                check(
+                    task,
+                    event,
+                    &call.key,
+                    Cause::Tuple(&tuple),
+                    &call.effects,
+                    &mut self.rules,
+                )?;
+            }
+            AuditEventKind::TimersFired { domain, until } => {
+                let cause = match domain {
+                    TimeDomain::Event => Cause::Watermark,
+                    TimeDomain::Processing => Cause::Clock,
+                };
+                for (key, effects) in task.end_round(*domain, *until) {
+                    check(task, event, &key, cause, &effects, &mut self.rules)?;
+                }
+            }
+            AuditEventKind::Saved { checkpoint, keys } => {
+                task.on_saved(*checkpoint, keys, &mut self.versions);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the audit of the task that reports an event; a new one after its start or restore.
+fn instance_of<'a>(
+    instances: &'a mut Vec<Instance>,
+    process: Option<NodeId>,
+    event: &AuditEvent,
+) -> &'a mut TaskAudit {
+    let task = event.task;
+    let is_reporter = |instance: &Instance| instance.task == task && instance.process == process;
+    if event.is_first {
+        instances.retain(|instance| !is_reporter(instance));
+    }
+    let at = instances.iter().position(is_reporter).unwrap_or_else(|| {
+        instances.iter_mut().for_each(|other| other.is_replaced |= other.task == task);
+        instances.push(Instance { task, process, is_replaced: false, audit: TaskAudit::default() });
+        instances.len() - 1
+    });
+    &mut instances[at].audit
+}
+
+fn tuple_of<'a>(
+    topology: &'a Topology,
+    bolt: ComponentId,
+    origin: TupleOrigin,
+    call: &'a Call,
+) -> Tuple<'a> {
+    let subscription = &topology.component(bolt).inputs[origin.input];
+    let stream = &topology.component(subscription.from).streams[usize::from(subscription.stream.0)];
+    Tuple {
+        values: &call.values,
+        fields: &stream.fields,
+        source: subscription.from,
+        stream: &stream.name,
+        input: origin.input,
+        root: origin.root,
+        id: MessageId::default(),
+    }
+}
+
+fn check(
+    task: &mut TaskAudit,
+    event: &AuditEvent,
+    key: &[Value],
+    cause: Cause<'_>,
+    effects: &Effects,
+    rules: &mut Vec<AppliedRule>,
+) -> Result<(), AuditViolation> {
+    let AuditEvent { component, watermark, clock, .. } = *event;
+    let mut applied = Vec::new();
+    let result = task.check(&Step { key, cause, watermark, clock, effects }, &mut applied);
+    for rule in applied {
+        if let Err(at) = rules.binary_search(&rule) {
+            rules.insert(at, rule);
+        }
+    }
+    result.map_err(|mismatch| {
+        let occasion = match cause {
+            Cause::Tuple(tuple) => Occasion::Tuple(tuple.root),
+            Cause::Watermark => Occasion::Watermark(watermark),
+            Cause::Clock => Occasion::Clock,
+        };
+        AuditViolation { component, task: event.task, key: key.to_vec(), occasion, mismatch }
+    })
+}
+
+/// The auditor of a harness.
+#[derive(Clone, Debug)]
+pub struct SharedAuditor(Rc<RefCell<Auditor>>);
+
+impl SharedAuditor {
+    /// Audits all keys of a topology that has not run yet.
+    pub fn attach(harness: &mut TopologyHarness, specifications: Specifications) -> Self {
+        let auditor = SharedAuditor::new(harness.topology(), specifications);
+        harness.audit(Rc::new(auditor.clone()));
+        auditor
+    }
+
+    /// As [`SharedAuditor::attach`], for one bolt.
+    pub fn attach_bolt(harness: &mut BoltHarness, specifications: Specifications) -> Self {
+        let auditor = SharedAuditor::new(harness.topology(), specifications);
+        harness.audit(Rc::new(auditor.clone()));
+        auditor
+    }
+
+    fn new(topology: &Topology, specifications: Specifications) -> Self {
+        let auditor = Auditor::new(Arc::new(topology.clone()), KeySample::All, specifications);
+        SharedAuditor(Rc::new(RefCell::new(auditor)))
+    }
+
+    /// Borrows the auditor. The harness must not run meanwhile.
+    pub fn get(&self) -> RefMut<'_, Auditor> {
+        self.0.borrow_mut()
+    }
+}
+
+impl AuditListener for SharedAuditor {
+    fn on_event(&self, event: &AuditEvent) {
+        self.get().on_event(None, event);
+    }
+}

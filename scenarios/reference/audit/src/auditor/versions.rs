@@ -1,0 +1,68 @@
+//! The specification of each key as it was whenever its task saved the state.
+//!
+//! A version is found by the fingerprint of the operator's state. So the audit follows any recovery
+//! mechanism, backend and rescaling without knowing them. Other checkers verify that the restored
+//! state is the right one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::specification::Specification;
+
+/// The fingerprints of a key and of its state.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct StateId {
+    pub(super) key: u64,
+    pub(super) state: u64,
+}
+
+/// One saving of a state. A key can save the same state again later.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct VersionId {
+    state: StateId,
+    serial: u64,
+}
+
+#[derive(Clone, Debug)]
+struct Version {
+    serial: u64,
+    specification: Arc<dyn Specification>,
+}
+
+/// The saved versions of the keys of one operator.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Versions {
+    by_state: BTreeMap<StateId, Version>,
+    last_serial: u64,
+}
+
+impl Versions {
+    pub(super) fn save(&mut self, state: StateId, key: &dyn Specification) -> VersionId {
+        self.last_serial += 1;
+        let serial = self.last_serial;
+        self.by_state.insert(state, Version { serial, specification: key.clone_box().into() });
+        VersionId { state, serial }
+    }
+
+    pub(super) fn restore(&self, state: StateId) -> Option<(VersionId, Box<dyn Specification>)> {
+        let Version { serial, specification } = self.by_state.get(&state)?;
+        Some((VersionId { state, serial: *serial }, (**specification).clone_box()))
+    }
+
+    /// Forgets a version, unless its state has been saved again.
+    pub(super) fn forget(&mut self, VersionId { state, serial }: VersionId) {
+        if self.by_state.get(&state).is_some_and(|version| version.serial == serial) {
+            self.by_state.remove(&state);
+        }
+    }
+
+    /// Keeps the versions that a changed operator can take over.
+    pub(super) fn upgrade(&mut self, initial: &dyn Specification) {
+        self.by_state.retain(|_, version| {
+            let mut changed = initial.clone_box();
+            let is_adopted = changed.adopt(&*version.specification);
+            version.specification = changed.into();
+            is_adopted
+        });
+    }
+}

@@ -1,0 +1,100 @@
+//! The interface between the auditor and the specification of an operator.
+
+use std::any::Any;
+use std::fmt::Debug;
+
+use stormglass_api::audit::Effects;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
+use stormglass_sim::units::Names;
+
+/// The reason why an operator is called.
+#[derive(Clone, Copy, Debug)]
+pub enum Cause<'a> {
+    Tuple(&'a Tuple<'a>),
+    /// The watermark has advanced. All event-time timers that it fires for a key are one step.
+    Watermark,
+    /// A round of processing-time timers, or a flush. All timers of a key are one step.
+    Clock,
+}
+
+/// One call of an operator for one key, as it really happened.
+#[derive(Clone, Copy, Debug)]
+pub struct Step<'a> {
+    /// Empty if the bolt has no keyed state.
+    pub key: &'a [Value],
+    pub cause: Cause<'a>,
+    /// The watermark of the task in milliseconds. A restart can set it back.
+    pub watermark: i64,
+    /// The wall clock of the machine in nanoseconds, whether or not the operator has read it.
+    pub clock: i64,
+    pub effects: &'a Effects,
+}
+
+/// Naive code that keeps the inputs of one key, and computes the operator's output from them.
+///
+/// The auditor clones the initial value for each key, and clones a key when its state is saved. So
+/// settings and rows belong behind an `Arc`. Two histories that leave the operator in the same
+/// state must lead to the same outputs here.
+pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
+    /// Takes the input of a step, and compares its effects with the expected ones. Adds each rule
+    /// without which the output, now or later, can be another.
+    ///
+    /// # Errors
+    /// If the operator has emitted something else than it should.
+    fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch>;
+
+    /// The lowest watermark at which the key has output or forgets inputs. The first advance that
+    /// reaches it is a step, also if the operator has no timer.
+    fn due_watermark(&self) -> Option<i64> {
+        None
+    }
+
+    /// As [`Specification::due_watermark`], for the wall clock in milliseconds.
+    fn due_clock(&self) -> Option<i64> {
+        None
+    }
+
+    /// Whether no input of the key can matter any more, so that the auditor forgets it.
+    fn is_empty(&self) -> bool;
+
+    /// Takes over the inputs of a key from its specification in the job before an upgrade. Returns
+    /// false if the operator has changed so that they mean nothing here.
+    fn adopt(&mut self, _old: &dyn Any) -> bool {
+        false
+    }
+}
+
+stormglass_api::cloneable!(pub Specification: SpecificationClone);
+
+/// The output of a step that differs from the specification, as people read it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Mismatch {
+    pub expected: Vec<Vec<Value>>,
+    pub actual: Vec<Vec<Value>>,
+}
+
+/// A rule of the real engine by which a result can differ from the meaning of its query.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
+pub enum Rule {
+    /// An input has met state whose time to live had passed.
+    Expiry,
+    /// An input behind the watermark was dropped, or has missed some of its windows or partners.
+    LateRow,
+    /// A version of a table has arrived behind the watermark, so rows can have joined a stale one.
+    LateVersion,
+    /// A retraction has found no row.
+    UnknownRetraction,
+    /// Different rows were alive under a key that the plan takes for unique.
+    KeyConflict,
+    /// The `NOT NULL` enforcer has dropped a change.
+    DroppedChange,
+}
+
+/// A rule that has acted on one input of an operator.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct AppliedRule {
+    pub rule: Rule,
+    /// The operator's input: 0 is the left or only one.
+    pub side: u8,
+}

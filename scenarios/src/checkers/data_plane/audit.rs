@@ -1,0 +1,99 @@
+//! Verifies that built-in operators emit what their specifications compute, by the [`Auditor`].
+//!
+//! Does not verify a user's own bolts, which have no specification.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use stormglass_api::audit::AuditEvent;
+use stormglass_api::topology::Component;
+use stormglass_audit::auditor::{Auditor, Occasion};
+use stormglass_cluster::observation::Observation;
+use stormglass_format::budget::Name;
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_sim::node::NodeId;
+use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
+use stormglass_verdict::finding::{Finding, OutputRow, UserText};
+use stormglass_verdict::report::Findings;
+
+use crate::checkers::checker::RunDescription;
+use crate::protocol_state::retention::Retention;
+
+#[derive(Clone, Debug)]
+pub(crate) struct AuditCheck {
+    pub(crate) auditor: Auditor,
+    dataflow: Arc<Dataflow>,
+    retained: Retention<()>,
+}
+
+impl Deref for AuditCheck {
+    type Target = Auditor;
+    fn deref(&self) -> &Auditor {
+        &self.auditor
+    }
+}
+
+impl AuditCheck {
+    pub(crate) fn new(run: &RunDescription) -> Self {
+        let topology = Arc::clone(&run.dataflow.topology);
+        AuditCheck {
+            auditor: Auditor::new(topology, run.audited_keys, stormglass_sql_audit::specification),
+            dataflow: Arc::clone(&run.dataflow),
+            retained: Retention::new(run.scenario.checkpoint.retained),
+        }
+    }
+
+    pub(crate) fn on_event(&mut self, node: NodeId, event: &AuditEvent, findings: &mut Findings) {
+        if self.auditor.violation().is_some() {
+            return;
+        }
+        self.auditor.on_event(Some(node), event);
+        let Some(violation) = self.auditor.violation() else { return };
+        let root = match violation.occasion {
+            Occasion::Tuple(root) if !root.is_timer() => Some(root),
+            _ => None,
+        };
+        let (task, difference) = (violation.task, UserText(violation.to_string()));
+        let finding = Finding::OperatorDiffers { task, difference, root };
+        findings.report(self.dataflow.subject(task), finding, []);
+    }
+
+    pub(crate) fn on_observation(&mut self, observation: &Observation) {
+        match *observation {
+            Observation::CheckpointCompleted { checkpoint, kind, .. } => {
+                // One more than is retained: a stateful bolt goes back to it until it commits.
+                if let Some(oldest) = self.retained.oldest_if_full() {
+                    self.auditor.forget_before(oldest);
+                }
+                self.retained.push(checkpoint, kind, ());
+            }
+            Observation::CheckpointUnreadable { checkpoint } => self.retained.remove(checkpoint),
+            _ => {}
+        }
+    }
+
+    /// Records the check for each sink behind a built-in operator.
+    pub(crate) fn finish(&self, findings: &mut Findings) {
+        let check = if self.is_sampled() { CheckKind::SampledAudit } else { CheckKind::Audit };
+        for sink in self.dataflow.topology.sinks() {
+            let upstream = self.dataflow.upstream(sink);
+            let operators = Vec::from_iter(upstream.filter(|bolt| self.has_specification(bolt.id)));
+            if !operators.is_empty() {
+                let result = self.coverage(&operators);
+                findings.checks.push(CheckFacts::new(check, result).with_subject(&sink.name));
+            }
+        }
+    }
+
+    fn coverage(&self, operators: &[&Component]) -> Result<(), Skipped> {
+        if let Some(violation) = self.violation() {
+            let is_here = operators.iter().any(|bolt| bolt.id == violation.component);
+            return if is_here { Ok(()) } else { Err(Skipped::AfterViolation) };
+        }
+        let gap = operators.iter().find_map(|bolt| {
+            let key = OutputRow(self.unknown_key(bolt.id)?.to_vec());
+            Some(Skipped::UnknownState { bolt: Name(bolt.name.to_string()), key })
+        });
+        gap.map_or(Ok(()), Err)
+    }
+}
