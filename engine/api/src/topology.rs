@@ -369,6 +369,20 @@ impl Topology {
         copy.components.iter_mut().for_each(|component| component.planted_bugs = bugs.to_vec());
         copy
     }
+    /// Returns a copy whose bolts have the code and the states of their namesakes in `other`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_bolts_of(&self, other: &Topology) -> Topology {
+        let mut copy = self.clone();
+        for component in &mut copy.components {
+            if let Some(Component { kind: kind @ ComponentKind::Bolt(_), cells, .. }) =
+                other.find(&component.name)
+            {
+                (component.kind, component.cells) = (kind.clone(), cells.clone());
+            }
+        }
+        copy
+    }
     /// All components, ordered by name.
     pub fn components(&self) -> &[Component] {
         &self.components

@@ -43,6 +43,10 @@ pub enum HazardKind {
     VersionTime,
     /// An update reaches a sink as a delete and an insert.
     BriefDelete,
+    /// Rows that exist together share a key of the sink, and no `ON CONFLICT` chooses among them.
+    SinkKey,
+    /// Rows of different shards share the primary key by which a source is deduplicated.
+    SourceKey,
 }
 
 /// A way in which a sink can differ from what its query means. Whether it does depends on the run.
@@ -247,6 +251,14 @@ impl PlanHazard {
             BriefDelete => (
                 "an update is written as a delete and an insert",
                 "expect the gap; in a database, keep columns that Flink lacks in another table",
+            ),
+            SinkKey => (
+                "different rows have the same PRIMARY KEY, and only one of them stays",
+                "add the columns that tell the rows apart to the key, or choose with ON CONFLICT",
+            ),
+            SourceKey => (
+                "rows of different shards have the same PRIMARY KEY, and replace each other",
+                "remove 'table.exec.source.cdc-events-duplicate', or declare a table per shard",
             ),
             Recovery => ("a replay writes rows again", "give the sink a key or transactions"),
             Ttl | NonDeterministic | ArrivalOrder => (
