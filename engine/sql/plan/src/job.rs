@@ -95,7 +95,7 @@ impl Job {
     }
 
     /// Whether a query reads a table as a stream, and not only by look-ups.
-    pub(crate) fn is_streamed(&self, table: usize) -> bool {
+    pub fn is_streamed(&self, table: usize) -> bool {
         self.inserts.iter().any(|insert| is_streamed(&insert.relation, table))
     }
 

@@ -7,6 +7,7 @@
 //! * `naive` evaluates the syntax tree of a query, and so also checks the planner.
 //! * [`run_oracle`] applies both to the records of a run. Its `stages` say what each component
 //!   should emit.
+//! * [`schedule`] runs a job without a cluster.
 //! * [`select`](fn@select) runs a query over static tables.
 
 pub use crate::run_oracle::with_reference;
@@ -17,6 +18,7 @@ mod late_rows;
 pub mod meaning;
 mod naive;
 pub mod run_oracle;
+pub mod schedule;
 mod select;
 pub mod stability;
 mod stages;
