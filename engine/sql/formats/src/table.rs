@@ -64,6 +64,20 @@ pub struct InitialRows {
 }
 
 impl Table {
+    fn shard_option(&self, column: usize) -> Option<&'static str> {
+        self.parts.metadata.iter().find(|metadata| metadata.at == column)?.shard_option()
+    }
+
+    /// Whether a column is the name of the database, schema or table from which a change comes.
+    pub fn is_shard_column(&self, column: usize) -> bool {
+        self.shard_option(column).is_some()
+    }
+
+    /// Returns the regular expression that the source sets for the values of such a column.
+    pub fn shard_pattern(&self, column: usize) -> Option<&str> {
+        self.description.option(self.shard_option(column)?)
+    }
+
     /// Returns a table that has only inserts, and neither a key nor a watermark.
     pub fn with_columns(name: &str, columns: Vec<Column>) -> Table {
         Table {

@@ -80,8 +80,8 @@ pub struct Script {
     /// The classes of user-defined functions, by name.
     pub functions: std::collections::BTreeMap<String, String>,
     pub job: Job,
-    /// The reader of its options, with which a changed script can be parsed.
-    pub reader: Option<std::sync::Arc<dyn OptionReader>>,
+    /// The options with which a changed script can be parsed.
+    pub options: ScriptOptions,
     notes: Vec<ScriptNote>,
     explanations: Vec<Explanation>,
 }
@@ -152,8 +152,8 @@ impl Script {
         }
         explanations.sort_by_key(|explanation| explanation.statement);
         let job = Job::new(&tables, inserts, version);
-        let reader = options.reader.clone();
-        (Script { job, reader, functions: session.functions, notes, explanations }, errors)
+        let options = options.clone();
+        (Script { job, options, functions: session.functions, notes, explanations }, errors)
     }
 
     /// The settings at the last `INSERT` or query.

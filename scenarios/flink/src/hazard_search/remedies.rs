@@ -135,7 +135,7 @@ impl Subject<'_> {
     pub(super) fn remedy(&self, text: &str, kind: HazardKind, case: &Case) -> Option<TriedRemedy> {
         let options = ScriptOptions {
             flink_version: self.script.job.version,
-            reader: self.script.reader.clone(),
+            reader: self.script.options.reader.clone(),
             functions: Vec::new(),
         };
         let is_right = |remedy: &TriedRemedy| {

@@ -17,9 +17,9 @@ use stormglass_audit::auditor::{AuditViolation, SharedAuditor};
 use stormglass_audit::specification::AppliedRule;
 use stormglass_sim::time::Instant;
 use stormglass_sql::job::{Insert, Job};
+use stormglass_sql_audit::specification;
 
 use crate::meaning::RowCounts;
-use crate::specifications::specification;
 
 /// Everything that happens to a job from outside.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

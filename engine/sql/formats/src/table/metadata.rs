@@ -169,6 +169,17 @@ impl MetadataColumn {
         }
     }
 
+    /// Returns the option by which a CDC source selects this property, if it is the name of the
+    /// database, schema or table of a row.
+    pub(super) fn shard_option(&self) -> Option<&'static str> {
+        match self.property {
+            Property::Event("source.db" | "database", _) => Some("database-name"),
+            Property::Event("source.schema", _) => Some("schema-name"),
+            Property::Event("source.table" | "table", _) => Some("table-name"),
+            _ => None,
+        }
+    }
+
     /// Whether a producer chooses the value, so that [`MetadataColumn::write`] can set it.
     pub(super) fn is_writable(&self) -> bool {
         matches!(self.property, Property::Timestamp | Property::Headers)

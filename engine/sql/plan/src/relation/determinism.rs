@@ -184,7 +184,9 @@ impl DeterminismCheck<'_> {
         let description = &table.description;
         let is_metadata = |at: &usize| {
             let origin = description.columns.get(*at).map(|column| &column.origin);
+            // A row stays in its shard, but `TRY_RESOLVE` does not know that.
             matches!(origin, Some(ColumnOrigin::Metadata { .. }))
+                && (self.settings.try_resolve || !table.is_shard_column(*at))
         };
         for at in compared.iter().filter(|at| table.used[**at]) {
             let computed = table.computed[*at].as_ref();
