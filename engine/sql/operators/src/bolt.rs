@@ -3,6 +3,7 @@
 //! A tuple is a change: the row kind followed by the row. Each bolt runs one [`StreamOperator`],
 //! followed by the stateless steps chained to it.
 
+use std::any::Any;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -39,7 +40,7 @@ pub struct InputChange<'a> {
 }
 
 /// A SQL operator that processes the changes of its inputs.
-pub trait StreamOperator: Debug + Send + Sync + 'static {
+pub(crate) trait StreamOperator: Debug + Send + Sync + 'static {
     fn declare(&self, _declarer: &mut Declarer) {}
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome;
     /// Called when the watermark reaches a timer.
@@ -49,7 +50,7 @@ pub trait StreamOperator: Debug + Send + Sync + 'static {
 }
 
 /// Returns the first slot of keyed state that an operator does not use.
-pub fn next_slot(operator: &dyn StreamOperator) -> u16 {
+pub(crate) fn next_slot(operator: &dyn StreamOperator) -> u16 {
     let mut declarer = Declarer::default();
     operator.declare(&mut declarer);
     declarer.next_slot()
@@ -88,16 +89,15 @@ impl StreamOperator for CurrentWatermark {
 /// A bolt that runs one operator and its chained steps.
 #[derive(Clone, Debug)]
 pub struct SqlBolt {
-    pub operator: Arc<dyn StreamOperator>,
-    /// The operator input that each subscription feeds.
-    pub sides: Arc<[usize]>,
-    /// Milliseconds by which rows can be behind the watermark without being late, because an
-    /// upstream interval join emits older rows.
-    pub delay: i64,
-    pub steps: Chain,
+    /// The `BoltDefinition` from which the other fields are derived.
+    pub(crate) definition: Arc<dyn Any + Send + Sync>,
+    pub(crate) operator: Arc<dyn StreamOperator>,
+    pub(crate) sides: Arc<[usize]>,
+    pub(crate) delay: i64,
+    pub(crate) steps: Chain,
     /// See `OperatorContext::with_buffer`.
-    pub buffer: Vec<Value>,
-    pub fields: Arc<[String]>,
+    pub(crate) buffer: Vec<Value>,
+    pub(crate) fields: Arc<[String]>,
 }
 
 impl SqlBolt {
@@ -115,6 +115,9 @@ impl Bolt for SqlBolt {
     fn declare(&self, declarer: &mut Declarer) {
         let fields: Vec<&str> = self.fields.iter().map(String::as_str).collect();
         self.operator.declare(declarer.stream(&fields));
+    }
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(&*self.definition)
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let Some((kind, row)) = tuple.values.split_first() else { return Ok(()) };
@@ -144,6 +147,9 @@ impl OperatorContext<'_> {
         if let Some(held) = &mut self.held {
             held.push((change, row.to_vec()));
             return Ok(());
+        }
+        if let Some(effects) = self.bolt.audited() {
+            effects.push_intermediate(encode_kind(change), row);
         }
         self.steps.emit(change, row, self.bolt)
     }

@@ -79,13 +79,17 @@ pub struct JoinSide {
     /// A map from each row to its number of copies (upper 32 bits) and of matches (lower 32 bits).
     rows: MapState,
     /// The upsert key, if a change can differ from the stored row that it replaces.
-    row_key: Option<Vec<usize>>,
+    pub row_key: Option<Vec<usize>>,
 }
 
 impl JoinSide {
     pub fn new(side: usize, ttl: Option<Ttl>, row_key: Option<Vec<usize>>) -> JoinSide {
         let rows = MapState::new(side as u16, [SqlCell::Left, SqlCell::Right][side].name());
         JoinSide { rows: ttl.map_or(rows, |ttl| rows.ttl(ttl)), row_key }
+    }
+
+    pub fn ttl(&self) -> Option<Ttl> {
+        self.rows.ttl
     }
 
     /// Removes and returns the stored row with the upsert key of `row`.

@@ -4,7 +4,7 @@
 //! configures them. No type here is generic, so that all of them are compiled with this crate.
 //!
 //! * A [`table_source`] decodes records, which the [`segment_cache`] shares with the reference.
-//! * A [`bolt`] runs one operator, and then a chain of [`stateless`] steps.
+//! * A [`bolt`] runs one operator, and then a chain of [`stateless`] steps, by its [`definition`].
 //! * The operators are [`group`], [`window`], [`join`], [`over`], [`rank`], [`deduplicate`],
 //!   [`sort`], and [`match_recognize`] with its [`pattern`]. [`upserts`] and [`conflicts`] stand in
 //!   front of sinks.
@@ -16,6 +16,7 @@ pub mod bolt;
 pub mod bugs;
 pub mod conflicts;
 pub mod deduplicate;
+pub mod definition;
 pub mod group;
 pub mod join;
 pub mod late;

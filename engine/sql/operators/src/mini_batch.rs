@@ -29,14 +29,19 @@ pub enum KeyResult {
     LastChange,
 }
 
-/// Buffers the rows of each key until the latency has passed, the key has `size` rows, or a
-/// checkpoint begins. Flink counts the rows of all keys of a task.
+/// The rows of a key wait until the latency has passed, the key has `size` rows, or a checkpoint
+/// begins. Flink counts the rows of all keys of a task.
+#[derive(Clone, Copy, Debug)]
+pub struct BatchLimits {
+    pub latency: Span,
+    pub size: u64,
+    pub result: KeyResult,
+}
+
 #[derive(Clone, Debug)]
-pub struct MiniBatch {
+pub(crate) struct MiniBatch {
     operator: Arc<dyn StreamOperator>,
-    latency: Span,
-    size: u64,
-    result: KeyResult,
+    limits: BatchLimits,
     /// A flat list of (side, kind, row) triples.
     buffer: ValueState,
 }
@@ -71,14 +76,9 @@ fn net_update(changes: &[RowChange], repeats: bool) -> Vec<RowChange> {
 }
 
 impl MiniBatch {
-    pub fn new(
-        operator: Arc<dyn StreamOperator>,
-        latency: Span,
-        size: u64,
-        result: KeyResult,
-    ) -> Self {
+    pub(crate) fn new(operator: Arc<dyn StreamOperator>, limits: BatchLimits) -> Self {
         let buffer = ValueState::new(next_slot(&*operator), "mini-batch");
-        MiniBatch { operator, latency, size, result, buffer }
+        MiniBatch { operator, limits, buffer }
     }
 
     fn flush(&self, cx: &mut OperatorContext<'_>) -> Outcome {
@@ -89,7 +89,7 @@ impl MiniBatch {
             self.operator.on_row(input, cx)?;
         }
         let changes = cx.held.take().unwrap_or_default();
-        let changes = match self.result {
+        let changes = match self.limits.result {
             KeyResult::Rows => net_changes(changes),
             KeyResult::LastChange => Vec::from_iter(changes.into_iter().next_back()),
             KeyResult::OneRow { repeats } => net_update(&changes, repeats),
@@ -110,11 +110,11 @@ impl StreamOperator for MiniBatch {
             buffer.extend([Value::Int(side as i64), encode_kind(change), pack_row(row)]);
             buffer.len() as u64 / 3
         });
-        if rows >= self.size {
+        if rows >= self.limits.size {
             return self.flush(cx);
         }
         if rows == 1 {
-            let latency = self.latency.as_millis().max(1);
+            let latency = self.limits.latency.as_millis().max(1);
             let now = cx.processing_time();
             cx.bolt.set_processing_timer((now / latency + 1) * latency);
         }

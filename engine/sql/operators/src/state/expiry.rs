@@ -1,6 +1,6 @@
 //! Time to live (`table.exec.state.ttl`), in processing time. Expiry emits nothing.
 //!
-//! [`Expiring`] gives all state of a key one clock. Joins, top-Ns and aggregates also have a clock
+//! [`KeyTtl`] gives all state of a key one clock. Joins, top-Ns and aggregates also have a clock
 //! for each entry. Expired state is deleted at its next access.
 
 use std::sync::Arc;
@@ -23,6 +23,13 @@ pub enum Renewal {
     /// A row keeps the state for between 1 and 1.5 times the time to live, as Flink's operators
     /// with clean-up timers do.
     CleanupTimer,
+}
+
+/// The time to live of all state of a key.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyTtl {
+    pub after: Span,
+    pub renewal: Renewal,
 }
 
 /// Returns the time of the wall clock, in nanoseconds, at which an entry written now expires.
@@ -52,17 +59,16 @@ pub(crate) fn report_expired_entries(map: MapState, side: usize, cx: &mut Operat
 
 /// An operator whose state expires key by key.
 #[derive(Clone, Debug)]
-pub struct Expiring {
+pub(crate) struct Expiring {
     operator: Arc<dyn StreamOperator>,
-    ttl: Span,
-    renewal: Renewal,
+    ttl: KeyTtl,
     deadline: ValueState,
 }
 
 impl Expiring {
-    pub fn new(operator: Arc<dyn StreamOperator>, ttl: Span, renewal: Renewal) -> Self {
+    pub(crate) fn new(operator: Arc<dyn StreamOperator>, ttl: KeyTtl) -> Self {
         let deadline = ValueState::new(next_slot(&*operator), SqlCell::Expires.name());
-        Expiring { operator, ttl, renewal, deadline }
+        Expiring { operator, ttl, deadline }
     }
 
     /// Deletes the state of the current key if it has expired.
@@ -84,11 +90,12 @@ impl StreamOperator for Expiring {
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
         self.expire(cx);
         self.operator.on_row(input, cx)?;
-        let earliest = deadline_after(self.ttl, cx);
-        let deadline = match (self.renewal, cx.bolt.get(self.deadline).and_then(Value::as_int)) {
+        let earliest = deadline_after(self.ttl.after, cx);
+        let deadline = match (self.ttl.renewal, cx.bolt.get(self.deadline).and_then(Value::as_int))
+        {
             (Renewal::FirstRow, Some(_)) => return Ok(()),
             (Renewal::CleanupTimer, Some(deadline)) if earliest <= deadline => return Ok(()),
-            (Renewal::CleanupTimer, _) => earliest.saturating_add_unsigned(self.ttl.0 / 2),
+            (Renewal::CleanupTimer, _) => earliest.saturating_add_unsigned(self.ttl.after.0 / 2),
             _ => earliest,
         };
         cx.bolt.put(self.deadline, deadline.into());

@@ -9,9 +9,9 @@ use stormglass_sql_functions::types::{STRING, SqlType};
 pub struct SinkConstraints {
     table: String,
     /// The written columns that have a constraint, each with its index in a row.
-    columns: Vec<(usize, ColumnDescription)>,
-    drops_nulls: bool,
-    lengths: LengthEnforcer,
+    pub columns: Vec<(usize, ColumnDescription)>,
+    pub drops_nulls: bool,
+    pub lengths: LengthEnforcer,
     /// Whether a column outside the primary key is `NOT NULL`. A delete then needs the whole row.
     pub needs_whole_rows: bool,
 }

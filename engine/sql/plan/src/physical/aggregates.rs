@@ -1,10 +1,7 @@
 //! Physical planning of `GROUP BY`, `OVER` and session windows.
 
-use std::sync::Arc;
-
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role, has_window};
-use stormglass_sql_operators::bolt::StreamOperator;
 use stormglass_sql_operators::group::GroupAggregate;
 use stormglass_sql_operators::mini_batch::KeyResult;
 use stormglass_sql_operators::over::{OverTime, OverValue};
@@ -82,18 +79,19 @@ impl PhysicalPlanner<'_> {
             Some(slicing) => or_constant_key(&slicing.partition, child),
             None => keys.clone(),
         };
-        let operator: Arc<dyn StreamOperator> = match slicing {
-            Some(slicing) => Arc::new(SliceAggregate { slicing, calls }),
+        let operator = match slicing {
+            Some(slicing) => SliceAggregate { slicing, calls }.into(),
             None => {
                 let zone = relation.window_zone();
                 let keys = keys.clone();
                 let group = GroupAggregate { zone, keys, calls, window_end, ttl, is_two_phase };
-                let operator = expiring(Arc::new(group), ttl, Renewal::EachRow);
+                let operator = expiring(group.into(), ttl, Renewal::EachRow);
                 let result = KeyResult::OneRow { repeats: ttl.is_some() };
                 if is_final { operator } else { self.batched(operator, result) }
             }
         };
-        let name = self.add_bolt("group", operator, &[input.by(&routing)], relation.width(), steps);
+        let name =
+            self.add_bolt("group", operator, &[input.by(&routing)], &relation.columns, steps);
         Ok(Stream::new(name, input.delay, changes, steps))
     }
 
@@ -124,16 +122,17 @@ impl PhysicalPlanner<'_> {
         let rows = Stream { delay: 0, ..self.plan(windows.input, &routing)? };
         self.is_order_sensitive = true;
         let has_retractions = rows.changes.has_updates;
-        let operator = Arc::new(ClockAggregate {
+        let operator = ClockAggregate {
             width: windows.input.width(),
             shape: windows.shape,
             steps: windows.steps,
             keys: keys.clone(),
             calls: Accumulators { calls: calls.clone().into(), has_retractions },
-        });
+        }
+        .into();
         let partition = or_constant_key(&windows.partition, windows.input);
         let name =
-            self.add_bolt("group", operator, &[rows.by(&partition)], relation.width(), steps);
+            self.add_bolt("group", operator, &[rows.by(&partition)], &relation.columns, steps);
         let mut changes = ChangelogTraits::unknown(relation.width(), false, false);
         changes.key = Some((0..keys.len()).collect());
         Ok(Stream::new(name, 0, changes, steps))
@@ -176,9 +175,9 @@ impl PhysicalPlanner<'_> {
         };
         let is_by_time = role == Role::Proctime || role == Role::Rowtime && follows_watermark;
         let calls = Accumulators { calls: calls.clone().into(), has_retractions: has_updates };
-        let (operator, changes): (Arc<dyn StreamOperator>, _) = if is_by_time && !has_updates {
+        let (operator, changes) = if is_by_time && !has_updates {
             let time = (role == Role::Rowtime).then(|| order[0].column);
-            let over = Arc::new(OverTime { width: columns.len(), time, calls, frame: *frame });
+            let over = OverTime { width: columns.len(), time, calls, frame: *frame }.into();
             // A range of time limits the state by itself.
             let expires = frame.by_rows || frame.preceding.is_none();
             let ttl =
@@ -194,9 +193,10 @@ impl PhysicalPlanner<'_> {
             return fail_at(location, "this window needs an order by time", help);
         } else {
             let over = OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
-            (Arc::new(over), ChangelogTraits::unknown(width, true, false))
+            (over.into(), ChangelogTraits::unknown(width, true, false))
         };
-        let name = self.add_bolt("over", operator, &[input.by(partition)], width, steps);
+        let name =
+            self.add_bolt("over", operator, &[input.by(partition)], &relation.columns, steps);
         Ok(Stream::new(name, input.delay, changes, steps))
     }
 
@@ -209,8 +209,9 @@ impl PhysicalPlanner<'_> {
         // Whether a row exactly at a session's end extends it depends on the watermark.
         self.is_order_sensitive = true;
         let (operator, width) =
-            (Arc::new(SessionWindows { time: *time, gap: *gap }), relation.width());
-        let name = self.add_bolt("sessions", operator, &[input.by(partition)], width, steps);
+            (SessionWindows { time: *time, gap: *gap }.into(), relation.width());
+        let name =
+            self.add_bolt("sessions", operator, &[input.by(partition)], &relation.columns, steps);
         let changes = ChangelogTraits::unknown(width, input.changes.has_updates, true);
         Ok(Stream::new(name, input.delay, changes, steps))
     }

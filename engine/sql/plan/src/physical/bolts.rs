@@ -1,16 +1,14 @@
 //! Adds bolts to the topology, and subscribes them to their inputs.
 
-use std::sync::Arc;
-
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_operators::bolt::{PassThrough, SqlBolt, StreamOperator};
+use stormglass_sql_operators::bolt::PassThrough;
+use stormglass_sql_operators::definition::{BoltDefinition, OperatorDefinition};
 use stormglass_sql_operators::stateless::Step;
-use stormglass_sql_operators::stateless::chain::Chain;
 
 use super::{PhysicalPlanner, Stream};
 use crate::relation::changelog_mode::ChangelogTraits;
@@ -94,27 +92,26 @@ impl PhysicalPlanner<'_> {
         })
     }
 
-    /// Adds a bolt that runs `operator`, whose rows have `width` columns, and then `steps`. Returns
+    /// Adds a bolt that runs `operator`, whose rows have these `columns`, and then `steps`. Returns
     /// its name.
     pub(super) fn add_bolt(
         &mut self,
         name: &str,
-        operator: Arc<dyn StreamOperator>,
+        operator: OperatorDefinition,
         inputs: &[BoltInput<'_>],
-        width: usize,
+        columns: &[Column],
         steps: &[Step],
     ) -> String {
         let name = self.unique_name(name);
         self.assign_expiring_state(&name);
-        let fields = output_fields_after(width, steps);
+        let fields = output_fields_after(columns.len(), steps);
         let subscriptions = self.subscriptions(inputs);
-        let bolt = SqlBolt {
+        let definition = BoltDefinition {
             operator,
             sides: subscriptions.iter().map(|subscription| subscription.side).collect(),
             delay: inputs.iter().map(|input| input.stream.delay).max().unwrap_or(0),
-            steps: Chain::new(width, steps.to_vec()),
-            buffer: Vec::new(),
-            fields: fields.clone().into(),
+            types: columns.iter().map(|column| column.ty).collect(),
+            steps: steps.to_vec(),
         };
         let is_flink_table =
             |table: &Table| table.description.connector != TableConnector::Scenario;
@@ -124,7 +121,7 @@ impl PhysicalPlanner<'_> {
         // because Flink chains such steps to their source.
         let needs_one_task = !is_keyed && (inputs[0].stream.changes.has_updates || is_script);
         let tasks = if needs_one_task { 1 } else { self.parallelism() };
-        let component = self.topology.bolt(&name, bolt, tasks);
+        let component = self.topology.bolt(&name, definition.into_bolt(&fields), tasks);
         for Subscription { emitter, keys, .. } in subscriptions {
             if self.untimed.contains(&emitter) {
                 component.without_watermarks_from(&emitter);
@@ -158,6 +155,7 @@ impl PhysicalPlanner<'_> {
     pub(super) fn add_relay(&mut self, from: &str) -> String {
         let width = self.fields[from].len() - 1;
         let stream = Stream::new(from.into(), 0, ChangelogTraits::unknown(width, true, true), &[]);
-        self.add_bolt("again", Arc::new(PassThrough), &[stream.by(&[])], width, &[])
+        let untyped = vec![Column::new("", SqlType::Null); width];
+        self.add_bolt("again", PassThrough.into(), &[stream.by(&[])], &untyped, &[])
     }
 }

@@ -1,11 +1,9 @@
 //! Physical planning of joins of two streams, and of a stream with constant rows.
 
-use std::sync::Arc;
-
 use stormglass_api::state::cell::Ttl;
-use stormglass_sql_functions::column::Role;
+use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
-use stormglass_sql_operators::bolt::StreamOperator;
+use stormglass_sql_operators::definition::OperatorDefinition;
 use stormglass_sql_operators::join::interval::IntervalJoin;
 use stormglass_sql_operators::join::temporal::TemporalJoin;
 use stormglass_sql_operators::join::{
@@ -31,8 +29,8 @@ struct PlannedSides<'a> {
     location: &'a TextRange,
     streams: [Stream; 2],
     spec: JoinSpec,
-    /// Number of columns that the operator emits, with those of computed keys.
-    width: usize,
+    /// The columns that the operator emits, with those of computed keys.
+    columns: Vec<Column>,
     /// The steps that follow the operator.
     steps: Vec<Step>,
 }
@@ -141,8 +139,12 @@ impl PhysicalPlanner<'_> {
 
         // Computed keys are further columns of their side, which the first step removes.
         let shifted = |at: usize| if at < left_width { at } else { at - left_width + left.width() };
-        let width = left.width() + if join_type.has_right_columns() { right.width() } else { 0 };
-        let removal = (width != relation.width()).then(|| project_columns(relation, &shifted));
+        let mut columns = left.columns.clone();
+        if join_type.has_right_columns() {
+            columns.extend_from_slice(&right.columns);
+        }
+        let removal =
+            (columns.len() != relation.width()).then(|| project_columns(relation, &shifted));
         let residual =
             conditions.residual.iter().map(|condition| condition.remap_columns(&shifted));
         conditions.null_safe.resize(left_keys.len(), false);
@@ -153,8 +155,15 @@ impl PhysicalPlanner<'_> {
             widths: [left.width(), right.width()],
         };
         let all_steps = removal.into_iter().chain(steps.to_vec()).collect();
-        let sides =
-            PlannedSides { relation, join_type, location, streams, spec, width, steps: all_steps };
+        let sides = PlannedSides {
+            relation,
+            join_type,
+            location,
+            streams,
+            spec,
+            columns,
+            steps: all_steps,
+        };
 
         let bolt = match (as_of, window_ends, interval) {
             (Some(as_of), ..) => self.add_temporal_join(&sides, as_of)?,
@@ -175,11 +184,11 @@ impl PhysicalPlanner<'_> {
     fn add_join_bolt(
         &mut self,
         name: &str,
-        operator: Arc<dyn StreamOperator>,
+        operator: OperatorDefinition,
         sides: &PlannedSides<'_>,
     ) -> String {
         let inputs = [0, 1].map(|side| sides.streams[side].by(&sides.spec.keys[side]));
-        self.add_bolt(name, operator, &inputs, sides.width, &sides.steps)
+        self.add_bolt(name, operator, &inputs, &sides.columns, &sides.steps)
     }
 
     fn add_temporal_join(&mut self, sides: &PlannedSides<'_>, as_of: &AsOf) -> SqlResult<JoinBolt> {
@@ -188,7 +197,7 @@ impl PhysicalPlanner<'_> {
         }
         self.is_order_sensitive = true;
         let (spec, outer) = (sides.spec.clone(), sides.join_type.keeps_left());
-        let join = Arc::new(TemporalJoin { spec, outer, times: as_of.times });
+        let join = TemporalJoin { spec, outer, times: as_of.times }.into();
         let ttl = self.ttl(None, Some(sides.location), StateContent::Versions);
         let name =
             self.add_join_bolt("versions", expiring(join, ttl, Renewal::CleanupTimer), sides);
@@ -199,7 +208,7 @@ impl PhysicalPlanner<'_> {
     fn add_window_join(&mut self, sides: &PlannedSides<'_>, window_ends: [usize; 2]) -> JoinBolt {
         let (zone, spec) = (sides.relation.window_zone(), sides.spec.clone());
         let join = WindowJoin { zone, spec, join_type: sides.join_type, window_ends };
-        let name = self.add_join_bolt("join", Arc::new(join), sides);
+        let name = self.add_join_bolt("join", join.into(), sides);
         JoinBolt { name, has_updates: false, follows_watermark: true }
     }
 
@@ -208,7 +217,7 @@ impl PhysicalPlanner<'_> {
         self.is_order_sensitive |= join_type != JoinType::Inner;
         let join =
             IntervalJoin { spec, join_type, times: Some(bounds.times), upper_bounds: bounds.upper };
-        let name = self.add_join_bolt("join", Arc::new(join), sides);
+        let name = self.add_join_bolt("join", join.into(), sides);
         JoinBolt { name, has_updates: false, follows_watermark: true }
     }
 
@@ -218,7 +227,7 @@ impl PhysicalPlanner<'_> {
         sides.streams.iter_mut().for_each(|stream| stream.delay = 0);
         let (spec, join_type) = (sides.spec.clone(), sides.join_type);
         let join = IntervalJoin { spec, join_type, times: None, upper_bounds: bounds.upper };
-        let name = self.add_join_bolt("join", Arc::new(join), &sides);
+        let name = self.add_join_bolt("join", join.into(), &sides);
         JoinBolt { name, has_updates: false, follows_watermark: false }
     }
 
@@ -227,12 +236,12 @@ impl PhysicalPlanner<'_> {
         let (spec, join_type) = (sides.spec.clone(), sides.join_type);
         let takes_upserts = drops_update_before(&sides.steps);
         let stored = [0, 1].map(|side| self.stored_side(sides, side));
-        let operator: Arc<dyn StreamOperator> = if join_type.has_right_columns() {
-            let join = Arc::new(RegularJoin { spec, join_type, sides: stored, takes_upserts });
+        let operator = if join_type.has_right_columns() {
+            let join = RegularJoin { spec, join_type, sides: stored, takes_upserts }.into();
             // The delete of an upsert also removes the versions before it, so they cannot cancel.
             if takes_upserts { join } else { self.batched(join, KeyResult::Rows) }
         } else {
-            Arc::new(SemiJoin { spec, is_anti: join_type == JoinType::Anti, sides: stored })
+            SemiJoin { spec, is_anti: join_type == JoinType::Anti, sides: stored }.into()
         };
         let name = self.add_join_bolt("join", operator, sides);
         let has_updates = sides.streams.iter().any(|stream| stream.changes.has_updates)

@@ -1,7 +1,5 @@
 //! Physical planning of look-up joins.
 
-use std::sync::Arc;
-
 use stormglass_sql_formats::table::description::{ChangelogMode, TableDescription};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::join::lookup::{LookupCache, LookupJoin};
@@ -88,10 +86,10 @@ impl PhysicalPlanner<'_> {
             initial: [].into(),
             is_static: initial.is_some_and(|initial| initial.is_static),
         };
-        let operator = Arc::new(join.with_rows(initial.map_or(&[], |initial| &initial.rows)));
+        let operator = join.with_rows(initial.map_or(&[], |initial| &initial.rows)).into();
         let (left_key, right_key) = ([left.width()], [right.width()]);
         let inputs = [rows.by(&left_key), table_changes.by(&right_key)];
-        let name = self.add_bolt("lookup", operator, &inputs, relation.width(), steps);
+        let name = self.add_bolt("lookup", operator, &inputs, &relation.columns, steps);
         Ok(Stream::new(name, rows.delay, changes, steps))
     }
 }

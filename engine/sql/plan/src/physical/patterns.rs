@@ -32,7 +32,7 @@ impl PhysicalPlanner<'_> {
         self.is_order_sensitive = true;
         let emitter = match &input.emitters[..] {
             [only] => only.clone(),
-            _ => self.add_bolt("rows", Arc::new(PassThrough), &[input.by(&[])], child.width(), &[]),
+            _ => self.add_bolt("rows", PassThrough.into(), &[input.by(&[])], &child.columns, &[]),
         };
         let fields = self.fields[&emitter].clone();
         let (name, tasks) = (self.unique_name("match"), self.parallelism());
@@ -42,8 +42,9 @@ impl PhysicalPlanner<'_> {
         self.add_state(&name, relation, None);
 
         let (matches, width) = (Stream { emitters: vec![name], ..input }, relation.width());
-        let operator = Arc::new(MatchMeasures { spec: Arc::clone(pattern), width: child.width() });
-        let name = self.add_bolt("measures", operator, &[matches.by(&[])], width, steps);
+        let operator = MatchMeasures { spec: Arc::clone(pattern), width: child.width() }.into();
+        let name =
+            self.add_bolt("measures", operator, &[matches.by(&[])], &relation.columns, steps);
         Ok(Stream::new(name, 0, ChangelogTraits::unknown(width, false, true), steps))
     }
 }

@@ -1,7 +1,5 @@
 //! Physical planning of top-N, deduplication and sort.
 
-use std::sync::Arc;
-
 use stormglass_api::state::cell::Ttl;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::Expression;
@@ -118,8 +116,9 @@ impl PhysicalPlanner<'_> {
             strategy,
             window_end,
         };
-        let operator = expiring(Arc::new(top), ttl, Renewal::EachRow);
-        let name = self.add_bolt("rank", operator, &[input.by(partition)], relation.width(), steps);
+        let operator = expiring(top.into(), ttl, Renewal::EachRow);
+        let name =
+            self.add_bolt("rank", operator, &[input.by(partition)], &relation.columns, steps);
         Ok(Stream::new(name, input.delay, changes, steps))
     }
 
@@ -136,10 +135,10 @@ impl PhysicalPlanner<'_> {
             ("latest", self.keep_last_row(time, None, None))
         } else {
             let ttl = self.ttl(None, None, StateContent::FirstRows);
-            ("first", expiring(Arc::new(KeepFirstRow { time }), ttl, Renewal::FirstRow))
+            ("first", expiring(KeepFirstRow { time }.into(), ttl, Renewal::FirstRow))
         };
         let row_number = Step::Extend(vec![Expression::literal(1_i64, SqlType::BigInt)]);
-        self.add_bolt(name, operator, &[input], child.width(), &prepend(&row_number, steps))
+        self.add_bolt(name, operator, &[input], &child.columns, &prepend(&row_number, steps))
     }
 
     /// Plans a sort by event time. The last column of its input is a constant key.
@@ -156,8 +155,8 @@ impl PhysicalPlanner<'_> {
         }
         self.is_order_sensitive = true;
         let key = [relation.inputs[0].width() - 1];
-        let operator = Arc::new(EventTimeSort { order: order.to_vec() });
-        let name = self.add_bolt("sort", operator, &[input.by(&key)], width, steps);
+        let operator = EventTimeSort { order: order.to_vec() }.into();
+        let name = self.add_bolt("sort", operator, &[input.by(&key)], &relation.columns, steps);
         Ok(Stream::new(name, input.delay, ChangelogTraits::unknown(width, false, true), steps))
     }
 }

@@ -1,13 +1,11 @@
 //! Planning of time to live and mini-batch for operators with unbounded state.
 
-use std::sync::Arc;
-
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::expression::Expression;
-use stormglass_sql_operators::bolt::StreamOperator;
 use stormglass_sql_operators::deduplicate::KeepLastRow;
-use stormglass_sql_operators::mini_batch::{KeyResult, MiniBatch};
-use stormglass_sql_operators::state::expiry::{Expiring, Renewal};
+use stormglass_sql_operators::definition::OperatorDefinition;
+use stormglass_sql_operators::mini_batch::{BatchLimits, KeyResult};
+use stormglass_sql_operators::state::expiry::{KeyTtl, Renewal};
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::TextRange;
 
@@ -27,14 +25,11 @@ fn has_deadlines(relation: &Relation) -> bool {
 
 /// Gives all state of each key of an operator a time to live, if there is one.
 pub(super) fn expiring(
-    operator: Arc<dyn StreamOperator>,
+    operator: OperatorDefinition,
     ttl: Option<Span>,
     renewal: Renewal,
-) -> Arc<dyn StreamOperator> {
-    match ttl {
-        Some(ttl) => Arc::new(Expiring::new(operator, ttl, renewal)),
-        None => operator,
-    }
+) -> OperatorDefinition {
+    OperatorDefinition { ttl: ttl.map(|after| KeyTtl { after, renewal }), ..operator }
 }
 
 impl PhysicalPlanner<'_> {
@@ -66,12 +61,12 @@ impl PhysicalPlanner<'_> {
     /// Lets an operator process mini-batches, if the settings enable them.
     pub(super) fn batched(
         &mut self,
-        operator: Arc<dyn StreamOperator>,
+        operator: OperatorDefinition,
         result: KeyResult,
-    ) -> Arc<dyn StreamOperator> {
+    ) -> OperatorDefinition {
         let Some((latency, size)) = self.insert.settings.mini_batch() else { return operator };
         (self.has_mini_batch, self.is_order_sensitive) = (true, true);
-        Arc::new(MiniBatch::new(operator, latency, size, result))
+        OperatorDefinition { batch: Some(BatchLimits { latency, size, result }), ..operator }
     }
 
     /// Returns the operator that keeps the latest row of each key. See [`KeepLastRow`].
@@ -80,11 +75,11 @@ impl PhysicalPlanner<'_> {
         time: Option<usize>,
         filter: Option<Expression>,
         location: Option<&TextRange>,
-    ) -> Arc<dyn StreamOperator> {
+    ) -> OperatorDefinition {
         let ttl = self.ttl(None, location, StateContent::LatestRows);
         let repeats = ttl.is_some();
         let operator =
-            expiring(Arc::new(KeepLastRow { time, filter, repeats }), ttl, Renewal::EachRow);
+            expiring(KeepLastRow { time, filter, repeats }.into(), ttl, Renewal::EachRow);
         match has_deadlines(&self.insert.relation) {
             true => operator,
             false => self.batched(operator, KeyResult::OneRow { repeats }),

@@ -41,8 +41,9 @@ impl PhysicalPlanner<'_> {
         let (child, width) = (&relation.inputs[0], relation.width());
         let input = self.plan(child, &constant_key())?;
         self.is_order_sensitive = true;
-        let (operator, key) = (Arc::new(CurrentWatermark), [child.width()]);
-        let name = self.add_bolt("watermark", operator, &[input.by(&key)], width, steps);
+        let (operator, key) = (CurrentWatermark.into(), [child.width()]);
+        let name =
+            self.add_bolt("watermark", operator, &[input.by(&key)], &relation.columns, steps);
         let changes = input.changes.with_columns_after(child.width(), width);
         Ok(Stream::new(name, input.delay, changes, steps))
     }
@@ -73,7 +74,7 @@ impl PhysicalPlanner<'_> {
         };
         let operator = self.keep_last_row(None, filter, Some(&table.description.location));
         let inputs = [input.by(&table.key)];
-        let name = self.add_bolt("latest", operator, &inputs, table.columns.len(), later_steps);
+        let name = self.add_bolt("latest", operator, &inputs, &table.columns, later_steps);
         self.add_state(&name, &Relation::scan(table, table_index), None);
         Stream::new(name, 0, ChangelogTraits { pairs_updates: true, ..input.changes }, steps)
     }
@@ -95,7 +96,7 @@ impl PhysicalPlanner<'_> {
             self.add_spout(table_index, steps)
         } else {
             let rows = Stream::new(self.add_spout(table_index, &[]), 0, changes.clone(), &[]);
-            self.add_bolt("rows", Arc::new(PassThrough), &[rows.by(&[])], width, steps)
+            self.add_bolt("rows", PassThrough.into(), &[rows.by(&[])], &table.columns, steps)
         };
         Stream::new(name, 0, changes, steps)
     }

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableDescription};
-use stormglass_sql_operators::bolt::{PassThrough, StreamOperator};
+use stormglass_sql_operators::bolt::PassThrough;
 use stormglass_sql_operators::conflicts::FirstRowWins;
-use stormglass_sql_operators::mini_batch::{KeyResult, MiniBatch};
+use stormglass_sql_operators::definition::OperatorDefinition;
+use stormglass_sql_operators::mini_batch::{BatchLimits, KeyResult};
 use stormglass_sql_operators::state::expiry::Renewal;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_operators::upserts::Upserts;
@@ -49,9 +50,9 @@ impl PhysicalPlanner<'_> {
         let drops_update_before = key.is_some() && (*pairs_updates || !*has_deletes);
         // A primary key is not enforced, so a table can have several rows with one key.
         let materializes = *has_updates && (!drops_update_before || self.sinks_change_events);
-        let operator = Arc::new(Upserts { drops_update_before, materializes, row_key: None });
+        let operator = Upserts { drops_update_before, materializes, row_key: None }.into();
         let key = key.clone().unwrap_or_else(|| (0..query.width()).collect());
-        let bolt = self.add_bolt("upserts", operator, &[input.by(&key)], query.width(), &[format]);
+        let bolt = self.add_bolt("upserts", operator, &[input.by(&key)], &query.columns, &[format]);
         Ok((Stream { emitters: vec![bolt], ..input }, key))
     }
 
@@ -91,11 +92,11 @@ impl PhysicalPlanner<'_> {
             let steps = format_if(buffer.is_none());
             stream.emitters = vec![self.add_materializer(table, &stream, key, &steps)];
         }
-        if let Some(interval) = buffer {
-            let buffer =
-                MiniBatch::new(Arc::new(PassThrough), interval, u64::MAX, KeyResult::LastChange);
+        if let Some(latency) = buffer {
+            let batch = BatchLimits { latency, size: u64::MAX, result: KeyResult::LastChange };
+            let buffer = OperatorDefinition { batch: Some(batch), ..PassThrough.into() };
             let inputs = [stream.by(key)];
-            let bolt = self.add_bolt("buffer", Arc::new(buffer), &inputs, query.width(), &[format]);
+            let bolt = self.add_bolt("buffer", buffer, &inputs, &query.columns, &[format]);
             stream.emitters = vec![bolt];
         }
 
@@ -124,17 +125,17 @@ impl PhysicalPlanner<'_> {
     ) -> String {
         let (insert, query) = (self.insert, &self.insert.relation);
         let row_key = self.upsert_keys().of(query).into_iter().next().map(Vec::from_iter);
-        let operator: Arc<dyn StreamOperator> = if insert.keeps_first_row() {
+        let operator = if insert.keeps_first_row() {
             let columns = key.iter().map(|at| query.columns[*at].clone()).collect();
             let fails = insert.on_conflict == Some(OnConflict::Error);
             let fails = fails.then(|| (table.declared_name.clone(), columns));
-            Arc::new(FirstRowWins { row_key, fails })
+            FirstRowWins { row_key, fails }.into()
         } else {
-            Arc::new(Upserts { drops_update_before: false, materializes: true, row_key })
+            Upserts { drops_update_before: false, materializes: true, row_key }.into()
         };
         let ttl = self.ttl(None, None, StateContent::Materializer);
         let operator = expiring(operator, ttl, Renewal::EachRow);
-        let name = self.add_bolt("materializer", operator, &[input.by(key)], query.width(), steps);
+        let name = self.add_bolt("materializer", operator, &[input.by(key)], &query.columns, steps);
         self.materializer = Some(name.clone());
         self.stateful_bolts.push(StatefulBolt {
             name: name.clone(),

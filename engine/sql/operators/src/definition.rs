@@ -1,0 +1,103 @@
+//! The settings of a bolt as plain data.
+//!
+//! A [`SqlBolt`] can only be built from a definition. The audit builds the bolt's specification
+//! from the same value, so a new kind of operator does not compile without one.
+
+use std::sync::Arc;
+
+use stormglass_sql_functions::types::SqlType;
+
+use crate::bolt::{CurrentWatermark, PassThrough, SqlBolt, StreamOperator};
+use crate::conflicts::FirstRowWins;
+use crate::deduplicate::{KeepFirstRow, KeepLastRow};
+use crate::group::GroupAggregate;
+use crate::join::interval::IntervalJoin;
+use crate::join::lookup::LookupJoin;
+use crate::join::temporal::TemporalJoin;
+use crate::join::{RegularJoin, SemiJoin, WindowJoin};
+use crate::match_recognize::MatchMeasures;
+use crate::mini_batch::{BatchLimits, MiniBatch};
+use crate::over::{OverTime, OverValue};
+use crate::rank::TopN;
+use crate::sort::EventTimeSort;
+use crate::state::expiry::{Expiring, KeyTtl};
+use crate::stateless::Step;
+use crate::stateless::chain::Chain;
+use crate::upserts::Upserts;
+use crate::window::processing_time::ClockAggregate;
+use crate::window::sessions::SessionWindows;
+use crate::window::slices::SliceAggregate;
+
+macro_rules! operators {
+    ($($name:ident)*) => {
+        /// One of the operators, with its settings.
+        #[derive(Clone, Debug)]
+        pub enum SqlOperator {
+            $($name(Arc<$name>),)*
+        }
+
+        impl SqlOperator {
+            fn code(&self) -> Arc<dyn StreamOperator> {
+                match self {
+                    $(SqlOperator::$name(operator) => operator.clone(),)*
+                }
+            }
+        }
+
+        $(impl From<$name> for OperatorDefinition {
+            fn from(operator: $name) -> Self {
+                let kind = SqlOperator::$name(Arc::new(operator));
+                OperatorDefinition { kind, ttl: None, batch: None }
+            }
+        })*
+    };
+}
+
+operators! {
+    PassThrough CurrentWatermark MatchMeasures
+    GroupAggregate SliceAggregate ClockAggregate SessionWindows OverTime OverValue
+    RegularJoin SemiJoin WindowJoin IntervalJoin TemporalJoin LookupJoin
+    TopN KeepFirstRow KeepLastRow EventTimeSort Upserts FirstRowWins
+}
+
+#[derive(Clone, Debug)]
+pub struct OperatorDefinition {
+    pub kind: SqlOperator,
+    pub ttl: Option<KeyTtl>,
+    pub batch: Option<BatchLimits>,
+}
+
+#[derive(Clone, Debug)]
+pub struct BoltDefinition {
+    pub operator: OperatorDefinition,
+    /// The operator input that each subscription feeds.
+    pub sides: Arc<[usize]>,
+    /// Milliseconds by which rows can be behind the watermark without being late, because an
+    /// upstream interval join emits older rows.
+    pub delay: i64,
+    /// Column types of the operator's output, before the steps.
+    pub types: Vec<SqlType>,
+    pub steps: Vec<Step>,
+}
+
+impl BoltDefinition {
+    /// Returns the bolt, whose tuples have these fields.
+    pub fn into_bolt(self, fields: &[String]) -> SqlBolt {
+        let mut operator = self.operator.kind.code();
+        if let Some(ttl) = self.operator.ttl {
+            operator = Arc::new(Expiring::new(operator, ttl));
+        }
+        if let Some(limits) = self.operator.batch {
+            operator = Arc::new(MiniBatch::new(operator, limits));
+        }
+        SqlBolt {
+            operator,
+            sides: Arc::clone(&self.sides),
+            delay: self.delay,
+            steps: Chain::new(self.types.len(), self.steps.clone()),
+            buffer: Vec::new(),
+            fields: fields.into(),
+            definition: Arc::new(self),
+        }
+    }
+}
