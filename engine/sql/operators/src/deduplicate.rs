@@ -111,9 +111,14 @@ impl StreamOperator for KeepFirstRow {
         Ok(())
     }
 
-    fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
-        let first = cx.bolt.get(ROW).cloned().unwrap_or(EMITTED);
+    fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        // A timer outlives a row that has expired.
+        let is_due = |first: &&Value| {
+            let time = self.time.and_then(|column| unpack_row(first).get(column));
+            time.is_some_and(|time| *time <= Value::Int(at))
+        };
+        let Some(first) = cx.bolt.get(ROW).filter(is_due).cloned() else { return Ok(()) };
         cx.bolt.put(ROW, EMITTED);
-        if first == EMITTED { Ok(()) } else { cx.emit(RowKind::Insert, unpack_row(&first)) }
+        cx.emit(RowKind::Insert, unpack_row(&first))
     }
 }

@@ -170,7 +170,8 @@ impl StreamOperator for OverTime {
         let row = input.row;
         let Some(column) = self.time else {
             let has_range = !self.frame.by_rows && self.frame.preceding.is_some();
-            let now = if has_range { cx.processing_time() } else { 0 };
+            // The stored rows stay in order when the clock is set back.
+            let now = if has_range { cx.processing_time().max(self.late_until(cx)) } else { 0 };
             return cx.with_buffer(|cx, rows| {
                 push_row(rows, row);
                 self.emit_peers(now, rows, cx)

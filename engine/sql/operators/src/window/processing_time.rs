@@ -91,13 +91,13 @@ impl StreamOperator for ClockAggregate {
                 next = next.min(end);
                 kept.extend_from_slice(entry);
             }
-            let Some([start, end, _]) = windows.into_iter().find(|&[.., closes]| closes == at)
-            else {
-                continue;
-            };
-            let added = [time_of(entry), start, end, at - 1].map(Value::Int);
-            let row = [unpack_row(row), &added].concat();
-            let rows = apply_steps(&self.steps, &row, &TaskEnvironment::new(cx.bolt))?;
+            // The windows that end in an hour that clocks skip close together.
+            let mut rows = Vec::new();
+            for [start, end, _] in windows.into_iter().filter(|&[.., closes]| closes == at) {
+                let added = [time_of(entry), start, end, at - 1].map(Value::Int);
+                let row = [unpack_row(row), &added].concat();
+                rows.extend(apply_steps(&self.steps, &row, &TaskEnvironment::new(cx.bolt))?);
+            }
             let adds = decode_kind(kind).adds();
             for row in rows {
                 let key = self.keys.iter().map(|at| row[*at].clone()).collect();

@@ -144,6 +144,16 @@ impl SliceAggregate {
         Ok(())
     }
 
+    /// Drops the slices whose windows have all been emitted. After a restart has set the watermark
+    /// back, a row can open such a window again.
+    fn drop_finished_slices(&self, cx: &mut OperatorContext<'_>) {
+        let Some(next) = next_end(cx) else { return };
+        let count = self.until(cx.list(&SLICES), self.slicing.start(next)).len();
+        if count > 0 {
+            cx.update_list(&SLICES, |slices| drop(slices.drain(..count)));
+        }
+    }
+
     fn schedule(&self, end: Option<i64>, cx: &mut OperatorContext<'_>) {
         cx.bolt.update(&NEXT_END, &mut |next| *next = end.map_or(Value::Null, Value::Int));
         if let Some(end) = end {
@@ -173,6 +183,7 @@ impl StreamOperator for SliceAggregate {
             [first_end, self.slicing.last_end(slice)].map(|end| self.slicing.deadline(end))
         });
         if next_end(cx).is_none_or(|next| first_end < next) {
+            self.drop_finished_slices(cx);
             self.schedule(Some(first_end), cx);
         }
         // A row up to the pivot invalidates the cache. A later one may belong to its first summary.
