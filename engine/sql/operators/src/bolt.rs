@@ -17,6 +17,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::list_mut;
 use stormglass_sql_functions::datetime::MAX_TIME_MS;
 
+use crate::bugs;
 use crate::stateless::chain::Chain;
 
 /// Encodes a row kind as the first value of a tuple between operators.
@@ -79,6 +80,7 @@ impl StreamOperator for CurrentWatermark {
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
         let InputChange { change, row, .. } = input;
         let watermark = match cx.bolt.watermark() {
+            BEGINNING if cx.bolt.bug(bugs::MISSING_WATERMARK_IS_ZERO) => Value::Int(0),
             BEGINNING => Value::Null,
             _ => cx.watermark().min(MAX_TIME_MS).into(),
         };
@@ -150,6 +152,12 @@ impl OperatorContext<'_> {
         }
         if let Some(effects) = self.bolt.audited() {
             effects.push_intermediate(encode_kind(change), row);
+        }
+        if change == RowKind::Delete
+            && self.steps.drops_update_before
+            && self.bolt.bug(bugs::CHAIN_DROPS_DELETES)
+        {
+            return Ok(());
         }
         self.steps.emit(change, row, self.bolt)
     }

@@ -11,6 +11,7 @@ use stormglass_sql_functions::column::Column;
 use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
+use crate::bugs;
 use crate::state::SqlCell;
 use crate::upserts::is_same_row;
 
@@ -66,6 +67,9 @@ impl StreamOperator for FirstRowWins {
                 live.len(),
                 key.join(", ")
             )));
+        }
+        if live.len() > 1 && cx.bolt.bug(bugs::CONFLICT_OVERWRITES) {
+            live.reverse();
         }
         let winner = live.into_iter().next();
         cx.bolt.put(WRITTEN, winner.clone().unwrap_or(Value::Null));

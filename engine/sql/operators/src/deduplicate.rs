@@ -51,6 +51,7 @@ impl StreamOperator for KeepLastRow {
             return cx.emit(RowKind::Insert, row);
         };
         let keeps_previous = match self.time {
+            Some(at) if unpack_row(before)[at] == row[at] => cx.bolt.bug(bugs::TIE_KEEPS_OLDER_ROW),
             Some(at) => unpack_row(before)[at] > row[at],
             None => !self.repeats && unpack_row(before) == row,
         };

@@ -143,7 +143,9 @@ impl StreamOperator for GroupAggregate {
             match results.split_at(results.len() / 2) {
                 _ if end.is_some() => Ok(()),
                 _ if is_new => cx.emit(RowKind::Insert, results),
-                (before, _) if rows == 0 => cx.emit(RowKind::Delete, before),
+                (before, _) if rows == 0 && !cx.bolt.bug(bugs::EMPTY_GROUP_KEPT) => {
+                    cx.emit(RowKind::Delete, before)
+                }
                 (before, after) if before == after && self.ttl.is_none() => Ok(()),
                 (before, after) => {
                     cx.emit(RowKind::UpdateBefore, before)?;

@@ -117,7 +117,7 @@ fn find_matches(
     row: &[Value],
     cx: &mut OperatorContext<'_>,
 ) -> Outcome<Vec<MatchedRow>> {
-    if !spec.can_match(side, row) {
+    if !spec.can_match(side, row) && !cx.bolt.bug(bugs::NULL_KEYS_JOINED) {
         return Ok(Vec::new());
     }
     let decode = |(row, counts): (&Value, &Value)| {
@@ -148,6 +148,7 @@ fn update_state(
         (None, false) => {}
         (Some(counts), false) if counts >> 32 <= 1 => side.rows.remove(cx.bolt, &key),
         (Some(counts), false) => side.rows.put(cx.bolt, key, (counts - (1 << 32)).into()),
+        (Some(_), true) if cx.bolt.bug(bugs::EQUAL_ROWS_STORED_ONCE) => {}
         (known, true) => {
             let copies = known.map_or(0, |counts| counts >> 32) + 1;
             side.rows.put(cx.bolt, key, (copies << 32 | match_count).into());
@@ -234,7 +235,9 @@ impl StreamOperator for RegularJoin {
         }
         if keeps_other && !change.adds() {
             for matched in &matches {
-                matched.emit_if_count(1, RowKind::Insert, &padded(matched), cx)?;
+                if matched.match_count == 1 && !cx.bolt.bug(bugs::PADDING_NOT_RESTORED) {
+                    matched.emit_if_count(1, RowKind::Insert, &padded(matched), cx)?;
+                }
                 matched.store_count(&self.sides[other], matched.match_count - 1, cx);
             }
         }
@@ -275,7 +278,9 @@ impl StreamOperator for SemiJoin {
                 (true, false) => RowKind::Insert,
             };
             matched.emit_if_count(flip_count, kind, unpack_row(&matched.row), cx)?;
-            matched.store_count(&self.sides[0], matched.match_count + delta, cx);
+            if !cx.bolt.bug(bugs::SEMI_MATCH_NOT_COUNTED) {
+                matched.store_count(&self.sides[0], matched.match_count + delta, cx);
+            }
         }
         Ok(())
     }
@@ -315,6 +320,9 @@ impl StreamOperator for WindowJoin {
 
     fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let (left, right) = (cx.take_list(&WINDOW[0]), cx.take_list(&WINDOW[1]));
+        if (left.is_empty() || right.is_empty()) && cx.bolt.bug(bugs::ONE_SIDED_WINDOW_SKIPPED) {
+            return Ok(());
+        }
         let spec = &self.spec;
         let mut joined = vec![false; right.len()];
         for packed_row in &left {

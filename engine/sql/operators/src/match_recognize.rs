@@ -9,6 +9,7 @@ use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, unpack_row};
+use crate::bugs;
 use crate::pattern::{MatchSpec, stage_name};
 
 impl MatchSpec {
@@ -114,7 +115,9 @@ impl StreamOperator for MatchMeasures {
             1 => vec![stored.clone()],
             _ => unpack_row(stored).to_vec(),
         };
+        let reads_all = cx.bolt.bug(bugs::MEASURE_IGNORES_VARIABLE);
         let rows = |variable: Option<usize>| -> Vec<Vec<Value>> {
+            let variable = variable.filter(|_| !reads_all);
             let stages = stages.iter().enumerate();
             let stages = stages.filter(|(at, _)| variable.is_none_or(|wanted| wanted == *at));
             stages.flat_map(|(_, events)| unpack_row(events).iter().map(event)).collect()

@@ -14,6 +14,7 @@ use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, next_slot, pack_row,
     unpack_row,
 };
+use crate::bugs;
 
 type RowChange = (RowKind, Vec<Value>);
 
@@ -92,6 +93,11 @@ impl MiniBatch {
         let changes = match self.limits.result {
             KeyResult::Rows => net_changes(changes),
             KeyResult::LastChange => Vec::from_iter(changes.into_iter().next_back()),
+            KeyResult::OneRow { .. }
+                if changes.len() > 2 && cx.bolt.bug(bugs::BATCH_KEEPS_LAST_UPDATE) =>
+            {
+                changes[changes.len() - 2..].to_vec()
+            }
             KeyResult::OneRow { repeats } => net_update(&changes, repeats),
         };
         changes.into_iter().try_for_each(|(change, row)| cx.emit(change, &row))

@@ -8,6 +8,7 @@ use stormglass_api::value::{Value, push_row};
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, list_mut};
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bugs;
 use crate::sort::{Order, compare_rows};
 use crate::state::SqlCell;
 use crate::state::paged_rows::{PagedRows, RowCursor};
@@ -202,6 +203,11 @@ impl StreamOperator for OverTime {
                     rows.remove(first, due);
                 }
             });
+            if due.len() > self.width && cx.bolt.bug(bugs::PEERS_SPLIT) {
+                return due
+                    .chunks(self.width)
+                    .try_for_each(|row| self.emit_peers(at, &mut row.to_vec(), cx));
+            }
             if due.is_empty() { Ok(()) } else { self.emit_peers(at, due, cx) }
         })
     }
@@ -279,7 +285,7 @@ impl StreamOperator for OverValue {
             let current = unpack_row(&rows[at]);
             if inserted_at == Some(at) {
                 cx.emit(change, &[current, new].concat())?;
-            } else if old != new {
+            } else if old != new && !cx.bolt.bug(bugs::LATER_FRAMES_STALE) {
                 cx.emit(RowKind::UpdateBefore, &[current, old].concat())?;
                 cx.emit(RowKind::UpdateAfter, &[current, new].concat())?;
             }

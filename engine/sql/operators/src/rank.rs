@@ -103,8 +103,10 @@ impl TopN {
     /// Emits the tuples of [`TopN::push_change`].
     fn emit(&self, tuples: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         for tuple in tuples.chunks(self.width + 2) {
-            if !self.has_expired(&tuple[1..], cx) {
-                cx.emit(decode_kind(&tuple[0]), &tuple[1..])?;
+            let change = decode_kind(&tuple[0]);
+            let is_lost = change == RowKind::Delete && cx.bolt.bug(bugs::DISPLACED_ROW_KEPT);
+            if !is_lost && !self.has_expired(&tuple[1..], cx) {
+                cx.emit(change, &tuple[1..])?;
             }
         }
         Ok(())

@@ -9,6 +9,7 @@ use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bugs;
 use crate::state::SqlCell;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,7 +77,9 @@ impl StreamOperator for EventTimeSort {
             cx.take_list(&WAITING).into_iter().partition(is_due);
         cx.put_list(&WAITING, waiting);
         cx.bolt.put(LAST_EMITTED, at.into());
-        due.sort_by(|a, b| compare_rows(&self.order, unpack_row(a), unpack_row(b)));
+        if due.len() > 1 && !cx.bolt.bug(bugs::SORTED_BY_TIME_ONLY) {
+            due.sort_by(|a, b| compare_rows(&self.order, unpack_row(a), unpack_row(b)));
+        }
         for row in due {
             cx.emit(RowKind::Insert, unpack_row(&row))?;
         }

@@ -7,6 +7,7 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bugs;
 use crate::state::SqlCell;
 
 /// The live rows of a key, in the order in which they were added.
@@ -61,8 +62,10 @@ impl StreamOperator for Upserts {
             (at == rows.len()).then(|| rows.last().cloned())
         });
         match replacement.filter(|_| !is_dropped) {
-            Some(Some(earlier)) => cx.emit(RowKind::UpdateAfter, unpack_row(&earlier)),
-            Some(None) => cx.emit(RowKind::Delete, row),
+            Some(Some(earlier)) if !cx.bolt.bug(bugs::EARLIER_ROW_NOT_RESTORED) => {
+                cx.emit(RowKind::UpdateAfter, unpack_row(&earlier))
+            }
+            Some(_) => cx.emit(RowKind::Delete, row),
             None => Ok(()),
         }
     }

@@ -9,6 +9,7 @@ use stormglass_api::value::{Value, push_row};
 
 use super::{JoinSpec, JoinType};
 use crate::bolt::{InputChange, OperatorContext, StreamOperator};
+use crate::bugs;
 use crate::late::LateRow;
 use crate::state::SqlCell;
 
@@ -146,6 +147,7 @@ impl StreamOperator for IntervalJoin {
             LateRow { matches, other_time_column: times[other], ..late }.report(time, cx);
         }
         if watermark < to {
+            let has_match = has_match && !cx.bolt.bug(bugs::EARLIER_PARTNER_FORGOTTEN);
             let is_first = cx.update_list(&ROWS[side], |buffered| {
                 buffered.reserve(PREFIX + row.len());
                 buffered.extend([time.into(), has_match.into()]);

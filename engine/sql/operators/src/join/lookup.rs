@@ -18,6 +18,7 @@ use stormglass_sql_functions::environment::TaskEnvironment;
 use stormglass_sql_functions::expression::Expression;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, pack_row, unpack_row};
+use crate::bugs;
 
 /// `[look-up key, row]` lists, sorted by key.
 const TABLE: ValueState = ValueState::new(0, "table");
@@ -195,6 +196,8 @@ impl StreamOperator for LookupJoin {
             if condition.is_none_or(|truth| truth == Value::Bool(true)) {
                 has_match = true;
                 cx.emit(change, &joined)?;
+            } else if self.is_outer && cx.bolt.bug(bugs::FILTERED_ANSWER_COUNTS) {
+                has_match = true;
             }
         }
         if self.is_outer && !has_match {

@@ -11,6 +11,7 @@ use super::JoinSpec;
 use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
+use crate::bugs;
 use crate::late::LateRow;
 use crate::state::SqlCell;
 
@@ -114,7 +115,8 @@ impl StreamOperator for TemporalJoin {
         }
         // Keep the version that is valid at the watermark, and drop older ones.
         let old = versions_while(&versions, |time| time <= watermark).len();
-        versions.drain(..3 * old.saturating_sub(1));
+        let valid = usize::from(old > 0 && !cx.bolt.bug(bugs::VALID_VERSION_DROPPED));
+        versions.drain(..3 * (old - valid));
         cx.put_list(&ROWS[0], kept);
         cx.put_list(&ROWS[1], versions);
         cx.bolt.put(TIMER, next.map_or(Value::Null, Value::Int));

@@ -13,6 +13,7 @@ use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
 use crate::bolt::{InputChange, OperatorContext, StreamOperator, next_slot};
+use crate::bugs;
 use crate::state::SqlCell;
 
 /// The rows that restart the time to live of their key.
@@ -96,6 +97,7 @@ impl StreamOperator for Expiring {
             (Renewal::FirstRow, Some(_)) => return Ok(()),
             (Renewal::CleanupTimer, Some(deadline)) if earliest <= deadline => return Ok(()),
             (Renewal::CleanupTimer, _) => earliest.saturating_add_unsigned(self.ttl.after.0 / 2),
+            (Renewal::EachRow, Some(_)) if cx.bolt.bug(bugs::TTL_NOT_RENEWED) => return Ok(()),
             _ => earliest,
         };
         cx.bolt.put(self.deadline, deadline.into());

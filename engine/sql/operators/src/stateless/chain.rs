@@ -27,7 +27,7 @@ const fn kind_name(at: usize) -> Value {
 #[derive(Clone, Debug)]
 pub struct Chain {
     steps: Arc<[Step]>,
-    drops_update_before: bool,
+    pub(crate) drops_update_before: bool,
     /// A tuple for each step, and one for the end.
     buffers: Vec<Vec<Value>>,
 }

@@ -15,6 +15,7 @@ use super::WindowAssigner;
 use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
+use crate::bugs;
 use crate::state::SqlCell;
 use crate::stateless::Step;
 use crate::stateless::chain::apply_steps;
@@ -106,6 +107,9 @@ impl StreamOperator for ClockAggregate {
                 *count += if adds { 1 } else { -1 };
                 self.calls.update(states, &row, adds)?;
             }
+        }
+        if !kept.is_empty() && cx.bolt.bug(bugs::SHARED_ROWS_PURGED) {
+            kept.clear();
         }
         if !kept.is_empty() {
             cx.bolt.set_processing_timer(next);

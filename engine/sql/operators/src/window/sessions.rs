@@ -9,6 +9,7 @@ use stormglass_api::value::Value;
 use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
+use crate::bugs;
 use crate::late::LateRow;
 use crate::state::SqlCell;
 
@@ -38,7 +39,10 @@ impl StreamOperator for SessionWindows {
             let (from, to) = (from.as_int().unwrap_or(0), to.as_int().unwrap_or(0));
             // Merge sessions that overlap or touch.
             if from <= time + self.gap && to >= time {
-                (start, end) = (start.min(from), end.max(to));
+                end = end.max(to);
+                if from < start && !cx.bolt.bug(bugs::SESSION_START_MOVED) {
+                    start = from;
+                }
                 rows.extend_from_slice(unpack_row(changes));
                 stale_timers.push(to - 1);
             } else {

@@ -101,6 +101,7 @@ impl SliceAggregate {
             }
             _ => self.move_pivot(end, cx)?,
         }
+        let start = start - i64::from(cx.bolt.bug(bugs::OLD_SLICE_MERGED));
         cx.update_list(&MERGED, |merged| {
             merged[0].set(end.into());
             self.merge(merged, window)?;
@@ -228,7 +229,11 @@ impl StreamOperator for SliceAggregate {
             let count = self.until(slices, end).len();
             if time_of(self.last(&slices[..count])).is_some_and(|last| slicing.last_end(last) > end)
             {
+                let with_rows = time_of(&slices[count..]);
                 next = Some(end + slicing.windows.step);
+                if next != with_rows && cx.bolt.bug(bugs::QUIET_WINDOW_SKIPPED) {
+                    next = with_rows;
+                }
             } else {
                 next = time_of(&slices[count..]);
                 cx.update_list(&SLICES, |slices| drop(slices.drain(..count)));
