@@ -1,11 +1,40 @@
 //! The specifications of the operators of SQL.
+//!
+//! They read the settings of an operator, and share only scalar expressions with its code.
+//!
+//! * Each operator has a `model` of one key, which says which `changes` a step must emit.
+//! * The models are in `stateless`, `groups`, `windows`, `over`, `joins`, `rankings`,
+//!   `deduplications` and `sinks`. Several use the `aggregates`.
+//! * `retention` adds a time to live or mini-batches to a model.
+//! * `bolt` compares the changes with those of the operator, and then the results of its `chain` of
+//!   stateless steps.
+
+extern crate alloc;
 
 use std::any::Any;
 
 use stormglass_audit::specification::Specification;
 
+mod aggregates;
+mod bolt;
+mod chain;
+mod changes;
+mod deduplications;
+mod groups;
+mod joins;
+mod model;
+mod over;
+mod rankings;
+mod retention;
+mod sinks;
+mod stateless;
+mod windows;
+
 /// Returns the specification for the [`definition`](stormglass_api::component::Bolt::definition) of
 /// any built-in operator, of SQL or of the Rust API.
 pub fn specification(definition: &dyn Any) -> Option<Box<dyn Specification>> {
-    stormglass_audit::operators::specification(definition)
+    match definition.downcast_ref() {
+        Some(definition) => Some(Box::new(bolt::BoltSpecification::new(definition))),
+        None => stormglass_audit::operators::specification(definition),
+    }
 }

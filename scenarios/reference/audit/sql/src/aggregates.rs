@@ -1,0 +1,376 @@
+//! The aggregate functions over a multiset of rows.
+//!
+//! As in Flink, a retraction without its row counts as a negative copy. Sums and variances are
+//! folded in the order of arrival, which defines their rounding.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, VecDeque};
+
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::value::Value;
+use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
+use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_functions::expression::eval_arithmetic;
+use stormglass_sql_functions::scalar::json;
+use stormglass_sql_functions::types::{Arithmetic, SqlType};
+use stormglass_sql_functions::{cast, decimal};
+
+use crate::chain::satisfies;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Calls<'a> {
+    pub(crate) list: &'a [AggregateCall],
+    /// Whether rows can leave. If not, a value that can never be the result is forgotten.
+    pub(crate) retracts: bool,
+}
+
+impl<'a> From<&'a Accumulators> for Calls<'a> {
+    fn from(settings: &'a Accumulators) -> Self {
+        Calls { list: &settings.calls, retracts: settings.has_retractions }
+    }
+}
+
+/// The time to live of stored values, as readings of the clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ValueTtl {
+    pub(crate) now: i64,
+    /// The deadline of a value that is written now.
+    pub(crate) deadline: i64,
+}
+
+/// The rows of a group, as far as its calls need them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Group {
+    pub(crate) rows: i64,
+    /// One for each call, from the first row on.
+    arguments: Vec<Arguments>,
+}
+
+impl Group {
+    /// Adds a row if `weight` is 1, and retracts it if that is -1.
+    pub(crate) fn add(&mut self, calls: Calls<'_>, row: &[Value], weight: i64) -> Outcome {
+        self.add_expiring(calls, row, weight, None).map(drop)
+    }
+
+    /// Like [`Group::add`]. Returns whether the row has met an expired value.
+    pub(crate) fn add_expiring(
+        &mut self,
+        calls: Calls<'_>,
+        row: &[Value],
+        weight: i64,
+        ttl: Option<ValueTtl>,
+    ) -> Outcome<bool> {
+        self.rows += weight;
+        self.arguments.resize_with(calls.list.len(), Arguments::default);
+        let mut has_expired = false;
+        for (call, arguments) in calls.list.iter().zip(&mut self.arguments) {
+            if call.function.is_ranking()
+                || !satisfies(row, call.filter.as_ref(), &FixedEnvironment)?
+            {
+                continue;
+            }
+            let argument = match call.args.first() {
+                Some(arg) => Typed { value: arg.eval(row)?, ty: arg.ty },
+                None => Typed { value: true.into(), ty: SqlType::Boolean },
+            };
+            let deadline = ttl.map_or(i64::MAX, |ttl| ttl.deadline);
+            let update = Update { call, retracts: calls.retracts, argument, weight, deadline };
+            has_expired |= ttl.is_some_and(|ttl| arguments.expire(&update, ttl.now));
+            arguments.add(update)?;
+        }
+        Ok(has_expired)
+    }
+
+    /// Returns the result of each call. Ranking functions need a position, and give null.
+    pub(crate) fn results(&self, calls: Calls<'_>) -> Vec<Value> {
+        let result = |(at, call)| match self.arguments.get(at) {
+            Some(arguments) => Arguments::result(arguments, call),
+            None => Arguments::default().result(call),
+        };
+        calls.list.iter().enumerate().map(result).collect()
+    }
+
+    /// Returns the results, with each observed one that another order of the rows can explain.
+    pub(crate) fn results_near(&self, calls: Calls<'_>, observed: &[Value]) -> Vec<Value> {
+        let mut results = self.results(calls);
+        for (at, (result, observed)) in results.iter_mut().zip(observed).enumerate() {
+            if result != observed && self.arguments[at].allows(&calls.list[at], result, observed) {
+                result.clone_from(observed);
+            }
+        }
+        results
+    }
+
+    /// Whether a sum overflows in some order of its values. No retraction undoes that.
+    pub(crate) fn can_overflow(&self, calls: Calls<'_>) -> bool {
+        let mut pairs = self.arguments.iter().zip(calls.list);
+        pairs.any(|(arguments, call)| {
+            arguments.sum.as_ref().is_some_and(|sum| sum.can_overflow(call))
+        })
+    }
+}
+
+/// A value in the order of SQL.
+#[derive(Clone, Debug)]
+struct Typed {
+    value: Value,
+    ty: SqlType,
+}
+
+impl Ord for Typed {
+    fn cmp(&self, other: &Self) -> Ordering {
+        cast::compare(&self.value, &other.value, self.ty)
+    }
+}
+
+impl PartialOrd for Typed {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Typed {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Typed {}
+
+/// The argument of a call for one change.
+struct Update<'a> {
+    call: &'a AggregateCall,
+    retracts: bool,
+    argument: Typed,
+    weight: i64,
+    deadline: i64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Copies {
+    count: i64,
+    deadline: i64,
+}
+
+/// The arguments of one call. A function uses only the fields that it needs.
+#[derive(Clone, Debug, Default)]
+struct Arguments {
+    count: i64,
+    /// For `DISTINCT`, `MIN` and `MAX`.
+    sorted: BTreeMap<Typed, Copies>,
+    by_arrival: VecDeque<Value>,
+    sum: Option<Sum>,
+    mean: f64,
+    squared_deviations: f64,
+}
+
+fn is_extreme(call: &AggregateCall) -> bool {
+    matches!(call.function, Aggregate::Minimum | Aggregate::Maximum)
+}
+
+impl Arguments {
+    fn add(&mut self, update: Update<'_>) -> Outcome {
+        let Update { call, retracts, weight, .. } = update;
+        if update.argument.value == Value::Null && call.function != Aggregate::ArrayAgg {
+            return Ok(());
+        }
+        if (call.distinct || is_extreme(call)) && !self.count_copy(&update) {
+            return Ok(());
+        }
+        self.count += weight;
+        let Typed { value, ty } = update.argument;
+        match call.function {
+            Aggregate::Minimum if !retracts && self.sorted.len() > 1 => {
+                drop(self.sorted.pop_last())
+            }
+            Aggregate::Maximum if !retracts && self.sorted.len() > 1 => {
+                drop(self.sorted.pop_first())
+            }
+            Aggregate::Count | Aggregate::Minimum | Aggregate::Maximum => {}
+            Aggregate::Sum | Aggregate::Average => {
+                self.sum.get_or_insert_with(|| Sum::zero(call)).add(call, &value, weight)?;
+            }
+            Aggregate::Variance { .. } => self.add_deviation(cast::to_float(&value, ty), weight),
+            _ if weight < 0 => {
+                let oldest = self.by_arrival.iter().position(|other| *other == value);
+                oldest.and_then(|at| self.by_arrival.remove(at));
+            }
+            Aggregate::FirstValue if !retracts && self.count > 1 => {}
+            Aggregate::LastValue if !retracts => self.by_arrival = [value].into(),
+            Aggregate::JsonObject if !self.is_new_member(&value) => {
+                return Err(ComponentError("a key of JSON_OBJECTAGG is null or repeated".into()));
+            }
+            _ => self.by_arrival.push_back(value),
+        }
+        Ok(())
+    }
+
+    /// Counts a value. Returns whether it has appeared or disappeared.
+    fn count_copy(&mut self, update: &Update<'_>) -> bool {
+        let new = Copies { count: 0, deadline: update.deadline };
+        let copies = self.sorted.entry(update.argument.clone()).or_insert(new);
+        let (before, after) = (copies.count, copies.count + update.weight);
+        copies.count = after;
+        // Without retractions, Flink writes a distinct value only once.
+        if update.retracts {
+            copies.deadline = update.deadline;
+        }
+        if after == 0 {
+            self.sorted.remove(&update.argument);
+        }
+        (before > 0) != (after > 0)
+    }
+
+    /// Applies Welford's recurrence, by which Flink rounds a variance.
+    fn add_deviation(&mut self, number: f64, weight: i64) {
+        let pull = weight as f64 * (number - self.mean);
+        self.mean = if self.count == 0 { 0.0 } else { self.mean + pull / self.count as f64 };
+        self.squared_deviations += pull * (number - self.mean);
+    }
+
+    fn is_new_member(&self, member: &Value) -> bool {
+        let name = &member.items()[0];
+        *name != Value::Null && self.by_arrival.iter().all(|other| other.items()[0] != *name)
+    }
+
+    /// Forgets the expired values that an update reads. Returns whether there were any.
+    fn expire(&mut self, update: &Update<'_>, now: i64) -> bool {
+        let (call, stored) = (update.call, self.sorted.len());
+        if is_extreme(call) == call.distinct {
+            return false;
+        }
+        // Flink stores the current extreme with the group, so it lives as long.
+        let extreme = is_extreme(call).then(|| self.result(call));
+        let lives = |stored: &Typed, copies: &Copies| {
+            copies.deadline > now || extreme.as_ref() == Some(&stored.value)
+        };
+        if is_extreme(call) && update.weight < 0 {
+            self.sorted.retain(|stored, copies| lives(stored, copies));
+        } else if self.sorted.get(&update.argument).is_some_and(|own| !lives(&update.argument, own))
+        {
+            self.sorted.remove(&update.argument);
+        }
+        self.sorted.len() < stored
+    }
+
+    fn result(&self, call: &AggregateCall) -> Value {
+        let present = self.sorted.iter().filter(|(_, copies)| copies.count > 0);
+        let mut ascending = present.map(|(stored, _)| stored.value.clone());
+        let sum = self.sum.as_ref().filter(|sum| self.count != 0 && sum.total != Value::Null);
+        let result = match call.function {
+            Aggregate::Count => Some(self.count.into()),
+            Aggregate::Minimum => ascending.next(),
+            Aggregate::Maximum => ascending.next_back(),
+            Aggregate::Sum => sum.map(|sum| sum.total.clone()),
+            Aggregate::Average => sum.map(|sum| sum.average(call, self.count)),
+            Aggregate::Variance { root, sample } => {
+                let freedom = self.count - i64::from(sample);
+                let variance = self.squared_deviations / freedom as f64;
+                let spread = if root { variance.sqrt() } else { variance };
+                (freedom > 0).then(|| cast::from_float(spread, call.ty))
+            }
+            _ => list_result(call, &self.by_arrival),
+        };
+        result.unwrap_or(Value::Null)
+    }
+
+    /// Whether another order of the same values can give `observed` in place of `result`.
+    fn allows(&self, call: &AggregateCall, result: &Value, observed: &Value) -> bool {
+        let Some(sum) = self.sum.as_ref().filter(|_| self.count != 0) else {
+            // Zero has two signs.
+            return cast::compare(result, observed, call.ty).is_eq();
+        };
+        let (Value::Float(result), Value::Float(observed)) = (result, observed) else {
+            return sum.can_overflow(call) && [result, observed].contains(&&Value::Null);
+        };
+        let epsilon = if call.ty == SqlType::Float { f32::EPSILON.into() } else { f64::EPSILON };
+        let divisor = if call.function == Aggregate::Average { self.count.abs() } else { 1 };
+        let bound = (sum.terms + 1) as f64 * epsilon * sum.magnitude / divisor as f64;
+        sum.can_overflow(call) || (result - observed).abs() <= bound
+    }
+}
+
+/// Returns the result of a function of the values in the order of their arrival.
+fn list_result(call: &AggregateCall, values: &VecDeque<Value>) -> Option<Value> {
+    Some(match call.function {
+        Aggregate::Collect => {
+            let mut counts = BTreeMap::<&Value, i64>::new();
+            values.iter().for_each(|value| *counts.entry(value).or_default() += 1);
+            let entries = counts.into_iter().map(|(value, count)| [value.clone(), count.into()]);
+            cast::list(entries.map(cast::list))
+        }
+        Aggregate::JsonArray => json::array(values.iter()).into(),
+        Aggregate::JsonObject => {
+            let members = values.iter().map(Value::items);
+            json::object(members.filter_map(|pair| pair[0].as_str().zip(pair[1].as_str()))).into()
+        }
+        Aggregate::FirstValue => values.front()?.clone(),
+        Aggregate::LastValue => values.back()?.clone(),
+        Aggregate::ArrayAgg if !values.is_empty() => cast::list(values.iter().cloned()),
+        Aggregate::ListAgg if !values.is_empty() => {
+            let separator = call.args.get(1).and_then(|arg| arg.as_literal()?.as_str());
+            let texts = Vec::from_iter(values.iter().filter_map(Value::as_str));
+            texts.join(separator.unwrap_or(",")).into()
+        }
+        _ => return None,
+    })
+}
+
+#[derive(Clone, Debug)]
+struct Sum {
+    /// Null after a decimal has overflowed.
+    total: Value,
+    terms: u64,
+    /// The sum of the absolute values of all terms; for a decimal, in units of its last digit.
+    magnitude: f64,
+}
+
+/// Returns the type in which `SUM` or `AVG` adds.
+fn total_type(call: &AggregateCall) -> SqlType {
+    match call.args[0].ty {
+        _ if call.function == Aggregate::Sum => call.ty,
+        SqlType::Decimal(_, scale) => SqlType::Decimal(38, scale),
+        ty if ty.is_integer() => SqlType::BigInt,
+        _ => SqlType::Double,
+    }
+}
+
+impl Sum {
+    fn zero(call: &AggregateCall) -> Sum {
+        Sum { total: cast::from_float(0.0, total_type(call)), terms: 0, magnitude: 0.0 }
+    }
+
+    fn add(&mut self, call: &AggregateCall, value: &Value, weight: i64) -> Outcome {
+        let (from, to) = (call.args[0].ty, total_type(call));
+        let operation = if weight > 0 { Arithmetic::Plus } else { Arithmetic::Minus };
+        if self.total != Value::Null {
+            self.total = eval_arithmetic(operation, &self.total, to, value, from, to)?;
+        }
+        self.terms += 1;
+        self.magnitude += match value {
+            Value::Float(number) => number.abs(),
+            exact => decimal::unpack(exact).unsigned_abs() as f64,
+        };
+        Ok(())
+    }
+
+    fn average(&self, call: &AggregateCall, count: i64) -> Value {
+        match (&self.total, total_type(call)) {
+            (total, SqlType::Decimal(_, scale)) => {
+                let (units, digits) = decimal::divide(decimal::unpack(total), count.into());
+                cast::from_exact(units, digits + i32::from(scale), call.ty)
+            }
+            (Value::Int(total), _) => call.ty.wrap(total.wrapping_div(count)).into(),
+            (total, ty) => cast::from_float(cast::to_float(total, ty) / count as f64, call.ty),
+        }
+    }
+
+    fn can_overflow(&self, call: &AggregateCall) -> bool {
+        match total_type(call) {
+            // A decimal has 38 digits, and the magnitude is rounded.
+            SqlType::Decimal(..) => self.magnitude > 0.99e38,
+            SqlType::Float => !(self.magnitude as f32).is_finite(),
+            _ => !self.magnitude.is_finite(),
+        }
+    }
+}

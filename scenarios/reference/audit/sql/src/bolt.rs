@@ -1,0 +1,164 @@
+//! The specification of a bolt: an operator, and the steps that are chained to it.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::time::END;
+use stormglass_api::value::Value;
+use stormglass_audit::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::bolt::{InputChange, decode_kind};
+use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
+use stormglass_sql_operators::stateless::chain::format_value;
+
+use crate::chain::{ChainReplay, types_after};
+use crate::changes::{Change, concat};
+use crate::model::{AnyModel, Due, Expectation, OutputOrder, configured};
+use crate::retention::RetainedKey;
+use crate::{deduplications, groups, joins, over, rankings, sinks, stateless, windows};
+
+fn model(operator: &SqlOperator) -> Box<dyn AnyModel> {
+    use SqlOperator::*;
+    match operator {
+        PassThrough(settings) => configured::<stateless::Unchanged>(settings),
+        CurrentWatermark(settings) => configured::<stateless::WithWatermark>(settings),
+        MatchMeasures(settings) => configured::<stateless::Measures>(settings),
+        GroupAggregate(settings) => match settings.window_end {
+            Some(_) => configured::<groups::WindowGroup>(settings),
+            None => configured::<groups::UpdatingGroup>(settings),
+        },
+        SliceAggregate(settings) => match settings.slicing.windows {
+            shape if shape.size == shape.step => configured::<windows::Tumbling>(settings),
+            _ => configured::<windows::Overlapping>(settings),
+        },
+        ClockAggregate(settings) => configured::<windows::clock::Arrivals>(settings),
+        SessionWindows(settings) => configured::<windows::sessions::OpenSessions>(settings),
+        OverTime(settings) => configured::<over::ByTime>(settings),
+        OverValue(settings) => configured::<over::ByValue>(settings),
+        RegularJoin(settings) => configured::<joins::unbounded::Regular>(settings),
+        SemiJoin(settings) => configured::<joins::unbounded::Semi>(settings),
+        WindowJoin(settings) => configured::<joins::timed::Windowed>(settings),
+        IntervalJoin(settings) => configured::<joins::timed::Interval>(settings),
+        TemporalJoin(settings) => configured::<joins::timed::Temporal>(settings),
+        LookupJoin(settings) => configured::<joins::lookup::Lookup>(settings),
+        TopN(settings) => configured::<rankings::Ranking>(settings),
+        EventTimeSort(settings) => configured::<rankings::Sort>(settings),
+        KeepFirstRow(settings) => configured::<deduplications::FirstRow>(settings),
+        KeepLastRow(settings) => configured::<deduplications::LastRow>(settings),
+        Upserts(settings) => configured::<sinks::NewestWins>(settings),
+        FirstRowWins(settings) => configured::<sinks::OldestWins>(settings),
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct BoltSpecification {
+    definition: Arc<BoltDefinition>,
+    key: RetainedKey,
+}
+
+impl BoltSpecification {
+    pub(crate) fn new(definition: &BoltDefinition) -> Self {
+        let key = RetainedKey::new(model(&definition.operator.kind));
+        BoltSpecification { definition: Arc::new(definition.clone()), key }
+    }
+}
+
+impl Specification for BoltSpecification {
+    fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
+        let BoltDefinition { operator, sides, delay, types, steps } = &*self.definition;
+        let Step { key, cause, watermark, clock, effects } = *step;
+        let watermark = if watermark == END { END } else { watermark.saturating_sub(*delay) };
+        let chain = ChainReplay::new(steps, effects, clock);
+        let mut cx = Expectation { key, watermark, clock, changes: Vec::new(), rules, chain };
+        let outcome = match cause {
+            Cause::Tuple(tuple) => {
+                let (change, row) = (decode_kind(&tuple.values[0]), &tuple.values[1..]);
+                let input = InputChange { side: sides[tuple.input], change, row };
+                self.key.on_change(operator, input, &mut cx)
+            }
+            Cause::Watermark | Cause::Clock => self.key.on_time(operator, &mut cx),
+        };
+        if outcome.is_err() || !agree(&cx.changes, &cx.chain.inputs, self.key.model.order()) {
+            let tuple =
+                |change: &Change| concat(&[change.kind.name().into()], &change.row).to_vec();
+            let expected = outcome.map(|()| cx.changes.iter().map(tuple).collect());
+            return Err(mismatch(expected, &cx.chain.inputs, types));
+        }
+
+        let outcome = cx.chain.advance_to(usize::MAX);
+        if cx.chain.environment.has_dropped.get() {
+            cx.report(Rule::DroppedChange, 0);
+        }
+        let emitted = effects.emitted().map(|(_, tuple)| tuple);
+        if outcome.is_ok() && emitted.clone().eq(&cx.chain.outputs) {
+            return Ok(());
+        }
+        let types = types_after(steps, types.clone());
+        Err(mismatch(outcome.map(|()| cx.chain.outputs), &Vec::from_iter(emitted), &types))
+    }
+
+    fn due_watermark(&self) -> Option<i64> {
+        let Due::Watermark(time) = self.key.due()? else { return None };
+        Some(time.saturating_add(self.definition.delay))
+    }
+
+    fn due_clock(&self) -> Option<i64> {
+        let Due::Clock(time) = self.key.due()? else { return None };
+        Some(time)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.key.is_empty()
+    }
+
+    /// Continues with the old inputs if only the chained steps have changed.
+    fn adopt(&mut self, old: &dyn Any) -> bool {
+        let settings =
+            |bolt: &Self| format!("{:?} {}", bolt.definition.operator, bolt.definition.delay);
+        let old = old.downcast_ref::<Self>().filter(|old| settings(old) == settings(self));
+        let Some(old) = old else { return false };
+        self.key = old.key.clone();
+        true
+    }
+}
+
+/// Whether tuples are the expected changes, in an order that Flink allows.
+fn agree(expected: &[Change], tuples: &[&[Value]], order: OutputOrder) -> bool {
+    let expected = expected.iter().map(|change| (change.kind, &change.row[..]));
+    let actual = tuples.iter().map(|tuple| (decode_kind(&tuple[0]), &tuple[1..]));
+    if expected.clone().eq(actual.clone()) {
+        return true;
+    }
+    let may_be_reordered = match order {
+        OutputOrder::Exact => false,
+        OutputOrder::Kinds => expected.clone().zip(actual.clone()).all(|((a, _), (b, _))| a == b),
+        OutputOrder::PerRow => true,
+    };
+    let mut both = [Vec::from_iter(expected), Vec::from_iter(actual)];
+    both.iter_mut().for_each(|changes| changes.sort_by_key(|(_, row)| *row));
+    may_be_reordered && both[0] == both[1]
+}
+
+fn mismatch(
+    expected: Outcome<Vec<Vec<Value>>>,
+    actual: &[&[Value]],
+    types: &[SqlType],
+) -> Mismatch {
+    let expected = match expected {
+        Ok(tuples) => tuples.iter().map(|tuple| readable(tuple, types)).collect(),
+        Err(ComponentError(cause)) => vec![vec![format!("a failure: {cause}").into()]],
+    };
+    Mismatch { expected, actual: actual.iter().map(|tuple| readable(tuple, types)).collect() }
+}
+
+/// Turns the kind, the times and the decimals of a tuple into text.
+fn readable(tuple: &[Value], types: &[SqlType]) -> Vec<Value> {
+    let mut tuple = tuple.to_vec();
+    if let Value::Int(_) = tuple[0] {
+        tuple[0] = decode_kind(&tuple[0]).name().into();
+    }
+    let typed = tuple[1..].iter_mut().zip(types).filter(|(_, ty)| **ty != SqlType::Null);
+    typed.for_each(|(value, ty)| format_value(value, *ty));
+    tuple
+}

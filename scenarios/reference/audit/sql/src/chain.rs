@@ -1,0 +1,251 @@
+//! The stateless steps, applied one by one and without fusing.
+
+use std::cell::{Cell, RefCell};
+
+use stormglass_api::audit::{Effects, Reading};
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_operators::bolt::decode_kind;
+use stormglass_sql_operators::join::JoinType;
+use stormglass_sql_operators::stateless::Step;
+use stormglass_sql_operators::stateless::chain::format_row;
+use stormglass_sql_operators::stateless::constraints::{LengthEnforcer, SinkConstraints};
+use stormglass_sql_operators::stateless::unnest::Unnest;
+use stormglass_sql_operators::window::WindowAssigner;
+
+use crate::changes::{concat, nulls};
+
+type Consumer<'a> = &'a mut dyn FnMut(&[Value]) -> Outcome;
+
+/// The clock and the random numbers that a bolt has read in one step.
+pub(crate) struct RecordedEnvironment<'a> {
+    millis: i64,
+    readings: RefCell<std::slice::Iter<'a, Reading>>,
+    /// Whether the `NOT NULL` enforcer has dropped a row.
+    pub(crate) has_dropped: Cell<bool>,
+}
+
+impl Environment for RecordedEnvironment<'_> {
+    fn now(&self) -> i64 {
+        self.millis
+    }
+    fn random(&self) -> u64 {
+        let number = |reading: &Reading| match reading {
+            Reading::Random(number) => Some(*number),
+            _ => None,
+        };
+        self.readings.borrow_mut().find_map(number).unwrap_or(0)
+    }
+}
+
+/// Computes the tuples of a bolt from the changes that its operator has really emitted.
+pub(crate) struct ChainReplay<'a> {
+    steps: &'a [Step],
+    pub(crate) environment: RecordedEnvironment<'a>,
+    pub(crate) inputs: Vec<&'a [Value]>,
+    processed: usize,
+    pub(crate) outputs: Vec<Vec<Value>>,
+}
+
+impl<'a> ChainReplay<'a> {
+    /// `clock` is in nanoseconds.
+    pub(crate) fn new(steps: &'a [Step], effects: &'a Effects, clock: i64) -> Self {
+        let environment = RecordedEnvironment {
+            millis: clock.div_euclid(1_000_000),
+            readings: effects.readings.iter().into(),
+            has_dropped: Cell::default(),
+        };
+        let inputs = effects.intermediate().collect();
+        ChainReplay { steps, environment, inputs, processed: 0, outputs: Vec::new() }
+    }
+
+    /// Processes the first `count` inputs.
+    pub(crate) fn advance_to(&mut self, count: usize) -> Outcome {
+        for tuple in self.inputs.iter().take(count).skip(self.processed) {
+            self.processed += 1;
+            let kind = decode_kind(&tuple[0]);
+            if kind == RowKind::UpdateBefore && self.steps.contains(&Step::DropUpdateBefore) {
+                continue;
+            }
+            let head = match self.steps.last() {
+                Some(Step::Format(..)) => [kind.name().into()],
+                _ => [tuple[0].clone()],
+            };
+            apply(self.steps, &tuple[1..], &self.environment, &mut |row| {
+                self.outputs.push([&head, row].concat());
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Passes a row through all steps, depth first. Random numbers are drawn in that order.
+pub(crate) fn apply(
+    steps: &[Step],
+    row: &[Value],
+    environment: &RecordedEnvironment<'_>,
+    emit: Consumer<'_>,
+) -> Outcome {
+    let Some((step, rest)) = steps.split_first() else { return emit(row) };
+    let next = &mut |row: &[Value]| apply(rest, row, environment, emit);
+    let eval = |expr: &Expression| expr.eval_in(row, environment);
+    match step {
+        Step::Filter(condition) if eval(condition)? != Value::Bool(true) => Ok(()),
+        Step::Filter(_) | Step::DropUpdateBefore => next(row),
+        Step::Project(exprs) => next(&exprs.iter().map(eval).collect::<Outcome<Vec<_>>>()?),
+        Step::Extend(exprs) => {
+            let mut row = row.to_vec();
+            for expr in exprs {
+                row.push(expr.eval_in(&row, environment)?);
+            }
+            next(&row)
+        }
+        Step::Windows(column, shape) => {
+            let Some(time) = row[*column].as_int() else { return Ok(()) };
+            windows_around(shape, time).into_iter().try_for_each(|window| {
+                let bounds = [window.start, window.end, window_time(shape, window.end)];
+                next(&concat(row, &bounds.map(Value::Int)))
+            })
+        }
+        Step::Repeat(times) => (0..eval(times)?.as_int().unwrap_or(0)).try_for_each(|_| next(row)),
+        Step::Unnest(unnest) => {
+            let rows = &elements(unnest, &eval(&unnest.collection)?);
+            let join_type = if unnest.is_outer { JoinType::Left } else { JoinType::Inner };
+            let join = ListJoin { rows, on: unnest.on.as_ref(), join_type, width: unnest.width };
+            join.apply(row, &FixedEnvironment, next)
+        }
+        Step::LookUp { rows, on, join_type, width } => {
+            let join = ListJoin { rows, on: on.as_ref(), join_type: *join_type, width: *width };
+            join.apply(row, environment, next)
+        }
+        Step::Enforce(constraints) => {
+            let row = enforce(constraints, row)?;
+            environment.has_dropped.update(|has_dropped| has_dropped || row.is_none());
+            row.map_or(Ok(()), |row| next(&row))
+        }
+        Step::Format(columns, _) => {
+            let mut row = row[..columns.len()].to_vec();
+            format_row(&mut row, columns);
+            next(&row)
+        }
+    }
+}
+
+/// Whether a row satisfies an optional condition.
+pub(crate) fn satisfies(
+    row: &[Value],
+    condition: Option<&Expression>,
+    environment: &dyn Environment,
+) -> Outcome<bool> {
+    let Some(condition) = condition else { return Ok(true) };
+    Ok(condition.eval_in(row, environment)? == Value::Bool(true))
+}
+
+/// Returns the local times of each window that contains an instant, the nearest start or end first.
+pub(crate) fn windows_around(shape: &WindowAssigner, time: i64) -> Vec<std::ops::Range<i64>> {
+    let WindowAssigner { size, step, offset, is_cumulative, zone, .. } = *shape;
+    let time = zone.map_or(time, |zone| zone.to_local(time));
+    let floor = |unit: i64| (time - offset).div_euclid(unit) * unit + offset;
+    if is_cumulative {
+        let windows = (1..=size / step).map(|steps| floor(size)..floor(size) + steps * step);
+        return windows.filter(|window| window.contains(&time)).collect();
+    }
+    let windows = (0..).map(|steps| floor(step) - steps * step).map(|start| start..start + size);
+    windows.take_while(|window| window.contains(&time)).collect()
+}
+
+/// Returns the last instant of a window.
+pub(crate) fn window_time(shape: &WindowAssigner, end: i64) -> i64 {
+    shape.zone.map_or(end - 1, |zone| zone.to_instant(end - 1))
+}
+
+/// A join of single rows with a list of rows that have `width` columns.
+struct ListJoin<'a> {
+    rows: &'a [Vec<Value>],
+    on: Option<&'a Expression>,
+    join_type: JoinType,
+    width: usize,
+}
+
+impl ListJoin<'_> {
+    fn apply(&self, row: &[Value], environment: &dyn Environment, emit: Consumer<'_>) -> Outcome {
+        let mut partners = 0;
+        for joined in self.rows.iter().map(|other| concat(row, other)) {
+            if satisfies(&joined, self.on, environment)? {
+                partners += 1;
+                if self.join_type.has_right_columns() {
+                    emit(&joined)?;
+                }
+            }
+        }
+        match (self.join_type, partners) {
+            (JoinType::Left | JoinType::Full, 0) => emit(&concat(row, &nulls(self.width))),
+            (JoinType::Semi, 1..) | (JoinType::Anti, 0) => emit(row),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Returns a collection as a table.
+fn elements(unnest: &Unnest, collection: &Value) -> Vec<Vec<Value>> {
+    let as_row = |(element, position): (&Value, i64)| {
+        let mut row =
+            if unnest.flattens { element.items().to_vec() } else { vec![element.clone()] };
+        row.resize(unnest.width, Value::Null);
+        if unnest.has_ordinality {
+            row[unnest.width - 1] = position.into();
+        }
+        row
+    };
+    collection.items().iter().zip(1..).map(as_row).collect()
+}
+
+/// Returns the row as the sink takes it, or `None` if it is dropped.
+fn enforce(constraints: &SinkConstraints, row: &[Value]) -> Outcome<Option<Vec<Value>>> {
+    let violation = |name| Err(ComponentError(format!("`{name}` violates its constraint")));
+    for (at, column) in &constraints.columns {
+        if column.is_not_null && row[*at] == Value::Null {
+            return if constraints.drops_nulls { Ok(None) } else { violation(&column.name) };
+        }
+    }
+    let mut row = row.to_vec();
+    for (at, column) in &constraints.columns {
+        let Some(text) = row[*at].as_str() else { continue };
+        let mut characters = Vec::from_iter(text.chars());
+        match column.ty {
+            SqlType::Char(length) => characters.resize(length as usize, ' '),
+            SqlType::Varchar(length) => characters.truncate(length as usize),
+            _ => {}
+        }
+        let fitted = String::from_iter(characters);
+        match constraints.lengths {
+            LengthEnforcer::Error if fitted != text => return violation(&column.name),
+            LengthEnforcer::TrimPad => row[*at] = fitted.into(),
+            _ => {}
+        }
+    }
+    Ok(Some(row))
+}
+
+/// Returns the types by which to show the result of steps. `NULL` shows a value as it is.
+pub(crate) fn types_after(steps: &[Step], mut types: Vec<SqlType>) -> Vec<SqlType> {
+    for step in steps {
+        match step {
+            Step::Project(exprs) => types = exprs.iter().map(|expr| expr.ty).collect(),
+            Step::Extend(exprs) => types.extend(exprs.iter().map(|expr| expr.ty)),
+            Step::Windows(..) => types.extend([SqlType::Timestamp(3); 3]),
+            Step::Unnest(unnest) => types.extend(vec![SqlType::Null; unnest.width]),
+            Step::LookUp { join_type, width, .. } if join_type.has_right_columns() => {
+                types.extend(vec![SqlType::Null; *width]);
+            }
+            Step::Format(..) => types.clear(),
+            _ => {}
+        }
+    }
+    types
+}

@@ -1,0 +1,103 @@
+//! The first or the last row of each key.
+
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_sql_functions::environment::FixedEnvironment;
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::deduplicate::{KeepFirstRow, KeepLastRow};
+
+use crate::chain::satisfies;
+use crate::changes::Row;
+use crate::model::{Due, Expectation, Model};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LastRow(Option<Row>);
+
+impl Model for LastRow {
+    type Settings = KeepLastRow;
+
+    fn on_change(
+        &mut self,
+        keep: &KeepLastRow,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        if input.change == RowKind::UpdateBefore {
+            return Ok(());
+        }
+        let exists =
+            input.change.adds() && satisfies(input.row, keep.filter.as_ref(), &FixedEnvironment)?;
+        let new = exists.then(|| Row::from(input.row));
+        let replaces = match (&self.0, &new, keep.time) {
+            (Some(old), Some(new), Some(time)) => new[time] >= old[time],
+            (old, new, _) => keep.repeats || old != new,
+        };
+        if replaces {
+            cx.replace(std::mem::replace(&mut self.0, new.clone()), new);
+        }
+        Ok(())
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) enum FirstRow {
+    #[default]
+    Missing,
+    Waiting {
+        time: i64,
+        row: Row,
+    },
+    Emitted,
+}
+
+impl Model for FirstRow {
+    type Settings = KeepFirstRow;
+
+    fn on_change(
+        &mut self,
+        keep: &KeepFirstRow,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let Some(column) = keep.time else {
+            if std::mem::replace(self, FirstRow::Emitted).is_empty() {
+                cx.emit(RowKind::Insert, input.row);
+            }
+            return Ok(());
+        };
+        let Some(time) = input.row[column].as_int() else { return Ok(()) };
+        // Flink takes a row at the watermark itself.
+        if cx.report_if_late(time + 1, 0) {
+            return Ok(());
+        }
+        match self {
+            FirstRow::Emitted => {}
+            FirstRow::Waiting { time: earliest, .. } if *earliest <= time => {}
+            _ => *self = FirstRow::Waiting { time, row: input.row.into() },
+        }
+        Ok(())
+    }
+
+    fn on_time(&mut self, _: &KeepFirstRow, cx: &mut Expectation<'_>) -> Outcome {
+        if let FirstRow::Waiting { time, row } = self
+            && *time <= cx.watermark
+        {
+            cx.emit(RowKind::Insert, row.clone());
+            *self = FirstRow::Emitted;
+        }
+        Ok(())
+    }
+
+    fn due(&self, _: &KeepFirstRow) -> Option<Due> {
+        let FirstRow::Waiting { time, .. } = self else { return None };
+        Some(Due::Watermark(*time))
+    }
+
+    fn is_empty(&self) -> bool {
+        matches!(self, FirstRow::Missing)
+    }
+}

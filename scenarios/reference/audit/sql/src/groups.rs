@@ -1,0 +1,148 @@
+//! `GROUP BY` with one group per key.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::END;
+use stormglass_api::value::fingerprint;
+use stormglass_audit::specification::Rule;
+use stormglass_sql_functions::datetime::zone::window_deadline;
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::group::GroupAggregate;
+
+use crate::aggregates::{Calls, Group, ValueTtl};
+use crate::changes::{Row, concat, weight};
+use crate::model::{Due, Expectation, Model};
+
+/// The number of copies of each row of an aggregate, by fingerprint.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LiveRows(BTreeMap<u64, i64>);
+
+impl LiveRows {
+    /// Counts a change, and reports a retraction that has no row.
+    pub(crate) fn track(
+        &mut self,
+        calls: Calls<'_>,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) {
+        if !calls.retracts {
+            return;
+        }
+        let row = fingerprint(input.row);
+        match self.0.remove(&row).unwrap_or(0) + weight(input.change) {
+            ..0 => cx.report(Rule::UnknownRetraction, 0),
+            0 => {}
+            copies => drop(self.0.insert(row, copies)),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TrackedGroup {
+    pub(crate) group: Group,
+    live: LiveRows,
+}
+
+impl TrackedGroup {
+    pub(crate) fn add(
+        &mut self,
+        calls: Calls<'_>,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        self.live.track(calls, input, cx);
+        self.group.add(calls, input.row, weight(input.change))
+    }
+}
+
+/// A group whose row is updated with each change.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct UpdatingGroup {
+    group: Group,
+    live: LiveRows,
+    output: Option<Row>,
+}
+
+impl Model for UpdatingGroup {
+    type Settings = GroupAggregate;
+
+    fn on_change(
+        &mut self,
+        aggregate: &GroupAggregate,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let calls = Calls::from(&aggregate.calls);
+        self.live.track(calls, input, cx);
+        if self.is_empty() && !input.change.adds() && !aggregate.is_two_phase {
+            return Ok(());
+        }
+        let ttl = aggregate.ttl.map(|ttl| ValueTtl { now: cx.clock, deadline: cx.deadline(ttl) });
+        if self.group.add_expiring(calls, input.row, weight(input.change), ttl)? {
+            cx.report(Rule::Expiry, 0);
+        }
+        let before = self.output.take();
+        match self.group.rows {
+            0 => *self = Self::default(),
+            _ => self.output = Some(concat(cx.key, &self.group.results(calls))),
+        }
+        // An equal row renews the state of the next operator.
+        if before != self.output || ttl.is_some() {
+            cx.replace(before, self.output.clone());
+        }
+        Ok(())
+    }
+
+    fn is_empty(&self) -> bool {
+        self.output.is_none()
+    }
+}
+
+/// A group whose key includes a window. Its row is emitted when the window closes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct WindowGroup {
+    rows: TrackedGroup,
+    closes: Option<i64>,
+}
+
+impl Model for WindowGroup {
+    type Settings = GroupAggregate;
+
+    fn on_change(
+        &mut self,
+        aggregate: &GroupAggregate,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let end = aggregate.window_end.and_then(|column| input.row[column].as_int());
+        let closes = window_deadline(end.unwrap_or(END), aggregate.zone);
+        if cx.report_if_late(closes, 0) {
+            return Ok(());
+        }
+        self.closes = Some(closes);
+        self.rows.add(Calls::from(&aggregate.calls), input, cx)
+    }
+
+    fn on_time(&mut self, aggregate: &GroupAggregate, cx: &mut Expectation<'_>) -> Outcome {
+        if self.closes.is_some_and(|closes| closes <= cx.watermark) {
+            let group = std::mem::take(self).rows.group;
+            if group.rows != 0 {
+                cx.emit(
+                    RowKind::Insert,
+                    concat(cx.key, &group.results(Calls::from(&aggregate.calls))),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn due(&self, _: &GroupAggregate) -> Option<Due> {
+        self.closes.map(Due::Watermark)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.closes.is_none()
+    }
+}

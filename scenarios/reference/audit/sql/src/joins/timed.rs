@@ -1,0 +1,256 @@
+//! Joins that forget rows as time passes.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::END;
+use stormglass_api::value::Value;
+use stormglass_audit::specification::Rule;
+use stormglass_sql_functions::datetime::zone::window_deadline;
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::join::interval::IntervalJoin;
+use stormglass_sql_operators::join::temporal::TemporalJoin;
+use stormglass_sql_operators::join::{JoinSpec, JoinType, WindowJoin};
+
+use super::{are_partners, joined, padded};
+use crate::changes::{Change, Row, concat};
+use crate::model::{Due, Expectation, Model, OutputOrder};
+
+/// The rows of both sides in one window.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Windowed {
+    rows: [Vec<Row>; 2],
+    closes: Option<i64>,
+}
+
+impl Windowed {
+    fn partners(&self, spec: &JoinSpec, side: usize, row: &[Value]) -> Outcome<Vec<&Row>> {
+        let mut partners = Vec::new();
+        for other in &self.rows[1 - side] {
+            partners.extend(are_partners(spec, side, row, other)?.then_some(other));
+        }
+        Ok(partners)
+    }
+
+    fn result(&self, join: &WindowJoin) -> Outcome<Vec<Row>> {
+        let mut result = Vec::new();
+        for left in &self.rows[0] {
+            match (join.join_type, &self.partners(&join.spec, 0, left)?[..]) {
+                (JoinType::Semi, [_, ..]) | (JoinType::Anti, []) => result.push(left.clone()),
+                (JoinType::Anti, _) => {}
+                (JoinType::Left | JoinType::Full, []) => result.push(padded(&join.spec, 0, left)),
+                (_, partners) => result.extend(partners.iter().map(|right| concat(left, right))),
+            }
+        }
+        for right in &self.rows[1] {
+            if join.join_type.keeps_right() && self.partners(&join.spec, 1, right)?.is_empty() {
+                result.push(padded(&join.spec, 1, right));
+            }
+        }
+        Ok(result)
+    }
+}
+
+impl Model for Windowed {
+    type Settings = WindowJoin;
+    const ORDER: OutputOrder = OutputOrder::Kinds;
+
+    fn on_change(
+        &mut self,
+        join: &WindowJoin,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let end = input.row[join.window_ends[input.side]].as_int();
+        let closes = window_deadline(end.unwrap_or(END), join.zone);
+        if !cx.report_if_late(closes, input.side) {
+            self.closes = Some(closes);
+            self.rows[input.side].push(input.row.into());
+        }
+        Ok(())
+    }
+
+    fn on_time(&mut self, join: &WindowJoin, cx: &mut Expectation<'_>) -> Outcome {
+        if self.closes.is_some_and(|closes| closes <= cx.watermark) {
+            for row in std::mem::take(self).result(join)? {
+                cx.emit(RowKind::Insert, row);
+            }
+        }
+        Ok(())
+    }
+
+    fn due(&self, _: &WindowJoin) -> Option<Due> {
+        self.closes.map(Due::Watermark)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.closes.is_none()
+    }
+}
+
+/// An interval join. As in Flink, an old row stays until the next clean-up of its side, or until a
+/// row of the other side has seen it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Interval {
+    rows: [Vec<IntervalRow>; 2],
+    /// Per side: the time after which the next clean-up is due.
+    cleanups: [Option<i64>; 2],
+}
+
+#[derive(Clone, Debug)]
+struct IntervalRow {
+    row: Row,
+    time: i64,
+    /// The latest time of a partner.
+    reach: i64,
+    has_partner: bool,
+}
+
+/// Returns the latest time that no further row should have.
+fn passed_time(join: &IntervalJoin, cx: &Expectation<'_>) -> i64 {
+    if join.times.is_some() { cx.watermark } else { cx.clock_millis() - 1 }
+}
+
+impl IntervalRow {
+    fn retire(self, join: &IntervalJoin, side: usize, cx: &mut Expectation<'_>) {
+        if join.join_type.keeps(side) && !self.has_partner {
+            cx.emit(RowKind::Insert, padded(&join.spec, side, &self.row));
+        }
+    }
+}
+
+impl Interval {
+    fn clean_up(&mut self, join: &IntervalJoin, side: usize, cx: &mut Expectation<'_>) {
+        let passed = passed_time(join, cx);
+        for old in self.rows[side].extract_if(.., |row| row.reach < passed) {
+            old.retire(join, side, cx);
+        }
+        if self.rows[side].is_empty() {
+            self.cleanups[side] = None;
+        }
+    }
+}
+
+impl Model for Interval {
+    type Settings = IntervalJoin;
+    const ORDER: OutputOrder = OutputOrder::Kinds;
+
+    fn on_change(
+        &mut self,
+        join: &IntervalJoin,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let InputChange { side, row, .. } = input;
+        let time = match join.times {
+            Some(columns) => row[columns[side]].as_int(),
+            None => Some(cx.clock_millis()),
+        };
+        let Some(time) = time else { return Ok(()) };
+        if time <= passed_time(join, cx) {
+            cx.report(Rule::LateRow, side);
+        }
+        let reach = time + join.upper_bounds[side];
+        let mut new = IntervalRow { row: row.into(), time, reach, has_partner: false };
+        for other in &mut self.rows[1 - side] {
+            let is_near = other.time <= new.reach && new.time <= other.reach;
+            if is_near && are_partners(&join.spec, side, row, &other.row)? {
+                (new.has_partner, other.has_partner) = (true, true);
+                cx.emit(RowKind::Insert, joined(side, row, &other.row));
+            }
+        }
+        self.clean_up(join, 1 - side, cx);
+        if reach <= passed_time(join, cx) {
+            new.retire(join, side, cx);
+        } else {
+            self.cleanups[side].get_or_insert(reach);
+            self.rows[side].push(new);
+        }
+        Ok(())
+    }
+
+    fn on_time(&mut self, join: &IntervalJoin, cx: &mut Expectation<'_>) -> Outcome {
+        for side in 0..2 {
+            if self.cleanups[side].is_some_and(|time| time < passed_time(join, cx)) {
+                self.clean_up(join, side, cx);
+                self.cleanups[side] = self.rows[side].iter().map(|row| row.reach).min();
+            }
+        }
+        Ok(())
+    }
+
+    fn due(&self, join: &IntervalJoin) -> Option<Due> {
+        let passed = self.cleanups.iter().flatten().min()? + 1;
+        Some(if join.times.is_some() { Due::Watermark(passed) } else { Due::Clock(passed + 1) })
+    }
+
+    fn is_empty(&self) -> bool {
+        self.rows.iter().all(Vec::is_empty)
+    }
+}
+
+/// A join with the version that was valid at the time of each left row.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Temporal {
+    /// In the order of arrival.
+    waiting: Vec<Probe>,
+    /// By the start of their validity. `None` is a delete.
+    versions: BTreeMap<i64, Option<Row>>,
+    due: Option<i64>,
+}
+
+#[derive(Clone, Debug)]
+struct Probe {
+    time: i64,
+    change: Change,
+}
+
+impl Model for Temporal {
+    type Settings = TemporalJoin;
+
+    fn on_change(
+        &mut self,
+        join: &TemporalJoin,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let Some(time) = input.row[join.times[input.side]].as_int() else { return Ok(()) };
+        match (input.side, input.change) {
+            (0, _) => self.waiting.push(Probe { time, change: input.into() }),
+            (_, RowKind::UpdateBefore) => return Ok(()),
+            (_, kind) => drop(self.versions.insert(time, kind.adds().then(|| input.row.into()))),
+        }
+        if time <= cx.watermark {
+            cx.report([Rule::LateRow, Rule::LateVersion][input.side], input.side);
+        }
+        self.due = Some(self.due.unwrap_or(END).min(time));
+        Ok(())
+    }
+
+    fn on_time(&mut self, join: &TemporalJoin, cx: &mut Expectation<'_>) -> Outcome {
+        let watermark = cx.watermark;
+        for Probe { time, change } in self.waiting.extract_if(.., |probe| probe.time <= watermark) {
+            match self.versions.range(..=time).next_back() {
+                Some((_, Some(version))) if are_partners(&join.spec, 0, &change.row, version)? => {
+                    cx.emit(change.kind, concat(&change.row, version));
+                }
+                _ if join.outer => cx.emit(change.kind, padded(&join.spec, 0, &change.row)),
+                _ => {}
+            }
+        }
+        if let Some((&valid_since, _)) = self.versions.range(..=watermark).next_back() {
+            self.versions = self.versions.split_off(&valid_since);
+        }
+        self.due = self.waiting.iter().map(|probe| probe.time).min();
+        Ok(())
+    }
+
+    fn due(&self, _: &TemporalJoin) -> Option<Due> {
+        self.due.map(Due::Watermark)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.versions.is_empty()
+    }
+}

@@ -1,0 +1,229 @@
+//! Joins that keep all rows of both sides.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_audit::specification::Rule;
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::join::{JoinSide, JoinSpec, JoinType, RegularJoin, SemiJoin};
+
+use super::{are_partners, joined, padded};
+use crate::changes::{Row, identity, project, weight};
+use crate::model::{Expectation, Model, OutputOrder};
+
+#[derive(Clone, Debug)]
+struct Stored {
+    row: Row,
+    copies: usize,
+    /// Number of partners that were added and not retracted. As in Flink, expired ones still count.
+    partners: usize,
+    /// The clock at the last change of a field.
+    written: i64,
+}
+
+impl Stored {
+    /// Counts a change of a partner. Returns whether that is the first to come or the last to go.
+    fn count_partner(&mut self, kind: RowKind, clock: i64) -> bool {
+        let was_alone = self.partners == 0;
+        self.partners = self.partners.saturating_add_signed(weight(kind) as isize);
+        self.written = clock;
+        was_alone != (self.partners == 0)
+    }
+
+    fn emit_copies(&self, kind: RowKind, row: &Row, cx: &mut Expectation<'_>) {
+        (0..self.copies).for_each(|_| cx.emit(kind, row.clone()));
+    }
+}
+
+/// The live rows of each side, by their identity.
+#[derive(Clone, Debug, Default)]
+struct Tables([BTreeMap<Row, Stored>; 2]);
+
+impl Tables {
+    fn expire(&mut self, sides: &[JoinSide; 2], cx: &mut Expectation<'_>) {
+        for (side, table) in self.0.iter_mut().enumerate() {
+            let Some(ttl) = sides[side].ttl() else { continue };
+            let count = table.len();
+            table
+                .retain(|_, stored| stored.written.saturating_add_unsigned(ttl.after.0) > cx.clock);
+            if table.len() < count {
+                cx.report(Rule::Expiry, side);
+            }
+        }
+    }
+
+    /// Returns the stored row with the upsert key of a change, if its side has such a key.
+    fn version(&self, sides: &[JoinSide; 2], input: InputChange<'_>) -> Option<Row> {
+        let key = project(input.row, sides[input.side].row_key.as_ref()?);
+        self.0[input.side].get(&key).map(|stored| stored.row.clone())
+    }
+
+    fn partners(&mut self, spec: &JoinSpec, input: InputChange<'_>) -> Outcome<Vec<&mut Stored>> {
+        let mut partners = Vec::new();
+        for other in self.0[1 - input.side].values_mut() {
+            if are_partners(spec, input.side, input.row, &other.row)? {
+                partners.push(other);
+            }
+        }
+        Ok(partners)
+    }
+
+    /// Applies a change, whose row has this number of partners, to its own side.
+    fn store(
+        &mut self,
+        sides: &[JoinSide; 2],
+        input: InputChange<'_>,
+        partners: usize,
+        cx: &mut Expectation<'_>,
+    ) {
+        let (table, upsert_key) = (&mut self.0[input.side], sides[input.side].row_key.as_deref());
+        let (key, written) = (identity(input.row, upsert_key), cx.clock);
+        let old = table.remove(&key);
+        if input.change.adds() {
+            let (row, copies) = match upsert_key {
+                Some(_) => (input.row.into(), 1),
+                None => (key.clone(), old.map_or(1, |old| old.copies + 1)),
+            };
+            table.insert(key, Stored { row, copies, partners, written });
+            return;
+        }
+        match old.filter(|old| *old.row == *input.row) {
+            None => cx.report(Rule::UnknownRetraction, input.side),
+            Some(Stored { copies: 1, .. }) => {}
+            Some(old) => drop(table.insert(key, Stored { copies: old.copies - 1, written, ..old })),
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.iter().all(BTreeMap::is_empty)
+    }
+}
+
+/// An inner or outer join.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Regular(Tables);
+
+/// Expects the rows in which the row of a change occurs.
+fn expect_own_rows(
+    join: &RegularJoin,
+    input: InputChange<'_>,
+    partners: &[&mut Stored],
+    cx: &mut Expectation<'_>,
+) {
+    let InputChange { side, change, row } = input;
+    let is_outer = join.join_type.keeps(side);
+    let kind = match change {
+        RowKind::UpdateAfter if join.join_type != JoinType::Inner => RowKind::Insert,
+        RowKind::UpdateBefore if is_outer => RowKind::Delete,
+        kind => kind,
+    };
+    for partner in partners {
+        partner.emit_copies(kind, &joined(side, row, &partner.row), cx);
+    }
+    if is_outer && partners.is_empty() {
+        cx.emit(kind, padded(&join.spec, side, row));
+    }
+}
+
+/// Counts a change at an outer row, and expects its padded row to come or go.
+fn expect_padding(
+    join: &RegularJoin,
+    input: InputChange<'_>,
+    outer: &mut Stored,
+    cx: &mut Expectation<'_>,
+) {
+    if outer.count_partner(input.change, cx.clock) {
+        let kind = if input.change.adds() { RowKind::Delete } else { RowKind::Insert };
+        outer.emit_copies(kind, &padded(&join.spec, 1 - input.side, &outer.row), cx);
+    }
+}
+
+impl Model for Regular {
+    type Settings = RegularJoin;
+    const ORDER: OutputOrder = OutputOrder::Kinds;
+
+    fn on_change(
+        &mut self,
+        join: &RegularJoin,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        self.0.expire(&join.sides, cx);
+        let (adds, has_outer_partners) =
+            (input.change.adds(), join.join_type.keeps(1 - input.side));
+        let version = self.0.version(&join.sides, input);
+        if adds && version.is_some() && !join.takes_upserts {
+            cx.report(Rule::KeyConflict, input.side);
+        }
+        let deletes_by_key = join.takes_upserts && !adds;
+        let input = match &version {
+            Some(row) if deletes_by_key => InputChange { row, ..input },
+            None if deletes_by_key && has_outer_partners => return Ok(()),
+            _ => input,
+        };
+        let mut partners = self.0.partners(&join.spec, input)?;
+        // Retractions come before additions.
+        if !adds {
+            expect_own_rows(join, input, &partners, cx);
+        }
+        for outer in partners.iter_mut().filter(|_| has_outer_partners) {
+            let is_counted = adds && version.is_some() && outer.partners > 0;
+            if is_counted {
+                outer.written = cx.clock
+            } else {
+                expect_padding(join, input, outer, cx)
+            }
+        }
+        if adds {
+            expect_own_rows(join, input, &partners, cx);
+        }
+        let count = partners.iter().map(|partner| partner.copies).sum();
+        self.0.store(&join.sides, input, count, cx);
+        Ok(())
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// The left rows with a partner, or those without one.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Semi(Tables);
+
+impl Model for Semi {
+    type Settings = SemiJoin;
+    const ORDER: OutputOrder = OutputOrder::Kinds;
+
+    fn on_change(
+        &mut self,
+        join: &SemiJoin,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        self.0.expire(&join.sides, cx);
+        if input.change.adds() && self.0.version(&join.sides, input).is_some() {
+            cx.report(Rule::KeyConflict, input.side);
+        }
+        let partners = self.0.partners(&join.spec, input)?;
+        let count = partners.iter().map(|partner| partner.copies).sum();
+        if input.side == 1 {
+            let opposite = if input.change.adds() { RowKind::Delete } else { RowKind::Insert };
+            let kind = if join.is_anti { opposite } else { input.change };
+            for left in partners {
+                if left.count_partner(input.change, cx.clock) {
+                    left.emit_copies(kind, &left.row, cx);
+                }
+            }
+        } else if join.is_anti == (count == 0) {
+            cx.emit(input.change, input.row);
+        }
+        self.0.store(&join.sides, input, count, cx);
+        Ok(())
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}

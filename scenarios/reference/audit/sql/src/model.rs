@@ -1,0 +1,165 @@
+//! The interface of the models of operators.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_audit::specification::{AppliedRule, Rule};
+use stormglass_sim::time::Span;
+use stormglass_sql_operators::bolt::InputChange;
+
+use crate::chain::{ChainReplay, RecordedEnvironment};
+use crate::changes::{Change, Row};
+
+/// The inputs of one key that can still matter, and the changes that follow from them.
+///
+/// A model evaluates an expression only for rows for which the operator must. A user's function
+/// then answers from its earlier calls, and its process gets no further request.
+pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
+    type Settings: Debug + Send + Sync;
+    const ORDER: OutputOrder = OutputOrder::Exact;
+
+    fn on_change(
+        &mut self,
+        settings: &Self::Settings,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome;
+
+    /// Called after the watermark or the clock has advanced, at the latest when the key is due.
+    fn on_time(&mut self, _: &Self::Settings, _: &mut Expectation<'_>) -> Outcome {
+        Ok(())
+    }
+
+    fn due(&self, _: &Self::Settings) -> Option<Due> {
+        None
+    }
+
+    fn is_empty(&self) -> bool;
+}
+
+/// A [`Model`] of any type, with its settings.
+pub(crate) trait AnyModel: AnyModelClone + Debug + Send + Sync {
+    fn on_change(&mut self, input: InputChange<'_>, cx: &mut Expectation<'_>) -> Outcome;
+    fn on_time(&mut self, cx: &mut Expectation<'_>) -> Outcome;
+    fn due(&self) -> Option<Due>;
+    fn is_empty(&self) -> bool;
+    fn clear(&mut self);
+    fn order(&self) -> OutputOrder;
+}
+
+stormglass_api::cloneable!(pub(crate) AnyModel: AnyModelClone);
+
+#[derive(Clone, Debug)]
+struct Configured<M, S> {
+    model: M,
+    settings: S,
+}
+
+pub(crate) fn configured<M: Model>(settings: &Arc<M::Settings>) -> Box<dyn AnyModel> {
+    Box::new(Configured { model: M::default(), settings: Arc::clone(settings) })
+}
+
+impl<M: Model> AnyModel for Configured<M, Arc<M::Settings>> {
+    fn on_change(&mut self, input: InputChange<'_>, cx: &mut Expectation<'_>) -> Outcome {
+        self.model.on_change(&self.settings, input, cx)
+    }
+    fn on_time(&mut self, cx: &mut Expectation<'_>) -> Outcome {
+        self.model.on_time(&self.settings, cx)
+    }
+    fn due(&self) -> Option<Due> {
+        self.model.due(&self.settings)
+    }
+    fn is_empty(&self) -> bool {
+        self.model.is_empty()
+    }
+    fn clear(&mut self) {
+        self.model = M::default();
+    }
+    fn order(&self) -> OutputOrder {
+        M::ORDER
+    }
+}
+
+/// The next time at which a key has output or forgets inputs, in milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Due {
+    Watermark(i64),
+    Clock(i64),
+}
+
+/// The part of the order of a step's changes that Flink defines.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum OutputOrder {
+    Exact,
+    /// The order of the changes of each row, and the sequence of the kinds of all changes.
+    Kinds,
+    /// Only the order of the changes of each row.
+    PerRow,
+}
+
+/// The facts of one step, and the changes that a model expects from it.
+pub(crate) struct Expectation<'a> {
+    pub(crate) key: &'a [Value],
+    /// Rows up to this time are late.
+    pub(crate) watermark: i64,
+    /// The wall clock in nanoseconds.
+    pub(crate) clock: i64,
+    pub(crate) changes: Vec<Change>,
+    pub(crate) rules: &'a mut Vec<AppliedRule>,
+    pub(crate) chain: ChainReplay<'a>,
+}
+
+impl<'a> Expectation<'a> {
+    pub(crate) fn emit(&mut self, kind: RowKind, row: impl Into<Row>) {
+        self.changes.push(Change { kind, row: row.into() });
+    }
+
+    /// Expects the insert, update or delete that turns one version of a row into the next.
+    pub(crate) fn replace(&mut self, before: Option<Row>, after: Option<Row>) {
+        match (before, after) {
+            (None, None) => {}
+            (None, Some(after)) => self.emit(RowKind::Insert, after),
+            (Some(before), None) => self.emit(RowKind::Delete, before),
+            (Some(before), Some(after)) => {
+                self.emit(RowKind::UpdateBefore, before);
+                self.emit(RowKind::UpdateAfter, after);
+            }
+        }
+    }
+
+    pub(crate) fn report(&mut self, rule: Rule, side: usize) {
+        self.rules.push(AppliedRule { rule, side: side as u8 });
+    }
+
+    /// Whether the watermark has reached a time of an input row, which is then reported as late.
+    pub(crate) fn report_if_late(&mut self, time: i64, side: usize) -> bool {
+        let is_late = time <= self.watermark;
+        if is_late {
+            self.report(Rule::LateRow, side);
+        }
+        is_late
+    }
+
+    pub(crate) fn clock_millis(&self) -> i64 {
+        self.clock.div_euclid(1_000_000)
+    }
+
+    /// Returns the reading of the clock at which state that is written now expires.
+    pub(crate) fn deadline(&self, ttl: Span) -> i64 {
+        self.clock.saturating_add_unsigned(ttl.0)
+    }
+
+    /// Returns the row that the operator has emitted in the place of the next expected one.
+    pub(crate) fn next_observed(&self) -> &'a [Value] {
+        self.chain.inputs.get(self.changes.len()).map_or(&[], |tuple| &tuple[1..])
+    }
+
+    /// Returns the readings that are left after the chain has processed the changes so far.
+    pub(crate) fn environment(&mut self) -> Outcome<&RecordedEnvironment<'a>> {
+        self.chain.advance_to(self.changes.len())?;
+        Ok(&self.chain.environment)
+    }
+}

@@ -1,0 +1,244 @@
+//! `OVER`: each row gets the aggregates of the frame that ends with it.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::BEGINNING;
+use stormglass_api::value::Value;
+use stormglass_audit::specification::Rule;
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::over::{Frame, OverTime, OverValue};
+
+use crate::aggregates::{Calls, Group};
+use crate::changes::{Row, compare, concat};
+use crate::model::{Due, Expectation, Model};
+
+/// The rows of a partition so far, in order.
+#[derive(Clone, Debug, Default)]
+struct Partition {
+    rows: i64,
+    /// Number of sets of rows that are equal in the order.
+    peer_sets: i64,
+    /// The rows that `LAG` can reach, newest first.
+    recent: VecDeque<Row>,
+    /// The rows of a bounded frame, oldest first.
+    frame: VecDeque<FrameRow>,
+    group: Group,
+}
+
+#[derive(Clone, Debug)]
+struct FrameRow {
+    /// The row number in a frame of `ROWS`, otherwise the time.
+    position: i64,
+    row: Row,
+}
+
+#[derive(Clone, Copy)]
+struct OverWindow<'a> {
+    calls: Calls<'a>,
+    frame: Frame,
+}
+
+impl<'a> OverWindow<'a> {
+    fn new(list: &'a [AggregateCall], frame: Frame) -> Self {
+        let retracts = frame.preceding.is_some() && list.iter().all(retracts_exactly);
+        OverWindow { calls: Calls { list, retracts }, frame }
+    }
+
+    fn longest_lag(&self) -> usize {
+        self.calls.list.iter().fold(0, |longest, call| match call.function {
+            Aggregate::Lag(offset) => longest.max(offset),
+            _ => longest,
+        })
+    }
+}
+
+/// Whether retracting the oldest row gives the same result as leaving it out.
+fn retracts_exactly(call: &AggregateCall) -> bool {
+    match call.function {
+        Aggregate::Count => true,
+        Aggregate::Variance { .. } => false,
+        _ => !call.ty.is_float() && !call.distinct,
+    }
+}
+
+impl Partition {
+    /// Appends rows that are equal in the order, and returns them with their results.
+    fn append(&mut self, window: OverWindow<'_>, time: i64, peers: &[Row]) -> Outcome<Vec<Row>> {
+        let (rank, mut output) = (self.rows + 1, Vec::new());
+        self.peer_sets += 1;
+        if !window.frame.by_rows {
+            peers.iter().try_for_each(|row| self.move_frame(window, time, row))?;
+        }
+        for row in peers {
+            self.rows += 1;
+            self.recent.truncate(window.longest_lag());
+            self.recent.push_front(row.clone());
+            if window.frame.by_rows {
+                self.move_frame(window, self.rows, row)?;
+            }
+            output.push(concat(row, &self.results(window.calls, rank)?));
+        }
+        Ok(output)
+    }
+
+    fn move_frame(&mut self, window: OverWindow<'_>, position: i64, row: &Row) -> Outcome {
+        if let Some(preceding) = window.frame.preceding {
+            self.start_frame_at(position.saturating_sub(preceding), window.calls)?;
+            self.frame.push_back(FrameRow { position, row: row.clone() });
+        }
+        self.group.add(window.calls, row, 1)
+    }
+
+    fn start_frame_at(&mut self, start: i64, calls: Calls<'_>) -> Outcome {
+        let leaving = self.frame.partition_point(|old| old.position < start);
+        if leaving == 0 || calls.retracts && !self.group.can_overflow(calls) {
+            return self
+                .frame
+                .drain(..leaving)
+                .try_for_each(|old| self.group.add(calls, &old.row, -1));
+        }
+        self.frame.drain(..leaving);
+        self.group = Group::default();
+        self.frame.iter().try_for_each(|kept| self.group.add(calls, &kept.row, 1))
+    }
+
+    fn results(&self, calls: Calls<'_>, rank: i64) -> Outcome<Vec<Value>> {
+        let result = |(aggregate, call): (Value, &AggregateCall)| match call.function {
+            Aggregate::RowNumber => Ok(self.rows.into()),
+            Aggregate::Rank => Ok(rank.into()),
+            Aggregate::DenseRank => Ok(self.peer_sets.into()),
+            Aggregate::Lag(offset) => {
+                self.recent.get(offset).map_or(Ok(Value::Null), |row| call.args[0].eval(row))
+            }
+            _ => Ok(aggregate),
+        };
+        self.group.results(calls).into_iter().zip(calls.list).map(result).collect()
+    }
+}
+
+/// Inserts in the order of event time or of their arrival. Each result is final.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ByTime {
+    waiting: BTreeMap<i64, Vec<Row>>,
+    emitted: Partition,
+    last_emitted: Option<i64>,
+}
+
+impl ByTime {
+    fn emit(
+        &mut self,
+        over: &OverTime,
+        time: i64,
+        peers: &[Row],
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        self.last_emitted = Some(time);
+        let window = OverWindow::new(&over.calls.calls, over.frame);
+        for row in self.emitted.append(window, time, peers)? {
+            cx.emit(RowKind::Insert, row);
+        }
+        Ok(())
+    }
+}
+
+impl Model for ByTime {
+    type Settings = OverTime;
+
+    fn on_change(
+        &mut self,
+        over: &OverTime,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let last_emitted = self.last_emitted.unwrap_or(BEGINNING);
+        let Some(column) = over.time else {
+            return self.emit(over, cx.clock_millis().max(last_emitted), &[input.row.into()], cx);
+        };
+        let Some(time) = input.row[column].as_int() else { return Ok(()) };
+        let late_until = if over.frame.preceding.is_some() { last_emitted } else { cx.watermark };
+        if time > late_until {
+            self.waiting.entry(time).or_default().push(input.row.into());
+        }
+        // After a restart has set the watermark back, a row is taken behind later ones.
+        if time <= late_until.max(last_emitted) {
+            cx.report(Rule::LateRow, 0);
+        }
+        Ok(())
+    }
+
+    fn on_time(&mut self, over: &OverTime, cx: &mut Expectation<'_>) -> Outcome {
+        while let Some(first) = self.waiting.first_entry()
+            && *first.key() <= cx.watermark
+        {
+            let (time, peers) = first.remove_entry();
+            self.emit(over, time, &peers, cx)?;
+        }
+        Ok(())
+    }
+
+    fn due(&self, _: &OverTime) -> Option<Due> {
+        self.waiting.keys().next().copied().map(Due::Watermark)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.last_emitted.is_none()
+    }
+}
+
+/// Changing rows in the order of ordinary columns. The output is the difference of two tables.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ByValue {
+    rows: Vec<Row>,
+    /// The same rows with their results.
+    output: Vec<Row>,
+}
+
+impl ByValue {
+    fn evaluate(&self, over: &OverValue) -> Outcome<Vec<Row>> {
+        let frame = Frame { by_rows: over.by_rows, preceding: None };
+        let (mut partition, mut output) = (Partition::default(), Vec::new());
+        for peers in self.rows.chunk_by(|a, b| compare(&over.order, a, b).is_eq()) {
+            output.extend(partition.append(OverWindow::new(&over.calls.calls, frame), 0, peers)?);
+        }
+        Ok(output)
+    }
+}
+
+impl Model for ByValue {
+    type Settings = OverValue;
+
+    fn on_change(
+        &mut self,
+        over: &OverValue,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let mut before = Vec::from_iter(self.output.iter().cloned().map(Some));
+        if input.change.adds() {
+            let at = self.rows.partition_point(|row| compare(&over.order, row, input.row).is_le());
+            self.rows.insert(at, input.row.into());
+            before.insert(at, None);
+        } else if let Some(at) = self.rows.iter().position(|row| **row == *input.row) {
+            self.rows.remove(at);
+            cx.replace(before.remove(at), None);
+        } else {
+            cx.report(Rule::UnknownRetraction, 0);
+        }
+        self.output = self.evaluate(over)?;
+        for (before, after) in before.into_iter().zip(&self.output) {
+            match before {
+                None => cx.emit(input.change, after.clone()),
+                Some(same) if same == *after => {}
+                before => cx.replace(before, Some(after.clone())),
+            }
+        }
+        Ok(())
+    }
+
+    fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+}

@@ -1,0 +1,325 @@
+//! Top-N, and the sort by event time.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::END;
+use stormglass_api::value::Value;
+use stormglass_audit::specification::Rule;
+use stormglass_sql_functions::datetime::zone::window_deadline;
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::rank::{RankStrategy, TopN};
+use stormglass_sql_operators::sort::{EventTimeSort, Order};
+
+use crate::changes::{Row, compare, concat, identity};
+use crate::model::{Due, Expectation, Model};
+
+/// A row in the order of a ranking.
+#[derive(Debug)]
+struct Ranked {
+    order: Arc<[Order]>,
+    row: Row,
+    /// The number of its arrival; negative if the newest row wins a tie.
+    arrival: i64,
+}
+
+impl Ord for Ranked {
+    fn cmp(&self, other: &Self) -> Ordering {
+        compare(&self.order, &self.row, &other.row).then(self.arrival.cmp(&other.arrival))
+    }
+}
+
+impl PartialOrd for Ranked {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Ranked {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Ranked {}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Ranking {
+    /// The first N rows, in order.
+    first: Vec<Arc<Ranked>>,
+    /// The other rows, if one of them can move up without a change of its own.
+    others: BTreeSet<Arc<Ranked>>,
+    /// All of these rows by their identity, in order. Empty if there are only inserts.
+    copies: BTreeMap<Row, VecDeque<Arc<Ranked>>>,
+    arrivals: i64,
+    /// With a time to live: the deadline of the rows with each sort value.
+    deadlines: BTreeMap<Row, i64>,
+    /// The watermark that closes the window.
+    closes: Option<i64>,
+}
+
+/// A row that enters or leaves the first N, and its index there.
+struct Move {
+    index: usize,
+    entry: Arc<Ranked>,
+}
+
+fn upsert_key(top: &TopN) -> Option<&[usize]> {
+    match &top.strategy {
+        RankStrategy::UpdateFast(key) | RankStrategy::UpdateStoreAll(key) => Some(key),
+        RankStrategy::AppendOnly | RankStrategy::Retract => None,
+    }
+}
+
+fn keeps_others(top: &TopN) -> bool {
+    matches!(top.strategy, RankStrategy::Retract | RankStrategy::UpdateStoreAll(_))
+}
+
+fn with_number(top: &TopN, row: &[Value], index: usize) -> Row {
+    let is_known = top.needs_row_number || top.to == 1;
+    concat(row, &[if is_known { Value::Int(index as i64 + 1) } else { Value::Null }])
+}
+
+/// Returns the number of rows before the first one that is emitted.
+fn offset(top: &TopN) -> usize {
+    (top.from - 1).max(0) as usize
+}
+
+impl Ranking {
+    /// Returns the best row with the identity of `row`, and forgets its identity.
+    fn take_copy(&mut self, top: &TopN, row: &[Value]) -> Option<Arc<Ranked>> {
+        let identity = identity(row, upsert_key(top));
+        let copies = self.copies.get_mut(&identity)?;
+        let best = copies.pop_front();
+        if copies.is_empty() {
+            self.copies.remove(&identity);
+        }
+        best
+    }
+
+    /// Adds a row to the others. A new version with the old sort values keeps its place.
+    fn add(&mut self, top: &TopN, row: &[Value], old: Option<&Ranked>) -> Arc<Ranked> {
+        self.arrivals += if top.newest_first { -1 } else { 1 };
+        let tied = old.filter(|old| compare(&top.order, &old.row, row).is_eq());
+        let arrival = tied.map_or(self.arrivals, |old| old.arrival);
+        let order =
+            self.first.first().map_or_else(|| top.order[..].into(), |best| best.order.clone());
+        let entry = Arc::new(Ranked { order, row: row.into(), arrival });
+        if top.strategy != RankStrategy::AppendOnly {
+            let copies = self.copies.entry(identity(row, upsert_key(top))).or_default();
+            copies.insert(copies.partition_point(|copy| *copy < entry), entry.clone());
+        }
+        self.others.insert(entry.clone());
+        entry
+    }
+
+    fn remove(&mut self, entry: &Ranked) -> Option<Move> {
+        self.others.remove(entry);
+        let index = self.first.binary_search_by(|first| (**first).cmp(entry)).ok()?;
+        Some(Move { index, entry: self.first.remove(index) })
+    }
+
+    /// Moves the best of the other rows to the first N, if it belongs there.
+    fn promote(&mut self, top: &TopN) -> Option<Move> {
+        let best = self.others.first()?;
+        let index = self.first.partition_point(|first| first < best);
+        if index as i64 >= top.to {
+            return None;
+        }
+        let entry = self.others.pop_first()?;
+        self.first.insert(index, entry.clone());
+        Some(Move { index, entry })
+    }
+
+    /// Moves a row beyond the first N to the others.
+    fn demote(&mut self, top: &TopN) -> Option<Move> {
+        if self.first.len() as i64 <= top.to {
+            return None;
+        }
+        let entry = self.first.pop()?;
+        self.others.insert(entry.clone());
+        Some(Move { index: self.first.len() - 1, entry })
+    }
+
+    /// Whether a new row would be forgotten at once.
+    fn is_out_of_reach(&self, top: &TopN, row: &[Value]) -> bool {
+        !keeps_others(top)
+            && self.first.len() as i64 == top.to
+            && self.first.last().is_some_and(|last| compare(&top.order, &last.row, row).is_lt())
+    }
+
+    /// Replaces the row `old` by the row `new`. Either can be missing.
+    fn update(
+        &mut self,
+        top: &TopN,
+        old: Option<&Ranked>,
+        new: Option<&[Value]>,
+        cx: &mut Expectation<'_>,
+    ) {
+        let removed = old.and_then(|old| self.remove(old));
+        let new = new.map(|row| self.add(top, row, old));
+        let entered = self.promote(top);
+        let is_update = removed.is_some() && entered.as_ref().map(|row| &row.entry) == new.as_ref();
+        let left = removed.or_else(|| self.demote(top));
+        if !keeps_others(top)
+            && let Some(other) = self.others.pop_first()
+        {
+            self.take_copy(top, &other.row);
+        }
+        if top.window_end.is_some() {
+            return;
+        }
+        if top.needs_row_number || top.from > 1 {
+            return self.expect_places(top, left, entered, cx);
+        }
+        let row = |moved: Move| with_number(top, &moved.entry.row, moved.index);
+        if is_update {
+            cx.replace(left.map(row), entered.map(row));
+        } else {
+            cx.replace(left.map(row), None);
+            cx.replace(None, entered.map(row));
+        }
+    }
+
+    /// Expects a change of each place that has another row than before.
+    fn expect_places(
+        &self,
+        top: &TopN,
+        left: Option<Move>,
+        entered: Option<Move>,
+        cx: &mut Expectation<'_>,
+    ) {
+        let moves = left.iter().chain(&entered);
+        let Some(start) = moves.map(|moved| moved.index).min() else { return };
+        let mut before = Vec::from_iter(&self.first[start..]);
+        if let Some(entered) = &entered {
+            before.remove(entered.index - start);
+        }
+        if let Some(left) = &left {
+            before.insert(left.index - start, &left.entry);
+        }
+        for index in start.max(offset(top))..=self.first.len() {
+            let (old, new) = (before.get(index - start).copied(), self.first.get(index));
+            if old.map(Arc::as_ptr) != new.map(Arc::as_ptr) {
+                let row = |entry: &Arc<Ranked>| with_number(top, &entry.row, index);
+                cx.replace(old.map(row), new.map(row));
+            }
+        }
+    }
+
+    /// Leaves out the changes of expired rows, which keep their places, and all changes that the
+    /// retraction of such a row causes.
+    fn hide_expired(&mut self, top: &TopN, input: InputChange<'_>, cx: &mut Expectation<'_>) {
+        let Some(ttl) = top.ttl else { return };
+        let sort_values =
+            |row: &[Value]| Row::from_iter(top.order.iter().map(|by| row[by.column].clone()));
+        self.deadlines.retain(|_, deadline| *deadline > cx.clock);
+        let (own, count) = (sort_values(input.row), cx.changes.len());
+        if input.change.adds() || self.deadlines.contains_key(&own) {
+            self.deadlines.insert(own, cx.deadline(ttl.after));
+            cx.changes.retain(|change| self.deadlines.contains_key(&sort_values(&change.row)));
+        } else {
+            cx.changes.clear();
+        }
+        if cx.changes.len() < count {
+            cx.report(Rule::Expiry, 0);
+        }
+    }
+}
+
+impl Model for Ranking {
+    type Settings = TopN;
+
+    fn on_change(
+        &mut self,
+        top: &TopN,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        if let Some(column) = top.window_end {
+            let closes = window_deadline(input.row[column].as_int().unwrap_or(END), top.zone);
+            if cx.report_if_late(closes, 0) {
+                return Ok(());
+            }
+            self.closes = Some(closes);
+        }
+        let new = input.change.adds().then_some(input.row);
+        let old = match (&top.strategy, new) {
+            (RankStrategy::AppendOnly | RankStrategy::Retract, Some(_)) => None,
+            (RankStrategy::Retract, None) | (_, Some(_)) => self.take_copy(top, input.row),
+            // The next version of the row replaces it.
+            (_, None) => return Ok(()),
+        };
+        match (&old, new) {
+            (None, None) => cx.report(Rule::UnknownRetraction, 0),
+            (None, Some(row)) if self.is_out_of_reach(top, row) => {}
+            _ => self.update(top, old.as_deref(), new, cx),
+        }
+        if old.is_some() && input.change == RowKind::Insert {
+            cx.report(Rule::KeyConflict, 0);
+        }
+        self.hide_expired(top, input, cx);
+        Ok(())
+    }
+
+    fn on_time(&mut self, top: &TopN, cx: &mut Expectation<'_>) -> Outcome {
+        if self.closes.is_some_and(|closes| closes <= cx.watermark) {
+            for (index, entry) in std::mem::take(self).first.iter().enumerate().skip(offset(top)) {
+                cx.emit(RowKind::Insert, with_number(top, &entry.row, index));
+            }
+        }
+        Ok(())
+    }
+
+    fn due(&self, _: &TopN) -> Option<Due> {
+        self.closes.map(Due::Watermark)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.first.is_empty() && self.others.is_empty()
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sort {
+    waiting: BTreeMap<i64, Vec<Row>>,
+    last_emitted: Option<i64>,
+}
+
+impl Model for Sort {
+    type Settings = EventTimeSort;
+
+    fn on_change(
+        &mut self,
+        sort: &EventTimeSort,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        match input.row[sort.order[0].column].as_int() {
+            Some(time) if Some(time) <= self.last_emitted => cx.report(Rule::LateRow, 0),
+            Some(time) => self.waiting.entry(time).or_default().push(input.row.into()),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn on_time(&mut self, sort: &EventTimeSort, cx: &mut Expectation<'_>) -> Outcome {
+        for (time, mut rows) in self.waiting.extract_if(..=cx.watermark, |_, _| true) {
+            self.last_emitted = Some(time);
+            rows.sort_by(|a, b| compare(&sort.order, a, b));
+            rows.into_iter().for_each(|row| cx.emit(RowKind::Insert, row));
+        }
+        Ok(())
+    }
+
+    fn due(&self, _: &EventTimeSort) -> Option<Due> {
+        self.waiting.keys().next().copied().map(Due::Watermark)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.last_emitted.is_none()
+    }
+}

@@ -1,0 +1,141 @@
+//! Time to live and mini-batches, around the model of any operator.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::component::Outcome;
+use stormglass_audit::specification::Rule;
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::definition::OperatorDefinition;
+use stormglass_sql_operators::mini_batch::{BatchLimits, KeyResult};
+use stormglass_sql_operators::state::expiry::{KeyTtl, Renewal};
+
+use crate::changes::{Change, Row};
+use crate::model::{AnyModel, Due, Expectation};
+
+/// The model of a key, with its deadline and its mini-batch.
+#[derive(Clone, Debug)]
+pub(crate) struct RetainedKey {
+    pub(crate) model: Box<dyn AnyModel>,
+    /// The reading of the clock at which the model expires.
+    deadline: Option<i64>,
+    batch: Option<Batch>,
+}
+
+#[derive(Clone, Debug)]
+struct Batch {
+    /// Milliseconds of the clock.
+    end: i64,
+    changes: Vec<BatchedChange>,
+}
+
+#[derive(Clone, Debug)]
+struct BatchedChange {
+    side: usize,
+    change: Change,
+}
+
+impl RetainedKey {
+    pub(crate) fn new(model: Box<dyn AnyModel>) -> Self {
+        RetainedKey { model, deadline: None, batch: None }
+    }
+
+    pub(crate) fn on_change(
+        &mut self,
+        operator: &OperatorDefinition,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let Some(BatchLimits { latency, size, .. }) = operator.batch else {
+            return self.process(operator.ttl, input, cx);
+        };
+        let (now, latency) = (cx.clock_millis(), latency.as_millis().max(1));
+        let end = now - now % latency + latency;
+        let batch = self.batch.get_or_insert(Batch { end, changes: Vec::new() });
+        batch.changes.push(BatchedChange { side: input.side, change: input.into() });
+        if batch.changes.len() as u64 >= size { self.on_time(operator, cx) } else { Ok(()) }
+    }
+
+    pub(crate) fn on_time(
+        &mut self,
+        operator: &OperatorDefinition,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let Some(limits) = operator.batch else {
+            self.expire(cx);
+            return self.model.on_time(cx);
+        };
+        let Some(batch) = self.batch.take() else { return Ok(()) };
+        for BatchedChange { side, change } in batch.changes {
+            let input = InputChange { side, change: change.kind, row: &change.row };
+            self.process(operator.ttl, input, cx)?;
+        }
+        keep_net_effect(limits.result, cx);
+        Ok(())
+    }
+
+    pub(crate) fn due(&self) -> Option<Due> {
+        self.batch.as_ref().map(|batch| Due::Clock(batch.end)).or_else(|| self.model.due())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.model.is_empty() && self.batch.is_none() && self.deadline.is_none()
+    }
+
+    fn process(
+        &mut self,
+        ttl: Option<KeyTtl>,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        self.expire(cx);
+        self.model.on_change(input, cx)?;
+        let Some(KeyTtl { after, renewal }) = ttl else { return Ok(()) };
+        let earliest = cx.deadline(after);
+        self.deadline = match renewal {
+            Renewal::EachRow => (!self.model.is_empty()).then_some(earliest),
+            Renewal::FirstRow => self.deadline.or(Some(earliest)),
+            Renewal::CleanupTimer if self.deadline >= Some(earliest) => self.deadline,
+            Renewal::CleanupTimer => Some(earliest.saturating_add_unsigned(after.0 / 2)),
+        };
+        Ok(())
+    }
+
+    fn expire(&mut self, cx: &mut Expectation<'_>) {
+        let has_expired = self.deadline.take_if(|deadline| *deadline <= cx.clock).is_some();
+        if has_expired && !self.model.is_empty() {
+            self.model.clear();
+            cx.report(Rule::Expiry, 0);
+        }
+    }
+}
+
+/// Replaces the expected changes of a mini-batch by their net effect.
+fn keep_net_effect(result: KeyResult, cx: &mut Expectation<'_>) {
+    let mut changes = std::mem::take(&mut cx.changes);
+    match result {
+        KeyResult::LastChange => cx.changes.extend(changes.pop()),
+        KeyResult::OneRow { repeats } => {
+            let row = |change: &Change| change.row.clone();
+            let before = changes.first().filter(|first| !first.kind.adds()).map(row);
+            let after = changes.last().filter(|last| last.kind.adds()).map(row);
+            if repeats || before != after {
+                cx.replace(before, after);
+            }
+        }
+        KeyResult::Rows => cx.changes = without_transient_rows(&changes),
+    }
+}
+
+/// Leaves out the rows that are added and then retracted.
+fn without_transient_rows(changes: &[Change]) -> Vec<Change> {
+    let mut by_row = BTreeMap::<&Row, Vec<usize>>::new();
+    for (at, change) in changes.iter().enumerate() {
+        let kept = by_row.entry(&change.row).or_default();
+        if change.kind.adds() || kept.pop_if(|last| changes[*last].kind.adds()).is_none() {
+            kept.push(at);
+        }
+    }
+    let mut kept = Vec::from_iter(by_row.into_values().flatten());
+    kept.sort_unstable();
+    kept.into_iter().map(|at| changes[at].clone()).collect()
+}

@@ -1,0 +1,115 @@
+//! The operators that keep no rows.
+
+use stormglass_api::component::Outcome;
+use stormglass_api::time::BEGINNING;
+use stormglass_api::value::Value;
+use stormglass_sql_functions::datetime::MAX_TIME_MS;
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_operators::bolt::{CurrentWatermark, InputChange, PassThrough};
+use stormglass_sql_operators::match_recognize::MatchMeasures;
+use stormglass_sql_operators::pattern::MatchSelector;
+
+use crate::aggregates::{Calls, Group};
+use crate::changes::nulls;
+use crate::model::{Expectation, Model};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unchanged;
+
+impl Model for Unchanged {
+    type Settings = PassThrough;
+
+    fn on_change(
+        &mut self,
+        _: &PassThrough,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        cx.emit(input.change, input.row);
+        Ok(())
+    }
+
+    fn is_empty(&self) -> bool {
+        true
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct WithWatermark;
+
+impl Model for WithWatermark {
+    type Settings = CurrentWatermark;
+
+    fn on_change(
+        &mut self,
+        _: &CurrentWatermark,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let mut row = input.row.to_vec();
+        row[input.row.len() - 1] = match cx.watermark {
+            BEGINNING => Value::Null,
+            time => time.min(MAX_TIME_MS).into(),
+        };
+        cx.emit(input.change, row);
+        Ok(())
+    }
+
+    fn is_empty(&self) -> bool {
+        true
+    }
+}
+
+/// `MEASURES`. An input has the partition, the time of a match, and the rows of each variable.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Measures;
+
+impl Model for Measures {
+    type Settings = MatchMeasures;
+
+    fn on_change(
+        &mut self,
+        pattern: &MatchMeasures,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let (partition, matched) = input.row.split_at(pattern.spec.partition.len());
+        let (time, variables) = (&matched[0], &matched[1..]);
+        let mut output = partition.to_vec();
+        for measure in &pattern.spec.measures {
+            let mut operands = nulls(pattern.width);
+            for reference in &measure.refs {
+                let lists = reference.variable.map_or(variables, |at| &variables[at..=at]);
+                let rows = lists.iter().flat_map(Value::items).map(|event| match pattern.width {
+                    1 => std::slice::from_ref(event),
+                    _ => event.items(),
+                });
+                operands.push(select(&reference.selector, &Vec::from_iter(rows), time)?);
+            }
+            output.push(measure.expression.eval(&operands)?);
+        }
+        cx.emit(input.change, output);
+        Ok(())
+    }
+
+    fn is_empty(&self) -> bool {
+        true
+    }
+}
+
+fn select(selector: &MatchSelector, rows: &[&[Value]], time: &Value) -> Outcome<Value> {
+    let eval = |expr: &Expression, row: Option<&&[Value]>| {
+        row.map_or(Ok(Value::Null), |row| expr.eval(row))
+    };
+    match selector {
+        MatchSelector::First(offset, expr) => eval(expr, rows.get(*offset)),
+        MatchSelector::Last(offset, expr) => eval(expr, rows.iter().nth_back(*offset)),
+        MatchSelector::Time => Ok(time.clone()),
+        MatchSelector::Aggregate(call) => {
+            let calls = Calls { list: std::slice::from_ref(call), retracts: false };
+            let mut group = Group::default();
+            rows.iter().try_for_each(|row| group.add(calls, row, 1))?;
+            Ok(group.results(calls).remove(0))
+        }
+    }
+}

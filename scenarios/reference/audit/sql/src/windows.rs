@@ -1,0 +1,230 @@
+//! Aggregates over fixed windows in event time. Other windows follow the [`clock`], or are
+//! [`sessions`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stormglass_api::component::Outcome;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::BEGINNING;
+use stormglass_api::value::Value;
+use stormglass_sql_functions::datetime::zone::window_deadline;
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::window::WindowAssigner;
+use stormglass_sql_operators::window::slices::SliceAggregate;
+use stormglass_sql_operators::window::slicing::Bound;
+
+use crate::aggregates::{Calls, Group};
+use crate::chain::window_time;
+use crate::changes::{Change, Row, weight};
+use crate::groups::{LiveRows, TrackedGroup};
+use crate::model::{Due, Expectation, Model};
+
+pub(crate) mod clock;
+pub(crate) mod sessions;
+
+/// Returns the end of the first window of an input row.
+fn first_end(aggregate: &SliceAggregate, row: &[Value]) -> i64 {
+    row[aggregate.slicing.end_column].as_int().unwrap_or(0)
+}
+
+/// Returns the watermark that closes a window.
+fn closes(aggregate: &SliceAggregate, end: i64) -> i64 {
+    window_deadline(end, aggregate.slicing.windows.zone)
+}
+
+fn window_start(aggregate: &SliceAggregate, end: i64) -> i64 {
+    let WindowAssigner { size, offset, is_cumulative, .. } = aggregate.slicing.windows;
+    if is_cumulative { (end - 1 - offset).div_euclid(size) * size + offset } else { end - size }
+}
+
+fn output_row(aggregate: &SliceAggregate, key: &[Value], end: i64, results: Vec<Value>) -> Row {
+    let mut partition = key.iter().cloned();
+    let grouping = aggregate.slicing.key_bounds.iter().map(|bound| match bound {
+        Some(Bound::Start) => window_start(aggregate, end).into(),
+        Some(Bound::End) => end.into(),
+        Some(Bound::Time) => window_time(&aggregate.slicing.windows, end).into(),
+        None => partition.next().unwrap_or(Value::Null),
+    });
+    grouping.chain(results).collect()
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Tumbling {
+    by_end: BTreeMap<i64, Arc<TrackedGroup>>,
+}
+
+impl Model for Tumbling {
+    type Settings = SliceAggregate;
+
+    fn on_change(
+        &mut self,
+        aggregate: &SliceAggregate,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let end = first_end(aggregate, input.row);
+        if cx.report_if_late(closes(aggregate, end), 0) {
+            return Ok(());
+        }
+        let window = Arc::make_mut(self.by_end.entry(end).or_default());
+        window.add(Calls::from(&aggregate.calls), input, cx)
+    }
+
+    fn on_time(&mut self, aggregate: &SliceAggregate, cx: &mut Expectation<'_>) -> Outcome {
+        while let Some(first) = self.by_end.first_entry()
+            && closes(aggregate, *first.key()) <= cx.watermark
+        {
+            let (end, window) = first.remove_entry();
+            if window.group.rows != 0 {
+                let results = window.group.results(Calls::from(&aggregate.calls));
+                cx.emit(RowKind::Insert, output_row(aggregate, cx.key, end, results));
+            }
+        }
+        Ok(())
+    }
+
+    fn due(&self, aggregate: &SliceAggregate) -> Option<Due> {
+        self.by_end.keys().next().map(|end| Due::Watermark(closes(aggregate, *end)))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.by_end.is_empty()
+    }
+}
+
+/// Hopping or cumulating windows: one window moves over the rows, which enter and leave it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Overlapping {
+    /// The inputs that have an open window, by the end of their first window.
+    inputs: BTreeMap<i64, Arc<Inputs>>,
+    next_end: Option<i64>,
+    window: Option<MovingWindow>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Inputs {
+    changes: Vec<Change>,
+    live: LiveRows,
+}
+
+/// The aggregate of the inputs up to `end`.
+#[derive(Clone, Debug, Default)]
+struct MovingWindow {
+    end: i64,
+    group: Group,
+    entered: usize,
+    left: usize,
+}
+
+fn moving_calls(aggregate: &SliceAggregate) -> Calls<'_> {
+    let calls = Calls::from(&aggregate.calls);
+    Calls { retracts: calls.retracts || !aggregate.slicing.windows.is_cumulative, ..calls }
+}
+
+impl MovingWindow {
+    fn enter(&mut self, calls: Calls<'_>, change: &Change) -> Outcome {
+        self.entered += 1;
+        self.group.add(calls, &change.row, weight(change.kind))
+    }
+}
+
+impl Overlapping {
+    fn window_until(&mut self, calls: Calls<'_>, end: i64) -> Outcome<&Group> {
+        self.window.take_if(|window| window.end >= end);
+        let window =
+            self.window.get_or_insert(MovingWindow { end: BEGINNING, ..Default::default() });
+        for (_, inputs) in self.inputs.range(window.end + 1..=end) {
+            inputs.changes.iter().try_for_each(|change| window.enter(calls, change))?;
+        }
+        window.end = end;
+        Ok(&window.group)
+    }
+
+    fn forget_until(&mut self, calls: Calls<'_>, start: i64) -> Outcome {
+        while let Some(first) = self.inputs.first_entry().filter(|first| *first.key() <= start) {
+            let inputs = first.remove();
+            let Some(window) = &mut self.window else { continue };
+            window.left += inputs.changes.len();
+            // A new start keeps the rounding errors of old rows from adding up.
+            if 2 * window.left >= window.entered || window.group.can_overflow(calls) {
+                self.window = None;
+                continue;
+            }
+            for change in &inputs.changes {
+                window.group.add(calls, &change.row, -weight(change.kind))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the inputs of an emitted cumulative window count as one. If a restart sets the
+    /// watermark back, an earlier window cannot have a part of them.
+    fn merge_until(&mut self, end: i64) {
+        if self.inputs.range(..=end).nth(1).is_none() {
+            return;
+        }
+        let parts = self.inputs.extract_if(..=end, |_, _| true).map(|(_, inputs)| inputs);
+        let merged = parts.reduce(|mut merged, part| {
+            Arc::make_mut(&mut merged).changes.extend_from_slice(&part.changes);
+            merged
+        });
+        self.inputs.extend(merged.map(|inputs| (end, inputs)));
+    }
+}
+
+impl Model for Overlapping {
+    type Settings = SliceAggregate;
+
+    fn on_change(
+        &mut self,
+        aggregate: &SliceAggregate,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let first = first_end(aggregate, input.row);
+        cx.report_if_late(closes(aggregate, first), 0);
+        let ends = (0..).map(|steps| first + steps * aggregate.slicing.windows.step);
+        let mut ends = ends.take_while(|end| window_start(aggregate, *end) < first);
+        let Some(open) = ends.find(|end| closes(aggregate, *end) > cx.watermark) else {
+            return Ok(());
+        };
+        self.next_end = Some(self.next_end.map_or(open, |next| next.min(open)));
+        let change = Change::from(input);
+        if let Some(window) = self.window.as_mut().filter(|window| first <= window.end) {
+            window.enter(moving_calls(aggregate), &change)?;
+        }
+        let inputs = Arc::make_mut(self.inputs.entry(first).or_default());
+        inputs.live.track(Calls::from(&aggregate.calls), input, cx);
+        inputs.changes.push(change);
+        Ok(())
+    }
+
+    fn on_time(&mut self, aggregate: &SliceAggregate, cx: &mut Expectation<'_>) -> Outcome {
+        let (calls, shape) = (moving_calls(aggregate), aggregate.slicing.windows);
+        while let Some(end) = self.next_end.filter(|end| closes(aggregate, *end) <= cx.watermark) {
+            let group = self.window_until(calls, end)?;
+            if group.rows != 0 {
+                // Flink adds partial sums, in an order that it does not define.
+                let observed = cx.next_observed().get(aggregate.slicing.key_bounds.len()..);
+                let results = group.results_near(calls, observed.unwrap_or_default());
+                cx.emit(RowKind::Insert, output_row(aggregate, cx.key, end, results));
+            }
+            if shape.is_cumulative {
+                self.merge_until(end);
+            }
+            let next = end + shape.step;
+            self.forget_until(calls, window_start(aggregate, next))?;
+            self.next_end = self.inputs.keys().next().map(|first| next.max(*first));
+        }
+        Ok(())
+    }
+
+    fn due(&self, aggregate: &SliceAggregate) -> Option<Due> {
+        self.next_end.map(|end| Due::Watermark(closes(aggregate, end)))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.inputs.is_empty()
+    }
+}

@@ -1,0 +1,67 @@
+//! Session windows in event time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_api::component::Outcome;
+use stormglass_api::value::Value;
+use stormglass_sql_operators::bolt::InputChange;
+use stormglass_sql_operators::window::sessions::SessionWindows;
+
+use crate::changes::{Change, concat};
+use crate::model::{Due, Expectation, Model, OutputOrder};
+
+/// The changes of the open sessions, by their time and then by their arrival.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OpenSessions {
+    changes: BTreeMap<i64, Vec<Change>>,
+    /// The latest time of each session.
+    last_times: BTreeSet<i64>,
+}
+
+impl Model for OpenSessions {
+    type Settings = SessionWindows;
+    const ORDER: OutputOrder = OutputOrder::PerRow;
+
+    fn on_change(
+        &mut self,
+        sessions: &SessionWindows,
+        input: InputChange<'_>,
+        cx: &mut Expectation<'_>,
+    ) -> Outcome {
+        let Some(time) = input.row[sessions.time].as_int() else { return Ok(()) };
+        // A row at the end of a closed session would have extended it.
+        cx.report_if_late(time - 1, 0);
+        let has_successor = self.changes.range(time + 1..=time + sessions.gap).next().is_some();
+        if !has_successor {
+            if time + sessions.gap - 1 <= cx.watermark {
+                return Ok(());
+            }
+            self.last_times.insert(time);
+        }
+        if let Some((predecessor, _)) = self.changes.range(time - sessions.gap..time).next_back() {
+            self.last_times.remove(predecessor);
+        }
+        self.changes.entry(time).or_default().push(input.into());
+        Ok(())
+    }
+
+    fn on_time(&mut self, sessions: &SessionWindows, cx: &mut Expectation<'_>) -> Outcome {
+        let last_closed = cx.watermark.saturating_sub(sessions.gap - 1);
+        for last in self.last_times.extract_if(..=last_closed, |_| true) {
+            let (start, end) = (*self.changes.keys().next().unwrap_or(&last), last + sessions.gap);
+            let session = self.changes.extract_if(..=last, |_, _| true);
+            for change in session.flat_map(|(_, changes)| changes) {
+                cx.emit(change.kind, concat(&change.row, &[start, end, end - 1].map(Value::Int)));
+            }
+        }
+        Ok(())
+    }
+
+    fn due(&self, sessions: &SessionWindows) -> Option<Due> {
+        self.last_times.first().map(|last| Due::Watermark(last + sessions.gap - 1))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.changes.is_empty()
+    }
+}

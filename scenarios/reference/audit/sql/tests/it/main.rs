@@ -1,0 +1,126 @@
+//! Operators and specifications agree on hostile inputs: ties, nulls, late rows, retractions
+//! without a row, a clock that jumps back, and a change to summer time.
+
+use std::collections::BTreeSet;
+
+use stormglass_api::test_driver::TopologyHarness;
+use stormglass_api::time::END;
+use stormglass_api::topology::Topology;
+use stormglass_audit::auditor::SharedAuditor;
+use stormglass_audit::specification::Rule;
+use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_sql::Script;
+use stormglass_sql_audit::specification;
+use stormglass_sql_functions::dice::Dice;
+
+const MINUTE: i64 = 60_000;
+/// An hour before the clocks of Berlin skip one.
+const START: i64 = 1_774_742_400_000;
+const TTL: &str = "SET 'table.exec.state.ttl' = '12 min';";
+const MINI_BATCH: &str = "SET 'table.exec.mini-batch.enabled' = 'true';
+    SET 'table.exec.mini-batch.allow-latency' = '9 min'; SET 'table.exec.mini-batch.size' = '4';";
+
+/// Returns a text for each combination of the choices in its `{a|b}`.
+fn expand(template: &str) -> Vec<String> {
+    let Some((before, rest)) = template.split_once('{') else { return vec![template.into()] };
+    let (choices, after) = rest.split_once('}').unwrap();
+    choices.split('|').flat_map(|choice| expand(&format!("{before}{choice}{after}"))).collect()
+}
+
+fn plan(statements: &str) -> Topology {
+    let text = format!("{}{statements}", include_str!("tables.sql"));
+    let script = Script::parse(&text, &FlinkOptions::default().for_script());
+    let script = script.unwrap_or_else(|errors| panic!("{statements}: {errors:?}"));
+    script.plan("audited").unwrap().topology.build().unwrap()
+}
+
+struct Input {
+    dice: Dice,
+    /// Whether rows can be late, changelogs invalid, and the clock set back.
+    is_hostile: bool,
+    rows: Vec<String>,
+}
+
+impl Input {
+    fn hostile(seed: u64) -> Input {
+        Input { dice: Dice::new(seed, &[]), is_hostile: true, rows: Vec::new() }
+    }
+
+    fn time_near(&mut self, now: i64) -> i64 {
+        let minutes = self.dice.below(12) as i64;
+        let is_behind = self.is_hostile && self.dice.below(6) == 0;
+        now + MINUTE * if is_behind { -3 * minutes } else { minutes }
+    }
+
+    fn record(&mut self, table: &str, now: i64) -> String {
+        let [k, v] = [(); 2].map(|()| ["null", "0", "1", "2", "3"][self.dice.below(5) as usize]);
+        let (id, x) = (self.dice.below(9), self.dice.below(40) as f64 / 10.0 - 1.0);
+        let ms = self.time_near(now);
+        let row = format!(r#"{{"id":{id},"k":{k},"v":{v},"x":{x},"d":{x},"s":"{v}","ms":{ms}}}"#);
+        self.rows.push(row.clone());
+        let old = self.rows.iter().nth_back(self.dice.below(12) as usize).unwrap_or(&row);
+        match (table, self.dice.below(4)) {
+            ("t" | "cached", _) => row,
+            (_, 0) if self.is_hostile => format!(r#"{{"op":"d","before":{old}}}"#),
+            (_, 1) if self.is_hostile => format!(r#"{{"op":"u","before":{old},"after":{row}}}"#),
+            _ => format!(r#"{{"op":"c","after":{row}}}"#),
+        }
+    }
+}
+
+/// Returns the rules that have acted, or the first difference from a specification.
+fn audit(topology: &Topology, mut input: Input) -> Result<BTreeSet<Rule>, String> {
+    let mut harness = TopologyHarness::new(topology);
+    let auditor = SharedAuditor::attach(&mut harness, specification);
+    let tables = Vec::from_iter(topology.spouts().map(|spout| spout.name.as_str()));
+    for now in (0..90).map(|minute| START + minute * MINUTE) {
+        let table = tables[input.dice.below(tables.len() as u64) as usize];
+        let clock = if input.dice.below(9) == 0 { input.time_near(now) } else { now };
+        harness.processing_time(clock).unwrap();
+        harness.record(table, &input.record(table, now)).unwrap();
+        if input.dice.below(3) == 0 {
+            harness.watermark(table, now - input.dice.below(2) as i64).unwrap();
+        }
+    }
+    tables.iter().for_each(|table| harness.watermark(table, END).unwrap());
+    harness.processing_time(START + 999 * MINUTE).unwrap();
+    let auditor = auditor.get();
+    if let Some(violation) = auditor.violation() {
+        return Err(format!("{} {violation}", topology.component(violation.component).name));
+    }
+    let rules = topology.components().iter().flat_map(|bolt| auditor.rules(bolt.id));
+    Ok(rules.map(|applied| applied.rule).collect())
+}
+
+#[test]
+fn each_operator_equals_its_specification() {
+    let seeds = std::env::var("AUDIT_SEEDS").map_or(1, |count| count.parse().unwrap());
+    let queries = include_str!("queries.txt").split_terminator(";\n");
+    let jobs = queries.flat_map(|query| expand(&format!("{{|{TTL}|{TTL}{MINI_BATCH}}}\n{query}")));
+    let mut differences = Vec::new();
+    for (job, first_seed) in jobs.zip(0..) {
+        let (topology, mut seeds) = (plan(&job), first_seed..first_seed + seeds);
+        let found = seeds.find_map(|seed| audit(&topology, Input::hostile(seed)).err());
+        differences.extend(found.map(|difference| format!("{job}\n=> {difference}")));
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+#[test]
+fn a_rule_is_reported_only_if_it_acts() {
+    let late = "SELECT COUNT(*) FROM tumbled GROUP BY window_start, window_end";
+    let versions = "SELECT u.v FROM t JOIN u FOR SYSTEM_TIME AS OF t.ts ON t.k = u.id";
+    let sums = "SELECT SUM(v) FROM c GROUP BY id";
+    let first = "INSERT INTO keyed SELECT k, v, s FROM t ON CONFLICT DO NOTHING";
+    for (job, always, if_hostile) in [
+        (late, &[][..], &[Rule::LateRow][..]),
+        (versions, &[], &[Rule::LateRow, Rule::LateVersion]),
+        (sums, &[], &[Rule::UnknownRetraction]),
+        (&format!("{TTL}{sums}"), &[Rule::Expiry], &[Rule::UnknownRetraction]),
+        (first, &[Rule::KeyConflict, Rule::DroppedChange], &[]),
+    ] {
+        let rules = |input| Vec::from_iter(audit(&plan(job), input).unwrap());
+        assert_eq!(rules(Input { is_hostile: false, ..Input::hostile(0) }), always, "{job}");
+        assert_eq!(rules(Input::hostile(0)), [always, if_hostile].concat(), "{job}");
+    }
+}
