@@ -40,8 +40,8 @@ const ENTRIES: &[CatalogEntry] = entries!["":
 const BUGS: &[CatalogEntry] = entries!["bugs/":
     "acks" "batches" "deposed" "even" "failures" "figure-eight" "flow" "handover" "increments"
     "input" "lease" "membership" "operators" "out-of-sync" "overtaken" "owners" "paused-writer"
-    "points" "power" "reads" "restoring" "retries" "savepoints" "states" "stopping" "thin-links"
-    "topics" "transfer" "trees" "unknown" "unreadable" "votes"
+    "points" "power" "reads" "restoring" "retries" "savepoints" "sql-operators" "states"
+    "stopping" "thin-links" "topics" "transfer" "trees" "unknown" "unreadable" "votes"
 ];
 const FIGURES: &[CatalogEntry] = entries!["figures/":
     "calm" "documents" "flink" "heartbeats" "large-state" "mechanisms" "recovery"
