@@ -4,7 +4,7 @@ use std::io::{ErrorKind, Read};
 use std::path::{Component, Path, PathBuf};
 
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Override, Scenario};
+use stormglass_format::scenario::{Override, Scenario, SourceText};
 use stormglass_generators::jobs;
 use stormglass_harness::campaign::manifest::SavedScenario;
 use stormglass_harness::case_file::{self, RUNS_FOLDER};
@@ -149,7 +149,8 @@ pub fn load_scenario(name: &str, settings: &[Override]) -> Result<(Scenario, Fil
     if !name.contains('/') && !name.ends_with(".toml") {
         return Ok((catalog::load(name, &settings)?, Files::Shipped));
     }
-    let scenario = script::parse_scenario(&read(Path::new(name))?, name, &settings, &read_file)?;
+    let text = SourceText::without_secrets(&read(Path::new(name))?, name)?;
+    let scenario = Scenario::parse_with_script(&text, name, &settings, &read_file)?;
     Ok((jobs::validate(scenario)?, Files::next_to(name)))
 }
 

@@ -26,9 +26,8 @@ pub(super) fn implied_scenario(
     settings: &[Override],
     read: &dyn Fn(&str) -> Result<String, Diagnostic>,
 ) -> Result<Scenario, Diagnostic> {
-    let value = |key: &str| {
-        settings.iter().rev().find_map(|setting| setting.strip_prefix(key)?.strip_prefix('='))
-    };
+    let value =
+        |key| settings.iter().rfind(|given| given.key() == key).map(Override::written_value);
     let variables = std::env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     let environment = (value(ENV_FILTER) == Some("true")).then(|| variables.collect());
@@ -42,9 +41,7 @@ pub(super) fn implied_scenario(
     if folder_of(file).join("resources").is_dir() {
         keys.set("topology.storm.folder", "resources");
     }
-    let given = settings
-        .iter()
-        .filter(|setting| !setting.starts_with(FILTER) && !setting.starts_with(ENV_FILTER));
+    let given = settings.iter().filter(|setting| ![FILTER, ENV_FILTER].contains(&setting.key()));
     let overrides = flux.settings().chain(given.cloned());
     let overrides =
         overrides.map(|setting| setting.moved(&["topics", flux.first_spout()], "input"));

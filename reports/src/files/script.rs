@@ -4,36 +4,18 @@ use stormglass_flink_rules::explanations;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_format::problem::Diagnostic;
 pub(crate) use stormglass_format::scenario::is_script;
-use stormglass_format::scenario::{Override, Scenario, ScenarioScript, SourceText};
+use stormglass_format::scenario::{FileReader, Override, Scenario, ScenarioScript};
 use stormglass_sql::{FlinkVersion, TableConnector, redact_secrets};
 
 /// Setting that adds random faults to a script in a campaign.
 pub(crate) const RANDOM_FAULTS: &str = r#"chaos=[{swarm={kinds="2%..25%",each="1..3"}}]"#;
-
-/// Function that returns the text of a file that a scenario names.
-type Reader<'a> = dyn Fn(&str) -> Result<String, Diagnostic> + 'a;
-
-/// Parses a scenario. The text of its script, if it names one, is appended without secrets, so
-/// that cases and run folders do not depend on the file.
-pub(super) fn parse_scenario(
-    text: &str,
-    source: &str,
-    settings: &[Override],
-    read: &Reader<'_>,
-) -> Result<Scenario, Diagnostic> {
-    let text = &SourceText::without_secrets(text, source)?;
-    let Some(file) = SourceText::missing_script(text, source, settings)? else {
-        return Scenario::parse_with(text, source, settings);
-    };
-    Scenario::parse_with(&SourceText::with_script(text, &file, &read(&file)?), source, settings)
-}
 
 /// Returns the scenario that a script implies. The records of each file are spread over the same
 /// time as generated rows.
 pub(super) fn implied_scenario(
     file: &str,
     settings: &[Override],
-    read: &Reader<'_>,
+    read: &FileReader<'_>,
 ) -> Result<Scenario, Diagnostic> {
     let mut keys = ScenarioScript::own_scenario(file, &read(file)?);
     let scenario = Scenario::from_tree(keys.clone(), file, settings)?;

@@ -94,7 +94,7 @@ pub use cluster::{
     Phases, Profile, QuerySettings,
 };
 pub use control::{ClockSettings, ConsensusSettings, DetectorKind};
-pub use document::{ScenarioBase, SourceText};
+pub use document::{FileReader, ScenarioBase, SourceText};
 pub use fault::action::{
     Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Harm, PowerDomain, Scope, Shape,
     Ways, allocating_role,

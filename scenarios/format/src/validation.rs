@@ -12,7 +12,7 @@ use stormglass_sim::units::{Bandwidth, Share, Size, Text};
 
 use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
 use crate::scenario::{
-    InputSource, KeyedStateSettings, Medium, Operation, Override, Scenario, SourceText,
+    FileReader, InputSource, KeyedStateSettings, Medium, Operation, Override, Scenario, SourceText,
     StateBackend,
 };
 
@@ -74,6 +74,19 @@ impl Scenario {
         settings: &[impl Into<Override> + Clone],
     ) -> Result<Scenario, Diagnostic> {
         Scenario::checked(SourceText::read(text, source_name, settings, earlier)?)
+    }
+
+    /// As [`Scenario::parse_with`], but reads the script that the text names and does not hold.
+    ///
+    /// # Errors
+    /// As [`Scenario::parse_with`], or that of `read`.
+    pub fn parse_with_script(
+        text: &str,
+        source_name: &str,
+        settings: &[Override],
+        read: &FileReader<'_>,
+    ) -> Result<Scenario, Diagnostic> {
+        Scenario::checked(SourceText::read_with_script(text, source_name, settings, read)?)
     }
 
     /// As [`Scenario::parse_with`], for keys that a program has built.

@@ -22,7 +22,7 @@ use stormglass_topologies::Registry;
 use self::draft::Draft;
 pub use self::draft::{Feature, GeneratedJob};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{JobKind, Scenario};
+use stormglass_format::scenario::{JobKind, Override, Scenario};
 
 mod cluster;
 mod connectors;
@@ -53,7 +53,7 @@ impl GeneratedJob {
     fn try_draw(
         seed: u64,
         allowed: &dyn Fn(Feature) -> bool,
-        overrides: &[String],
+        overrides: &[Override],
     ) -> Result<GeneratedJob, Diagnostic> {
         let (registry, mut refused, mut last_refusal) = (Registry::default(), 0, None);
         for attempt in 0..100 {
@@ -136,8 +136,8 @@ pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, D
     let mut scenario = job.scenario(&overrides)?;
     if draft::changes_job(&overrides) {
         // The text alone must give the same job.
-        scenario =
-            Scenario::parse(&(scenario.origin.settings_except("").join("\n") + "\n"), source)?;
+        let lines = scenario.origin.settings_except("").into_iter().map(|line| format!("{line}\n"));
+        scenario = Scenario::parse(&String::from_iter(lines), source)?;
     }
     scenario = scenario.with_drawn_settings(seed);
     for (dimension, name) in job.features {

@@ -44,6 +44,9 @@ pub enum ScenarioBase {
     Swarm,
 }
 
+/// Returns the text of a file that a scenario names.
+pub type FileReader<'a> = dyn Fn(&str) -> Result<String, Diagnostic> + 'a;
+
 type PythonFiles = BTreeMap<String, Arc<PythonFile>>;
 
 #[derive(Debug)]
@@ -277,18 +280,25 @@ impl SourceText {
         Ok(redacted)
     }
 
-    /// Returns the file of `topology.script`, unless the scenario holds its text under `scripts`.
-    ///
-    /// # Errors
-    /// If the text or a setting is not TOML.
-    pub fn missing_script(
+    /// Like [`SourceText::read`], but loads the script that a text without `scripts` names. The
+    /// script is appended to the text without its secrets, so that cases do not need the file.
+    pub(crate) fn read_with_script(
         text: &str,
         source: &str,
         settings: &[Override],
-    ) -> Result<Option<String>, Diagnostic> {
-        let file = ParsedFile::read(text, source)?.with(settings.to_vec())?;
+        read: &FileReader<'_>,
+    ) -> Result<SourceText, Diagnostic> {
+        let mut file = ParsedFile::read(text, source)?.with(settings.to_vec())?;
         let tree = file.merged_tree(&[]).map_err(|mistake| file.diagnostic(mistake))?;
-        Ok(named_script(&tree).filter(|(.., text)| text.is_none()).map(|(_, name, _)| name.into()))
+        if let (Some((_, name, None)), None) = (named_script(&tree), file.tree.get("scripts")) {
+            let mut scripts = TreeNode::default();
+            add_script(&mut scripts, name, &read(name)?);
+            file.text += &to_toml(&scripts, "");
+            file.tree = scripts.concat(file.tree);
+            file.tree.sort_keys();
+        }
+        // Overrides are located after the end of the text, which may have moved.
+        file.with(settings.to_vec())?.document(&SourceText::default())
     }
 
     /// Returns the override that gives `SET` the meaning that it had in the first cases. Returns
@@ -298,13 +308,6 @@ impl SourceText {
             ParsedFile::read(text, "").ok()?.with(settings.iter().map(Override::from).collect());
         named_script(&file.ok()?.merged_tree(&[]).ok()?)?;
         Some(Override::at(&["topology", "flink-options", LEGACY_RULES], "on"))
-    }
-
-    /// Returns the text of a scenario with a script under `scripts`, without its secrets.
-    pub fn with_script(scenario: &str, file: &str, script: &str) -> String {
-        let mut tree = TreeNode::default();
-        add_script(&mut tree, file, script);
-        format!("{scenario}{}", to_toml(&tree, ""))
     }
 
     pub fn script(&self) -> Option<&ScenarioScript> {
@@ -341,24 +344,11 @@ impl SourceText {
         Document::read(Arc::clone(&document.file), drawn, self)
     }
 
-    /// Returns all keys but one that the text or an override sets, as `key.path=value`.
-    pub fn settings_except(&self, key: &str) -> Vec<String> {
-        fn lines(TreeEntry { key, value, .. }: &TreeEntry) -> Vec<String> {
-            match value.entries() {
-                [] => vec![format!("{}={value}", TreeKey(key))],
-                nested => nested
-                    .iter()
-                    .flat_map(lines)
-                    .map(|line| format!("{}.{line}", TreeKey(key)))
-                    .collect(),
-            }
-        }
-        let tree = self.0.as_ref().and_then(|written| written.file.merged_tree(&[]).ok());
-        tree.iter()
-            .flat_map(TreeNode::entries)
-            .filter(|entry| entry.key != key)
-            .flat_map(lines)
-            .collect()
+    /// Returns all keys but one that the text or an override sets.
+    pub fn settings_except(&self, key: &str) -> Vec<Override> {
+        let mut tree = self.as_written().document().cloned().unwrap_or_default();
+        take_entry(&mut tree, key);
+        Override::for_each_value(&[], &tree)
     }
 
     /// Returns the text and its overrides without any key that they imply, to locate an error.

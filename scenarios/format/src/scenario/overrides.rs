@@ -49,6 +49,29 @@ impl Override {
         Override { text, built: Some((path, value)), origin: None }
     }
 
+    /// Returns one override for each value nested in the table at `path`. An empty table is a
+    /// value, because it can enable a feature: `sink.queue = {}`.
+    pub fn for_each_value(path: &[&str], table: &TreeNode) -> Vec<Override> {
+        let nested = table.entries().iter().flat_map(|TreeEntry { key, value, .. }| {
+            let path = [path, &[key.as_str()]].concat();
+            match value.entries() {
+                [] => vec![Override::quoted(&path, value.clone())],
+                _ => Override::for_each_value(&path, value),
+            }
+        });
+        nested.collect()
+    }
+
+    /// Returns the dotted path, as it is written.
+    pub fn key(&self) -> &str {
+        let typed = self.text.find('=').unwrap_or(self.text.len());
+        &self.text[..self.built.as_ref().map_or(typed, |(path, _)| dotted(path).len())]
+    }
+
+    pub fn written_value(&self) -> &str {
+        self.text.get(self.key().len() + 1..).unwrap_or_default()
+    }
+
     /// Names the argument or file that the override stands for.
     #[must_use]
     pub fn with_origin(self, origin: &str) -> Override {

@@ -13,28 +13,28 @@ type ClusterDimension = (&'static str, &'static [ClusterOption], fn(&Draft<'_>) 
 /// group is first tried as a whole, because checking a job takes longer than drawing it.
 const DIMENSIONS: &[&[ClusterDimension]] = &[
     &[("recovery", RECOVERY, |_| true)],
-    &[("group", connectors::GROUP, |draft| draft.mentions("acking.") && is_untimed(draft))],
+    &[("group", connectors::GROUP, |draft| draft.sets("acking") && is_untimed(draft))],
     &[
         ("medium", connectors::MEDIUM, |draft| {
-            !draft.mentions("input.service")
-                && !draft.mentions("input.medium")
-                && !draft.mentions("page-totals")
+            !draft.sets("input.service")
+                && !draft.sets("input.medium")
+                && !draft.has(("shipped topology", "page-totals"))
         }),
         ("medium of the second topic", connectors::SECOND_MEDIUM, |draft| {
-            draft.mentions("topics.second")
+            draft.sets("topics.second")
         }),
         ("arrivals", connectors::ARRIVALS, |_| true),
     ],
     &[("sink", connectors::SINK, |_| true)],
     &[
         ("queue", connectors::QUEUE, |draft| draft.has(("medium", "queue"))),
-        ("table", connectors::TABLE, |draft| draft.mentions("table-nodes")),
+        ("table", connectors::TABLE, |draft| draft.sets("cluster.table-nodes")),
         ("copy of a database", connectors::COPY, |draft| draft.has(("changes", "database"))),
     ],
     &[("backend", BACKEND, |_| true), ("storage", STORAGE, |_| true)],
     &[
-        ("flow", FLOW, |draft| !draft.mentions("unaligned")),
-        ("flow of unaligned barriers", CONGESTION, |draft| draft.mentions("unaligned")),
+        ("flow", FLOW, |draft| !draft.sets("checkpoint.alignment")),
+        ("flow of unaligned barriers", CONGESTION, |draft| draft.sets("checkpoint.alignment")),
         ("wire", WIRE, |_| true),
         ("scheduling", SCHEDULING, |draft| !is_calm(draft)),
         ("queries", QUERIES, |_| true),
@@ -55,7 +55,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         ("damage", faults::DAMAGE, |draft| {
             may_restart(draft) && draft.has(("storage", "replicated"))
         }),
-        ("tampering", faults::TAMPERING, |draft| may_restart(draft) && draft.mentions("wire.")),
+        ("tampering", faults::TAMPERING, |draft| may_restart(draft) && draft.sets("wire")),
         ("chaos", faults::CHAOS, may_restart),
         ("rare events", faults::RARE_EVENTS, may_restart),
     ],
@@ -84,22 +84,31 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
         draft.weighted("coordinators", &[("one", 3, 1), ("three", 4, 3), ("four", 1, 4)]);
     draft.set("cluster.coordinators", coordinators);
     for group in DIMENSIONS {
-        let apply = |draft: &mut Draft<'_>, is_checked| {
-            group.iter().try_for_each(|(name, alternatives, applies)| {
-                if applies(draft) { draft.apply(name, alternatives, is_checked) } else { Ok(()) }
-            })
-        };
-        let mut whole = draft.clone();
         if group.len() > 1
-            && apply(&mut whole, false).is_ok()
-            && (whole.job.settings == draft.job.settings || whole.validate(draft.overrides).is_ok())
+            && let Some(whole) = with_whole_group(draft, group)
         {
             *draft = whole;
-        } else {
-            apply(draft, true)?;
+            continue;
+        }
+        for (name, alternatives, applies) in *group {
+            if applies(draft) {
+                draft.apply_accepted(name, alternatives)?;
+            }
         }
     }
     draft.validate(draft.overrides)
+}
+
+/// Draws all dimensions of a group. Returns `None` if the job is refused with them.
+fn with_whole_group<'a>(draft: &Draft<'a>, group: &[ClusterDimension]) -> Option<Draft<'a>> {
+    let mut whole = draft.clone();
+    for (name, alternatives, applies) in group {
+        if applies(&whole) {
+            whole.apply_any(name, alternatives);
+        }
+    }
+    let is_unchanged = whole.job.settings == draft.job.settings;
+    (is_unchanged || whole.validate(draft.overrides).is_ok()).then_some(whole)
 }
 
 const TIMEOUT: &str = "acking.message-timeout = '3s'";

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use stormglass_api::topology::{Component, Topology};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::Override;
-use stormglass_format::scenario::{Scenario, SourceText};
+use stormglass_format::scenario::{Override, Scenario, SourceText};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_topologies::Registry;
 
 /// A dimension and one of its alternatives, such as `("recovery", "changelog")`.
 pub type Feature = (&'static str, &'static str);
+
+/// The name of an alternative, its weight, and its value.
+pub(super) type Weighted<T> = (&'static str, u64, T);
 
 /// Randomly generated scenario that Stormglass accepts.
 #[derive(Clone, Debug, Default)]
@@ -78,7 +80,7 @@ pub(super) struct Draft<'a> {
     /// The dimensions that were drawn at least once.
     pub(super) drawn: BTreeSet<&'static str>,
     pub(super) allowed: &'a dyn Fn(Feature) -> bool,
-    pub(super) overrides: &'a [String],
+    pub(super) overrides: &'a [Override],
     pub(super) registry: &'a Registry,
     /// The topology, once a scenario was accepted.
     pub(super) topology: Option<Arc<Topology>>,
@@ -124,14 +126,14 @@ impl Draft<'_> {
         format!("{before}{part}{}", self.expand(after))
     }
 
-    /// Whether a key of the cluster or its value contains a text.
-    pub(super) fn mentions(&self, text: &str) -> bool {
-        let mut settings = self.job.settings.iter().filter(|(_, value)| !value.contains('\n'));
-        settings.any(|(key, value)| key.contains(text) || value.contains(text))
+    /// Whether the job sets the key at a dotted path, or one nested in it.
+    pub(super) fn sets(&self, path: &str) -> bool {
+        let depth = path.split('.').count();
+        self.job.settings.keys().any(|key| key.split('.').take(depth).eq(path.split('.')))
     }
 
     /// Checks that Stormglass accepts the job with these overrides.
-    pub(super) fn validate(&mut self, overrides: &[String]) -> Result<(), Diagnostic> {
+    pub(super) fn validate(&mut self, overrides: &[Override]) -> Result<(), Diagnostic> {
         let scenario = self.job.scenario(overrides)?;
         self.topology = Some(scenario.topology(self.registry)?);
         self.job.accepted = scenario.origin;
@@ -169,11 +171,7 @@ impl Draft<'_> {
     }
 
     /// Draws an alternative of a dimension by weight, and records it as a feature.
-    pub(super) fn weighted<T: Copy>(
-        &mut self,
-        dimension: &'static str,
-        all: &[(&'static str, u64, T)],
-    ) -> T {
+    pub(super) fn weighted<T: Copy>(&mut self, dimension: &'static str, all: &[Weighted<T>]) -> T {
         let mut remaining = self.offer(dimension, all);
         let (name, _, value) =
             self.take(dimension, &mut remaining).expect("an alternative is allowed");
@@ -181,27 +179,25 @@ impl Draft<'_> {
         value
     }
 
-    /// Draws and applies an alternative of a dimension. With `is_checked`, tries others until the
-    /// scenario is accepted.
-    pub(super) fn apply(
+    /// Draws and applies an alternative of a dimension, without validating the job.
+    pub(super) fn apply_any(&mut self, dimension: &'static str, all: &[ClusterOption]) {
+        let mut remaining = self.offer_fitting(dimension, all);
+        if let Some((.., option)) = self.take(dimension, &mut remaining) {
+            self.apply(dimension, option);
+        }
+    }
+
+    /// Draws alternatives of a dimension until the job is accepted with one.
+    pub(super) fn apply_accepted(
         &mut self,
         dimension: &'static str,
         all: &[ClusterOption],
-        is_checked: bool,
     ) -> Result<(), Diagnostic> {
-        let fitting = all.iter().filter(|option| self.fits_overrides(option, all));
-        let fitting = Vec::from_iter(fitting.map(|option| (option.name, option.weight, option)));
-        let mut remaining = self.offer(dimension, &fitting);
+        let mut remaining = self.offer_fitting(dimension, all);
         let mut result = Ok(());
-        while let Some((name, _, option)) = self.take(dimension, &mut remaining) {
-            let before = is_checked.then(|| self.job.clone());
-            self.job.features.insert((dimension, name));
-            if !option.probe.is_empty() {
-                self.job.probes.insert(((dimension, name), option.probe));
-            }
-            self.set_all(option.settings);
-            (option.apply)(self);
-            let Some(before) = before else { return Ok(()) };
+        while let Some((.., option)) = self.take(dimension, &mut remaining) {
+            let before = self.job.clone();
+            self.apply(dimension, option);
             if dimension != "recovery" && before.settings == self.job.settings {
                 return Ok(());
             }
@@ -214,10 +210,30 @@ impl Draft<'_> {
         result
     }
 
+    fn apply(&mut self, dimension: &'static str, option: ClusterOption) {
+        self.job.features.insert((dimension, option.name));
+        if !option.probe.is_empty() {
+            self.job.probes.insert(((dimension, option.name), option.probe));
+        }
+        self.set_all(option.settings);
+        (option.apply)(self);
+    }
+
+    fn offer_fitting(
+        &mut self,
+        dimension: &'static str,
+        all: &[ClusterOption],
+    ) -> Vec<Weighted<ClusterOption>> {
+        let fitting = all.iter().filter(|option| self.fits_overrides(option, all));
+        let fitting = Vec::from_iter(fitting.map(|option| (option.name, option.weight, *option)));
+        self.offer(dimension, &fitting)
+    }
+
     /// Whether an alternative agrees with the overrides. If one of `all` sets a key to the value of
     /// its override, the alternatives that lack the key do not agree.
     fn fits_overrides(&self, option: &ClusterOption, all: &[ClusterOption]) -> bool {
-        self.overrides.iter().filter_map(|setting| setting.split_once('=')).all(|(key, value)| {
+        self.overrides.iter().all(|given| {
+            let (key, value) = (given.key(), given.written_value());
             let agrees = |option: &ClusterOption| {
                 let mut settings = option.settings.iter();
                 let own =
@@ -229,18 +245,14 @@ impl Draft<'_> {
     }
 
     /// Returns the allowed alternatives, and records them as offered.
-    fn offer<T: Copy>(
-        &mut self,
-        dimension: &'static str,
-        all: &[(&'static str, u64, T)],
-    ) -> Vec<(&'static str, u64, T)> {
+    fn offer<T: Copy>(&mut self, dimension: &'static str, all: &[Weighted<T>]) -> Vec<Weighted<T>> {
         let mut all = all.to_vec();
         let is_comparable = self.has(("result comparable", "if possible"));
         // An aggregating sink adds integers.
         let has_other_values = self.has(("job", "topology")) && !self.has(("operators", "untimed"));
         all.retain(|(name, ..)| {
             (self.allowed)((dimension, name))
-                && !(*name == "aggregating" && has_other_values)
+                && !((dimension, *name) == ("sink", "aggregating") && has_other_values)
                 && !(is_comparable && blurs_result((dimension, name)))
         });
         self.job.offered.extend(all.iter().map(|(name, ..)| (dimension, *name)));
@@ -252,8 +264,8 @@ impl Draft<'_> {
     fn take<T>(
         &mut self,
         dimension: &'static str,
-        remaining: &mut Vec<(&'static str, u64, T)>,
-    ) -> Option<(&'static str, u64, T)> {
+        remaining: &mut Vec<Weighted<T>>,
+    ) -> Option<Weighted<T>> {
         let total: u64 = remaining.iter().map(|(_, weight, _)| weight).sum();
         let (turn, total) = (self.turn, total.max(1));
         // An alternative has as many consecutive tickets as its weight.
@@ -303,8 +315,6 @@ pub(super) fn components(draft: &Draft<'_>, test: fn(&Component) -> bool) -> Vec
 }
 
 /// Whether overrides do more than name a job.
-pub(super) fn changes_job(overrides: &[String]) -> bool {
-    overrides
-        .iter()
-        .any(|setting| !setting.starts_with("name=") && !setting.starts_with("summary="))
+pub(super) fn changes_job(overrides: &[Override]) -> bool {
+    overrides.iter().any(|setting| !matches!(setting.key(), "name" | "summary"))
 }

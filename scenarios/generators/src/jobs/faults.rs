@@ -93,15 +93,18 @@ fn systems(draft: &Draft<'_>) -> Vec<String> {
     let keys = keys.filter_map(|key| key.strip_prefix("services.")?.split('.').next());
     let mut rare = Vec::from_iter(keys.map(String::from));
     rare.dedup();
+    let has_changelog = draft.has(("recovery", "changelog"))
+        || draft.has(("recovery", "standby replicas"))
+        || draft.has(("job that publishes the input", "with a changelog"));
     let roles = [
-        ("table-nodes", "table"),
-        ("input.medium", "broker"),
-        ("cluster.brokers", "broker"),
-        ("changelog", "broker"),
-        ("sink.database", "receiver"),
-        ("sink.queue", "receiver"),
+        (draft.sets("cluster.table-nodes"), "table"),
+        (draft.sets("input.medium"), "broker"),
+        (draft.sets("cluster.brokers"), "broker"),
+        (has_changelog, "broker"),
+        (draft.sets("sink.database"), "receiver"),
+        (draft.sets("sink.queue"), "receiver"),
     ];
-    let present = roles.iter().filter(|(key, _)| draft.mentions(key));
+    let present = roles.iter().filter(|(is_present, _)| *is_present);
     rare.extend(present.map(|(_, role)| role.to_string()));
     let common = ["coordinator", "store", "broker", "receiver"].map(String::from);
     [&common[..], &rare, &rare, &rare].concat()
@@ -124,7 +127,7 @@ pub(super) const SERVICES: &[ClusterOption] = options! {
 /// Adds a fault for two systems, and for the writers of growing files.
 fn strike(draft: &mut Draft<'_>, action: &str) {
     let all = systems(draft);
-    let writer = draft.mentions("cluster.writers").then_some("writer");
+    let writer = draft.sets("cluster.writers").then_some("writer");
     for target in [draft.pick(&all).as_str(), draft.pick(&all).as_str()].into_iter().chain(writer) {
         let action = action.replace("who", &format!("who = '{target}'"));
         draft.set_all(&[&format!("fault += {{ at = '20%..80%', {action} }}")]);

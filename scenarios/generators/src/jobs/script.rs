@@ -5,7 +5,7 @@
 
 use stormglass_sql_functions::FLINK_EXPRESSIONS;
 
-use super::draft::Draft;
+use super::draft::{Draft, Weighted};
 use super::fragment::{Fragment, Property, fragments};
 use super::query::Script;
 use super::{GENERATED_SCRIPT, records};
@@ -219,9 +219,9 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         script.statements.push(text);
         hazards.push(fragment.hazard);
     }
-    for name in ["a", "b"] {
-        add_source(draft, &mut script, name);
-    }
+    let kinds = [("events", 1, &[][..]), ("others", 2, SOURCES), ("changes", 2, CHANGES)];
+    add_source(draft, &mut script, "a", &kinds[..1]);
+    add_source(draft, &mut script, "b", &kinds);
     let mut inserts = String::new();
     // The first four queries write to sinks without a key, which are the first three of `SINKS`.
     for number in 1..=7 {
@@ -278,9 +278,12 @@ fn topic(generator: &str, records: u64) -> String {
 }
 
 /// Declares a table `(k, v, ts)`, and draws its records.
-fn add_source(draft: &mut Draft<'_>, script: &mut Script, name: &str) {
-    let kinds = [("events", 1, &[][..]), ("others", 2, SOURCES), ("changes", 2, CHANGES)];
-    let kinds = if name == "a" { &kinds[..1] } else { &kinds };
+fn add_source(
+    draft: &mut Draft<'_>,
+    script: &mut Script,
+    name: &str,
+    kinds: &[Weighted<&'static [Fragment]>],
+) {
     let (fragments, key) = (draft.weighted("source", kinds), format!("topics.{name}"));
     let time = "ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '0.5' SECOND";
     let columns = if fragments.is_empty() {

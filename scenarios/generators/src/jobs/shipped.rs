@@ -1,12 +1,13 @@
 //! The shipped topologies, with small inputs.
 
-use super::draft::Draft;
+use super::draft::{Draft, Weighted};
 
 const WORDS: &[&str] =
     &["input.rate = '30/s'", "input.words.count = 180", "input.words.vocabulary = <<12|2000>>"];
 const FLIGHTS: &[&str] =
     &["input.rate = '30/s'", "input.csv.file = 'flights.csv'", "input.csv.limit = 180"];
 const GENERATOR: &[&str] = &["input.rate = '30/s'", "input.generator.limit = 180"];
+const ORDERS: &[&str] = &["input.generator.name = 'orders'"];
 const BALANCES: &[&str] = &[
     "input.topic.from = 'storm'",
     "input.topic.<<limit = 180|compacted-until = '60%'>>",
@@ -24,29 +25,45 @@ const SHORT_WINDOW: &[&str] =
     &["topology.settings.window = '1s'", "topology.settings.delay = '500ms'"];
 const FEW_CUSTOMERS: &[&str] = &["topology.settings.customers = 4"];
 
-/// Each topology with its settings, and whether a replay writes the same keys to its sinks.
-pub(super) const TOPOLOGIES: &[(&str, &[&[&str]], bool)] = &[
-    ("accounts", &[WORDS], false),
-    ("ad-clicks", &[WORDS, SHORT_WINDOW, FEW_CUSTOMERS], false),
-    ("balances", &[BALANCES], false),
-    ("card-fraud", &[WORDS, SHORT_WINDOW, FEW_CUSTOMERS], false),
-    ("checked-words", &[WORDS, &["input.poison = '5%'"]], true),
-    ("documents", &[WORDS, &["state.bytes-per-key = '10kB'"]], true),
-    ("editor-views", &[WORDS], false),
-    ("flight-board", &[FLIGHTS], false),
-    ("flight-delays", &[FLIGHTS], false),
-    ("known-words", &[WORDS], true),
-    ("line-count", &[GENERATOR, &["input.generator.name = 'sentences'"]], true),
-    ("machine-load", &[WORDS, &["topology.settings.window = '1s'"]], false),
-    ("order-view", &[GENERATOR, &["input.generator.name = 'orders'"]], false),
-    ("page-totals", &[VIEWS], false),
-    ("page-views", &[WORDS, SHORT_WINDOW], false),
-    ("strict-words", &[WORDS], true),
-    ("visitors", &[WORDS, SHORT_WINDOW], false),
-    ("word-count", &[WORDS], true),
-    ("word-initials", &[WORDS], false),
-    ("word-lookup", &[WORDS, &["topology.settings.failing = 10"]], true),
-    ("word-totals", &[WORDS], true),
+#[derive(Clone, Copy)]
+struct ShippedJob {
+    settings: &'static [&'static [&'static str]],
+    repeats_keys: bool,
+    draw_more: fn(&mut Draft<'_>),
+}
+
+/// A job whose replay writes the same keys to its sinks.
+const fn same_keys(settings: &'static [&'static [&'static str]]) -> ShippedJob {
+    ShippedJob { settings, repeats_keys: true, draw_more: |_| () }
+}
+
+const fn other_keys(settings: &'static [&'static [&'static str]]) -> ShippedJob {
+    ShippedJob { repeats_keys: false, ..same_keys(settings) }
+}
+
+/// Topologies that alone reach some code of the engine have more weight.
+const TOPOLOGIES: &[Weighted<ShippedJob>] = &[
+    ("accounts", 1, other_keys(&[WORDS])),
+    ("ad-clicks", 1, other_keys(&[WORDS, SHORT_WINDOW, FEW_CUSTOMERS])),
+    ("balances", 3, other_keys(&[BALANCES])),
+    ("card-fraud", 1, other_keys(&[WORDS, SHORT_WINDOW, FEW_CUSTOMERS])),
+    ("checked-words", 1, same_keys(&[WORDS, &["input.poison = '5%'"]])),
+    ("documents", 1, same_keys(&[WORDS, &["state.bytes-per-key = '10kB'"]])),
+    ("editor-views", 1, other_keys(&[WORDS])),
+    ("flight-board", 1, other_keys(&[FLIGHTS])),
+    ("flight-delays", 1, other_keys(&[FLIGHTS])),
+    ("known-words", 8, ShippedJob { draw_more: draw_table, ..same_keys(&[WORDS]) }),
+    ("line-count", 1, same_keys(&[GENERATOR, &["input.generator.name = 'sentences'"]])),
+    ("machine-load", 1, other_keys(&[WORDS, &["topology.settings.window = '1s'"]])),
+    ("order-view", 8, ShippedJob { draw_more: draw_changes, ..other_keys(&[GENERATOR, ORDERS]) }),
+    ("page-totals", 3, other_keys(&[VIEWS])),
+    ("page-views", 1, other_keys(&[WORDS, SHORT_WINDOW])),
+    ("strict-words", 1, same_keys(&[WORDS])),
+    ("visitors", 1, other_keys(&[WORDS, SHORT_WINDOW])),
+    ("word-count", 1, same_keys(&[WORDS])),
+    ("word-initials", 3, other_keys(&[WORDS])),
+    ("word-lookup", 3, same_keys(&[WORDS, &["topology.settings.failing = 10"]])),
+    ("word-totals", 3, same_keys(&[WORDS])),
 ];
 
 const WRITER: &str = "topology.services.publish = 'words'";
@@ -70,14 +87,10 @@ const WRITERS: &[(&str, u64, &str)] = &[
 ];
 
 pub(super) fn draw(draft: &mut Draft<'_>) {
-    // These alone reach some code of the engine.
-    let weight = |name| match name {
-        "order-view" | "known-words" => 8,
-        "page-totals" | "balances" | "word-lookup" | "word-totals" | "word-initials" => 3,
-        _ => 1,
-    };
-    let all: Vec<_> = TOPOLOGIES.iter().map(|entry| (entry.0, weight(entry.0), entry)).collect();
-    let &(name, settings, repeats_keys) = draft.weighted("shipped topology", &all);
+    let all =
+        Vec::from_iter(TOPOLOGIES.iter().map(|&(name, weight, job)| (name, weight, (name, job))));
+    let (name, ShippedJob { settings, repeats_keys, draw_more }) =
+        draft.weighted("shipped topology", &all);
     settings.iter().for_each(|settings| draft.set_all(settings));
     draft.set("topology.name", format!("'{name}'"));
     draft.repeats_keys = repeats_keys;
@@ -95,14 +108,17 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     if draft.between(0, 2) == 0 {
         draft.set("topology.max-parallelism", 4);
     }
-    if name == "known-words" {
-        let table = draft.weighted("table of look-ups", TABLES);
-        draft.set_all(table);
-    }
-    // The records of this topology are changes of a database.
-    if name == "order-view"
-        && draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)])
-    {
+    draw_more(draft);
+}
+
+fn draw_table(draft: &mut Draft<'_>) {
+    let table = draft.weighted("table of look-ups", TABLES);
+    draft.set_all(table);
+}
+
+/// Draws from where a topology reads the changes of a database.
+fn draw_changes(draft: &mut Draft<'_>) {
+    if draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)]) {
         draft.set("input.medium", "'database'");
         let share = *draft.pick(&["'0%'", "'30%'"]);
         draft.set("database.snapshot-at", share);

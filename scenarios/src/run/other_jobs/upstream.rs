@@ -13,7 +13,7 @@ use stormglass_connectors::kafka::model::partitioner::partition_of;
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
-    InputSource, Medium, Phase, RecoveryMechanism, Scenario, SourceText, TriggerEvent, folder_of,
+    InputSource, Medium, Phase, RecoveryMechanism, Scenario, TriggerEvent, folder_of,
 };
 use stormglass_generators::faults;
 use stormglass_inputs::file::{InputFile, Loader};
@@ -290,14 +290,10 @@ pub(crate) fn load_scenario(
     };
     let loaded = match from.ends_with(".toml") {
         true => {
-            let mut text = read(loader, from)?;
             let source = &folder_of(scenario.origin.source()).join(from).display().to_string();
             let settings = &Vec::from_iter(settings.iter().map(Into::into));
-            if let Ok(Some(file)) = SourceText::missing_script(&text, source, settings) {
-                let script = read(&relative_loader(from, loader), &file)?;
-                text = SourceText::with_script(&text, &file, &script);
-            }
-            Scenario::parse_with(&text, source, settings)
+            let read_script = |file: &str| read(&relative_loader(from, loader), file);
+            Scenario::parse_with_script(&read(loader, from)?, source, settings, &read_script)
         }
         false if catalog::find(from).is_some() => catalog::load(from, settings),
         false => {

@@ -37,7 +37,7 @@ use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
 use crate::campaign::{Next, SharedLoader};
-use crate::failure::case::Case;
+use crate::failure::case::{Case, Lines};
 use crate::failure::signature::{FailureKey, signature};
 use crate::planted_bugs;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
@@ -216,7 +216,8 @@ struct CandidateRunner<'a> {
 
 impl CandidateRunner<'_> {
     fn scenario(&self, candidate: &Candidate) -> Result<Scenario, Diagnostic> {
-        Scenario::parse(&candidate.text.to_toml(), self.source)
+        let ScenarioKeys(tree) = candidate.text.clone();
+        Scenario::from_tree(tree, self.source, &[])
     }
 
     fn setup(&self, candidate: &Candidate) -> Result<Setup, Diagnostic> {
@@ -345,7 +346,10 @@ impl Shrinker<'_> {
                 format!("the shrunk run does not fail again: {}", outcome.verdict.summary());
             Diagnostic::new("", message).help("use the case as it is")
         })?;
-        let case = Case { shrunk: Some(shrinkage), ..Case::new(&scenario, &outcome)? };
+        let text = Lines(self.search.best.text.to_toml());
+        let case =
+            Case { scenario: text, shrunk: Some(shrinkage), ..Case::new(&scenario, &outcome)? };
+        let scenario = Arc::new(case.scenario()?);
         Ok(ShrunkCase { case, shrinkage, scenario, topology, outcome, signature })
     }
 }

@@ -174,9 +174,6 @@ pub(super) fn rolling(
     let latest = window.length() - round.min(window.length());
     let begins = window.start + Span::nanos(rng.stream("begins").between(0, latest.as_nanos()));
     let crash = |(number, target): (u64, Target)| {
-        if every * number > latest + round {
-            return None;
-        }
         let keyed = rng.named(&target.to_string());
         let down = (role != Role::Worker).then_some(*down);
         let template = FaultTemplate { action: Action::Crash { down }, target };

@@ -1,7 +1,7 @@
 //! A scenario's TOML as an editable tree of keys.
 
-use stormglass_format::scenario::SourceText;
-use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
+use stormglass_format::scenario::{Override, SourceText};
+use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeNode};
 
 /// Top-level keys that are printed first, in this order.
 const LEADING_KEYS: [&str; 5] = ["name", "guarantee", "topology", "input", "cluster"];
@@ -11,7 +11,7 @@ const DROPPED_KEYS: [&str; 6] =
     ["summary", "fault", "chaos", "draw", "rare-events", "unusual-settings"];
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct ScenarioKeys(TreeNode);
+pub(super) struct ScenarioKeys(pub(super) TreeNode);
 
 impl ScenarioKeys {
     /// Returns the keys of the scenario and its overrides, without [`DROPPED_KEYS`]; `None` if the
@@ -55,36 +55,22 @@ impl ScenarioKeys {
 
     /// Returns the path of every value, in printing order.
     pub(super) fn paths(&self) -> Vec<String> {
-        self.lines().into_iter().map(|(path, _)| path).collect()
+        self.lines().iter().map(|line| line.key().to_string()).collect()
     }
 
     /// Formats the keys as TOML with one value per line: `cluster.workers = 2`.
     pub(super) fn to_toml(&self) -> String {
         let lines = self.lines();
-        lines.iter().map(|(path, value)| format!("{path} = {value}\n")).collect()
+        lines.iter().map(|line| format!("{} = {}\n", line.key(), line.written_value())).collect()
     }
 
-    fn lines(&self) -> Vec<(String, &TreeNode)> {
-        let mut lines = Vec::new();
-        flatten("", &self.0, &mut lines);
+    fn lines(&self) -> Vec<Override> {
+        let mut lines = Override::for_each_value(&[], &self.0);
         let rank = |path: &str| {
             let key = path.split('.').next().unwrap_or(path);
             LEADING_KEYS.iter().position(|first| *first == key).unwrap_or(LEADING_KEYS.len())
         };
-        lines.sort_by(|(a, _), (b, _)| (rank(a), a).cmp(&(rank(b), b)));
+        lines.sort_by(|a, b| (rank(a.key()), a.key()).cmp(&(rank(b.key()), b.key())));
         lines
-    }
-}
-
-fn flatten<'a>(path: &str, table: &'a TreeNode, lines: &mut Vec<(String, &'a TreeNode)>) {
-    for TreeEntry { key, value, .. } in table.entries() {
-        let path = format!("{path}{}", TreeKey(key));
-        match &value.tree {
-            // An empty table is a value, because it can enable a feature: `sink.queue = {}`.
-            SettingsTree::Table(entries) if !entries.is_empty() => {
-                flatten(&format!("{path}."), value, lines);
-            }
-            _ => lines.push((path, value)),
-        }
     }
 }
