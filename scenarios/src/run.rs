@@ -145,7 +145,7 @@ impl Run {
             };
             let brokers =
                 other_jobs::joined::brokers_of(&topic, &jobs[writer].topology, &layouts[writer]);
-            layouts[writer].joins.published = Some(topic);
+            layouts[writer].shared_topics.published = Some(topic);
             if let Some(upstream) = &reader {
                 let topology = &jobs[writer].topology;
                 let service = topology.component(topic.sink).service.expect("it has brokers");

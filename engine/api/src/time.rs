@@ -112,12 +112,18 @@ pub struct Timer<'a> {
     pub key: &'a [Value],
 }
 
+/// The place of the event time in the tuples of a spout that emits watermarks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct WatermarkSource {
+    pub stream: StreamId,
+    pub field: u16,
+    pub strategy: WatermarkStrategy,
+}
+
 /// Event-time and timer configuration of a component.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Timing {
-    /// Stream and field that hold the event time, and the strategy, if this is a spout that emits
-    /// watermarks.
-    pub source: Option<(StreamId, u16, WatermarkStrategy)>,
+    pub source: Option<WatermarkSource>,
     /// Stream on which the component sends watermarks downstream.
     pub stream: Option<StreamId>,
     /// Slot of the operator state that holds the component's watermark and those of its inputs.

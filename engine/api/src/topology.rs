@@ -63,7 +63,7 @@ use crate::planted::PlantedBug;
 use crate::state::cell::Cell;
 use crate::state::foreign::ForeignRead;
 use crate::state::key_groups::KeyGroups;
-use crate::time::Timing;
+use crate::time::{Timing, WatermarkSource};
 use crate::topology::stream::{Stream, TableAccess};
 use crate::value::Value;
 
@@ -323,7 +323,7 @@ impl Component {
     /// Returns the error for a watermarking spout that emitted `found` instead of an event time.
     #[cold]
     pub fn no_event_time(&self, found: &Value) -> ComponentError {
-        let field = self.timing.source.map_or("", |(stream, field, _)| {
+        let field = self.timing.source.map_or("", |WatermarkSource { stream, field, .. }| {
             &self.streams[usize::from(stream.0)].fields.0[usize::from(field)]
         });
         ComponentError(alloc::format!(

@@ -21,7 +21,7 @@ use crate::cluster::control::RebalanceSettings;
 use crate::cluster::control::RestartStrategy;
 use crate::cluster::control::Scheduler;
 use crate::cluster::regions::FailoverRegions;
-use crate::cluster::topics_between_jobs::TopicJoins;
+use crate::cluster::topics_between_jobs::SharedTopics;
 use crate::cluster::wire::WireSettings;
 use crate::micro_batches::batch_table::TableKind;
 use crate::micro_batches::spouts::SpoutKind;
@@ -90,7 +90,7 @@ pub struct Cluster {
     /// different directories; a single topology needs none.
     pub directory: SmolStr,
     /// The topics that join the job to others.
-    pub joins: TopicJoins,
+    pub shared_topics: SharedTopics,
 }
 
 /// Recovery mechanism. The mechanisms are interchangeable for the same topology.

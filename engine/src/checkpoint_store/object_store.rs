@@ -188,7 +188,7 @@ impl Store {
             // The upload was abandoned, or began in an earlier incarnation.
             None => {
                 let stores = Replicas::one(self.own_index(cx));
-                self.reply_put_done(conn, name, false, stores, cx);
+                self.reply_put_done(conn, name, Err(stores), cx);
             }
         }
     }
@@ -211,7 +211,7 @@ impl Store {
             if !succeeded {
                 cx.disk(MAIN, DiskOp::Remove { file: partial_path(name) });
             }
-            self.reply_put_done(from, name, succeeded, here, cx);
+            self.reply_put_done(from, name, if succeeded { Ok(here) } else { Err(here) }, cx);
             return true;
         }
         match step {

@@ -101,7 +101,7 @@ impl Store {
         let Some(write) = self.writes.active.get(&name) else {
             // This incarnation has not received the earlier packets.
             let stores = Replicas::one(self.own_index(cx));
-            return self.reply_put_done(conn, name, false, stores, cx);
+            return self.reply_put_done(conn, name, Err(stores), cx);
         };
         let (downstream, bytes) = (write.downstream, put.data.size());
         if !self.writes.reserve(bytes, cx) {
@@ -166,14 +166,15 @@ impl Store {
         Some(write)
     }
 
+    /// Reports the stores on which a write is durable, or those on which it has failed.
     pub(crate) fn reply_put_done(
         &mut self,
         to: ConnId,
         (id, pipeline): WriteId,
-        durable: bool,
-        stores: Replicas,
+        result: Result<Replicas, Replicas>,
         cx: &mut Cx,
     ) {
+        let (durable, Ok(stores) | Err(stores)) = (result.is_ok(), result);
         let done = Message::PutDone { id, pipeline, durable, stores };
         self.replies.write(to, done, cx);
     }
@@ -181,7 +182,7 @@ impl Store {
     /// Aborts a write and reports the failed stores upstream.
     fn fail_write(&mut self, name: WriteId, failed: Replicas, cx: &mut Cx) {
         if let Some(write) = self.abort_write(name, cx) {
-            self.reply_put_done(write.upstream, name, false, failed, cx);
+            self.reply_put_done(write.upstream, name, Err(failed), cx);
         }
     }
 
@@ -256,7 +257,7 @@ impl Store {
         let (from, packets) = (write.upstream, write.appended.min(write.downstream_acked));
         if let Some(replicas) = write.downstream_replicas.filter(|_| write.durable) {
             self.writes.active.remove(&name);
-            return self.reply_put_done(from, name, true, replicas.with(own_index), cx);
+            return self.reply_put_done(from, name, Ok(replicas.with(own_index)), cx);
         }
         // The last packet is acknowledged with the whole file.
         if packets > write.acked && packets < write.packets {

@@ -93,7 +93,7 @@ pub fn decide(facts: &JobFacts<'_>) -> Decision {
     match facts.stage {
         Stage::Deciding | Stage::Stopped => Decision::Wait,
         Stage::Failed(until) if facts.now < until => Decision::Wait,
-        Stage::Failed(_) => recover_lost_workers(facts).unwrap_or_else(|| reassign_if(true, facts)),
+        Stage::Failed(_) => recover_lost_workers(facts).unwrap_or_else(|| reassign(facts)),
         Stage::Waiting(since) => reassign_if(workers_available(since, facts), facts),
         Stage::Inherited(since) => {
             let mut assigned = facts.slots.iter().filter(|slot| slot.assigned);
@@ -117,7 +117,7 @@ pub fn decide(facts: &JobFacts<'_>) -> Decision {
         Stage::Fencing | Stage::Deploying => recover_lost_workers(facts).unwrap_or(Decision::Wait),
         Stage::Running if facts.checkpoints_failed && facts.has_restart_strategy => Decision::Fail,
         Stage::Running if facts.checkpoints_failed => {
-            recover_lost_workers(facts).unwrap_or_else(|| reassign_if(true, facts))
+            recover_lost_workers(facts).unwrap_or_else(|| reassign(facts))
         }
         Stage::Running => recover_lost_workers(facts).unwrap_or_else(|| rebalance(facts)),
     }
@@ -147,7 +147,7 @@ fn rebalance(facts: &JobFacts<'_>) -> Decision {
         Some(Rebalance::AwaitingCheckpoint { since }) => {
             reassign_if(facts.now.since(since) >= facts.settings.deploy_timeout, facts)
         }
-        Some(Rebalance::Checkpointed) => reassign_if(true, facts),
+        Some(Rebalance::Checkpointed) => reassign(facts),
     }
 }
 
@@ -175,9 +175,13 @@ fn may_return(slot: &SlotFacts, facts: &JobFacts<'_>) -> bool {
 }
 
 fn reassign_if(condition: bool, facts: &JobFacts<'_>) -> Decision {
+    if condition { reassign(facts) } else { Decision::Wait }
+}
+
+fn reassign(facts: &JobFacts<'_>) -> Decision {
     let ready = facts.slots.iter().filter(|slot| slot.usable && slot.ready).map(|slot| slot.node);
     let workers: Vec<NodeId> = ready.collect();
-    if condition && !workers.is_empty() { Decision::Reassign(workers) } else { Decision::Wait }
+    if workers.is_empty() { Decision::Wait } else { Decision::Reassign(workers) }
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ impl WatermarkAlignment {
         let is_aligned =
             |strategy: &stormglass_api::time::WatermarkStrategy| strategy.drift.is_some();
         let aligned = topology.components().iter().filter(|component| {
-            component.timing.source.is_some_and(|(.., strategy)| is_aligned(&strategy))
+            component.timing.source.is_some_and(|source| is_aligned(&source.strategy))
         });
         let tasks: usize = aligned.map(|component| component.tasks().count()).sum();
         let slowest = self.times.values().min().copied().filter(|_| self.times.len() >= tasks);

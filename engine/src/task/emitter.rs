@@ -85,8 +85,8 @@ const UNANCHORED_BASE: u32 = 1 << 20;
 struct Execution {
     root: Root,
     parent: Child,
-    /// Child number of the next emission, and the increment per emission.
-    next: (u32, u32),
+    next_child: u32,
+    child_increment: u32,
     /// Streams that received a tuple, one bit each; streams from 15 on share a bit.
     used_streams: u16,
     /// Whether every task receives this input. Broadcast state may then be written, and there is no
@@ -96,22 +96,24 @@ struct Execution {
     verdict: Option<TreeVerdict>,
     /// Sequence number of the current tuple; 0 if the input is not a tuple.
     number: u64,
-    /// Streams that received an unanchored tuple, and the number of such tuples.
-    unanchored: (u16, u32),
+    unanchored_streams: u16,
+    unanchored_count: u32,
     /// Wall-clock reading in nanoseconds, cached for this input.
     wall_clock: Option<i64>,
 }
 
 impl Execution {
     #[inline]
-    fn new(root: Root, parent: Child, is_broadcast: bool) -> Self {
+    fn new(root: Root, parent: Child) -> Self {
         Execution {
             root,
             parent,
-            is_broadcast,
-            next: (0, 1),
+            is_broadcast: false,
+            next_child: 0,
+            child_increment: 1,
             used_streams: 0,
-            unanchored: (0, 0),
+            unanchored_streams: 0,
+            unanchored_count: 0,
             wall_clock: None,
             number: 0,
             verdict: None,
@@ -128,8 +130,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         outbox: &'a mut Outbox,
         env: &'a mut Env<'b, 'c>,
     ) -> Self {
-        let input = Execution::new(Root(0), Child::ROOT, false);
-        let time = component.timing.source.map(|(stream, field, _)| (stream, field));
+        let input = Execution::new(Root(0), Child::ROOT);
+        let time = component.timing.source.map(|source| (source.stream, source.field));
         let tracks_trees = env.cluster.recovery.tracks_tuples();
         let declared = component.streams.len() - usize::from(component.timing.stream.is_some());
         let is_traced = env.cx.is_traced();
@@ -247,7 +249,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     /// Starts the execution of an input. `broadcast` is true if every task receives it.
     #[inline]
     pub(crate) fn begin(&mut self, root: Root, parent: Child, broadcast: bool) {
-        self.input = Execution::new(root, parent, broadcast);
+        self.input = Execution { is_broadcast: broadcast, ..Execution::new(root, parent) };
     }
 
     /// Buffers the observation that the task executes the current input.
@@ -295,10 +297,10 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     #[cold]
     fn hold_or_fail(&mut self, head: &Head, from: TaskId) {
-        let Execution { next: (next_child, _), used_streams, unanchored, number, verdict, .. } =
+        let Execution { next_child, used_streams, unanchored_streams, number, verdict, .. } =
             self.input;
         let edges = self.outbox.edges_with(head, from);
-        let used_streams = used_streams & !unanchored.0;
+        let used_streams = used_streams & !unanchored_streams;
         if verdict.is_some() {
             return self.fail_tuple(head, edges);
         }
@@ -326,7 +328,9 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     #[cold]
     fn next_unanchored_child(&mut self, stream: StreamId) -> Child {
         self.charge();
-        let Execution { root, parent, unanchored: (streams, number), .. } = &mut self.input;
+        let Execution {
+            root, parent, unanchored_streams: streams, unanchored_count: number, ..
+        } = &mut self.input;
         *streams |= 1 << stream.0.min(15);
         *number += 1;
         let child = parent.step(UNANCHORED_BASE + *number);
@@ -343,7 +347,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     pub(crate) fn begin_watermark(&mut self, root: Root, parent: Child) {
         self.begin(root, parent, true);
         let Component { first_task, parallelism, .. } = *self.component;
-        self.input.next = ((self.task.0 - first_task.0).into(), parallelism.into());
+        self.input.next_child = (self.task.0 - first_task.0).into();
+        self.input.child_increment = parallelism.into();
     }
 
     pub(crate) fn prefetch_timers(&self, now: i64) {
@@ -493,8 +498,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     #[inline]
     fn next_child(&mut self) -> Child {
         self.charge();
-        let (next, increment) = self.input.next;
-        self.input.next.0 = next + increment;
+        let next = self.input.next_child;
+        self.input.next_child += self.input.child_increment;
         self.input.parent.step(next)
     }
 
@@ -558,7 +563,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     /// Returns the declared streams that received no anchored tuple, as bits.
     #[inline]
     pub(crate) fn unused_streams(&self) -> u16 {
-        self.declared_streams & !(self.input.used_streams & !self.input.unanchored.0)
+        self.declared_streams & !(self.input.used_streams & !self.input.unanchored_streams)
     }
 
     /// Reports the error of a spout or bolt, which fails the task.
@@ -811,8 +816,8 @@ impl BoltContext for Emitter<'_, '_, '_> {
         };
         let HeldTuple { head, edges, next_child, used_streams } = held;
         self.note(|step| step.held.push((head.root, HeldUse::Anchored)));
-        let anchor_execution = Execution::new(head.root, head.child, false);
-        let resumed = Execution { next: (next_child, 1), used_streams, ..anchor_execution };
+        let anchor_execution = Execution::new(head.root, head.child);
+        let resumed = Execution { next_child, used_streams, ..anchor_execution };
         let current = core::mem::replace(&mut self.input, resumed);
         let before = self.outbox.swap_tree((head.tree, edges));
         self.emit_to(stream, values);
@@ -820,7 +825,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if self.env.cx.bug(bugs::LATE_ANCHOR_IGNORED) {
             sent = edges;
         }
-        let Execution { next: (next_child, _), used_streams, .. } =
+        let Execution { next_child, used_streams, .. } =
             core::mem::replace(&mut self.input, current);
         self.outbox.unacked.hold(number, HeldTuple { head, edges: sent, next_child, used_streams });
     }

@@ -239,29 +239,29 @@ impl<'a, 'b> Env<'a, 'b> {
         task: TaskId,
         service: ServiceId,
     ) -> ServiceClient<'_, 'b> {
-        self.client(task, Some(service), false)
+        self.client(task, Some(service))
     }
 
     /// Returns the client of a source task. That of a spout without a service reaches no process.
     pub(crate) fn source_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
-        self.client(task, self.cluster.topology.component_of(task).service, false)
+        self.client(task, self.cluster.topology.component_of(task).service)
     }
 
     pub(crate) fn changelog_client(&mut self, task: TaskId) -> ServiceClient<'_, 'b> {
-        self.client(task, self.cluster.changelog_service(), true)
+        let client = self.client(task, self.cluster.changelog_service());
+        ServiceClient { id: ClientId { is_changelog: true, ..client.id }, ..client }
     }
 
-    fn client(
-        &mut self,
-        task: TaskId,
-        service: Option<ServiceId>,
-        is_changelog: bool,
-    ) -> ServiceClient<'_, 'b> {
+    fn client(&mut self, task: TaskId, service: Option<ServiceId>) -> ServiceClient<'_, 'b> {
         let cluster = self.cluster;
         let nodes = service.map_or(&[][..], |service| &cluster.services[service.index()]);
         self.flush_observations();
-        let id =
-            ClientId { task, generation: self.generation, lane: self.lane(task), is_changelog };
+        let id = ClientId {
+            task,
+            generation: self.generation,
+            lane: self.lane(task),
+            is_changelog: false,
+        };
         let (cx, links, control) = (&mut *self.cx, &mut self.links.clients, &mut *self.control);
         let timer_token = |id: ClientId, own| Token::Client(id.task, id.generation, own).pack();
         ServiceClient { id, nodes, cx, cluster, links, control, timer_token }

@@ -72,7 +72,7 @@ pub(crate) struct Outbox {
     has_timer_results: bool,
     /// Tuples that the bolt acks manually.
     pub(crate) unacked: HeldTuples,
-    joins: anchors::JoinedTrees,
+    joined_trees: anchors::JoinedTrees,
     pub(crate) meter: Meter,
 }
 
@@ -155,7 +155,7 @@ impl Outbox {
             firing_timers: 0,
             has_timer_results: false,
             unacked: HeldTuples::default(),
-            joins: anchors::JoinedTrees::default(),
+            joined_trees: anchors::JoinedTrees::default(),
             meter: Meter::default(),
             barrier_at: Instant::ZERO,
         }

@@ -105,7 +105,7 @@ impl Sink {
             Output::Topic(records) => {
                 records.outputs.extend(data.batch.heads().map(SinkOutput::new));
                 records.value_bytes += data.batch.values_size();
-                if let Some(topic) = &env.cluster.joins.published {
+                if let Some(topic) = &env.cluster.shared_topics.published {
                     records.texts.extend(topic.records(&env.cluster.topology, data));
                 }
             }

@@ -38,6 +38,12 @@ use reader::HostedReader;
 use state::SourceState;
 use watermarks::SourceTime;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RecordFailure {
+    TimedOut,
+    ConnectionLost,
+}
+
 /// A source task. Partition `p` belongs to the task with index `p % tasks` of its component.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
@@ -115,7 +121,7 @@ impl Source {
     /// Continues reading at these positions, and treats all earlier records as acked.
     pub(crate) fn seek(&mut self, positions: Vec<Root>) {
         self.tracker = Some(Box::new(SourceTracker::new(&positions)));
-        self.reader.code.restore(&positions);
+        self.reader.connector.restore(&positions);
         self.positions = positions;
     }
 
@@ -130,7 +136,7 @@ impl Source {
         } else if let Some(tracker) = &self.tracker {
             let done = tracker.pending.positions().into_iter();
             self.reader
-                .code
+                .connector
                 .restore(&done.map(|(partition, at)| Root::new(partition, at)).collect::<Vec<_>>());
         }
     }
@@ -195,7 +201,7 @@ impl Source {
             self.positions = self.initial_positions(env);
             let repeats = cluster.recovery.repeats_batches();
             self.batch_ends = repeats.then(|| Box::new(BatchEnds::new(&self.positions, &[])));
-            return self.reader.code.restore(&self.positions);
+            return self.reader.connector.restore(&self.positions);
         }
         self.positions.clone_from(&snapshot.positions);
         for position in &mut self.positions {
@@ -203,7 +209,7 @@ impl Source {
                 *position = Root::new(position.partition(), position.offset() + 1);
             }
         }
-        self.reader.code.restore(&self.positions);
+        self.reader.connector.restore(&self.positions);
         if cluster.recovery.repeats_batches() && !env.cx.bug(bugs::BATCH_END_FORGOTTEN) {
             self.batch_ends = Some(Box::new(BatchEnds::new(&self.positions, &saved.batch_ends)));
         }
@@ -571,15 +577,15 @@ impl Source {
             tracker.acker.rotate();
         }
         let timed_out = tracker.pending.rotate();
-        self.fail(&timed_out, true, env);
+        self.fail(&timed_out, RecordFailure::TimedOut, env);
         if self.shares_queue() {
             self.reader.failed.extend(timed_out);
             self.report_outcomes(env);
         }
     }
 
-    /// Fails records that have timed out or were lost with a connection.
-    pub(crate) fn fail(&mut self, roots: &[Root], timed_out: bool, env: &mut Env) {
+    fn fail(&mut self, roots: &[Root], cause: RecordFailure, env: &mut Env) {
+        let timed_out = cause == RecordFailure::TimedOut;
         let Some(tracker) = &mut self.tracker else { return };
         let (task, generation) = (self.task, env.generation);
         for &root in roots {

@@ -94,7 +94,7 @@ fn panel(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> Panel {
     }
     let heights = layers.iter().flat_map(Layer::y_values);
     let unit = Measure::RecoveryTime.unit();
-    let y = Axis::covering("recovery time", unit, false, heights);
+    let y = Axis::linear("recovery time", unit, heights);
     Panel { title: String::new(), x, y, layers }
 }
 

@@ -296,7 +296,7 @@ fn overhead_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
         (x.from, x.to) = (first.interval / half_step, last.interval * half_step);
     }
     let heights = layers.iter().flat_map(Layer::y_values);
-    let y = Axis::covering("share of the task's CPU time", Unit::Share, false, heights);
+    let y = Axis::linear("share of the task's CPU time", Unit::Share, heights);
     Panel { title: "Overhead".to_string(), x, y, layers }
 }
 

@@ -16,6 +16,11 @@ pub struct Axis {
 }
 
 impl Axis {
+    pub fn linear(label: &str, unit: Unit, values: impl Iterator<Item = f64>) -> Axis {
+        let log = false;
+        Axis::covering(label, unit, log, values)
+    }
+
     pub fn covering(label: &str, unit: Unit, log: bool, values: impl Iterator<Item = f64>) -> Axis {
         let values: Vec<f64> =
             values.filter(|value| value.is_finite() && (!log || *value > 0.0)).collect();

@@ -33,7 +33,7 @@ fn plot() -> Plot {
     }
     let x = Axis::covering("interval", Unit::Seconds, true, points.iter().map(|point| point.0));
     let heights = layers.iter().flat_map(Layer::y_values).collect::<Vec<_>>();
-    let y = Axis::covering("outage", Unit::Seconds, false, heights.into_iter());
+    let y = Axis::linear("outage", Unit::Seconds, heights.into_iter());
     Plot {
         title: "A title that is long enough to be broken into two lines, which it has to be, for \
                 it goes on and on"

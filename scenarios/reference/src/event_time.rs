@@ -370,27 +370,30 @@ pub(crate) fn find_timer(cell: &Value, timer: (TimeDomain, i64)) -> Result<usize
     }
 }
 
-/// Adds a timer to a cell if `is_set`, or deletes it otherwise. Returns whether it was added.
-pub(crate) fn set_timer(cell: &mut Value, timer: (TimeDomain, i64), is_set: bool) -> bool {
-    let new = match timer {
-        (TimeDomain::Event, time) => Value::Int(time),
-        (TimeDomain::Processing, time) => Value::Float(time as f64),
-    };
-    match (find_timer(cell, decode_timer(&new)), is_set, &mut *cell) {
-        (Ok(_), true, _) | (Err(_), false, _) => return false,
-        (Ok(index), _, Value::List(timers)) => {
-            Arc::make_mut(timers).remove(index);
-            if let [only] = &timers[..] {
-                *cell = only.clone();
-            }
-        }
-        (Ok(_), _, _) => *cell = Value::Null,
-        (Err(_), _, Value::Null) => *cell = new,
-        (Err(index), _, Value::List(timers)) => Arc::make_mut(timers).insert(index, new),
-        (Err(0), _, later) => *cell = Value::List(vec![new, later.clone()].into()),
-        (Err(_), _, earlier) => *cell = Value::List(vec![earlier.clone(), new].into()),
+fn encode_timer(domain: TimeDomain, time: i64) -> Value {
+    if domain == TimeDomain::Event { Value::Int(time) } else { Value::Float(time as f64) }
+}
+
+/// Returns whether the timer is new in the cell.
+pub(crate) fn add_timer(cell: &mut Value, domain: TimeDomain, time: i64) -> bool {
+    let new = encode_timer(domain, time);
+    match (find_timer(cell, decode_timer(&new)), &mut *cell) {
+        (Ok(_), _) => return false,
+        (Err(_), Value::Null) => *cell = new,
+        (Err(index), Value::List(timers)) => Arc::make_mut(timers).insert(index, new),
+        (Err(0), later) => *cell = Value::List(vec![new, later.clone()].into()),
+        (Err(_), earlier) => *cell = Value::List(vec![earlier.clone(), new].into()),
     }
-    is_set
+    true
+}
+
+pub(crate) fn delete_timer(cell: &mut Value, domain: TimeDomain, time: i64) {
+    let Ok(index) = find_timer(cell, decode_timer(&encode_timer(domain, time))) else { return };
+    let Value::List(timers) = cell else { return *cell = Value::Null };
+    Arc::make_mut(timers).remove(index);
+    if let [only] = &timers[..] {
+        *cell = only.clone();
+    }
 }
 
 /// A late tuple with its root record. Shared between clones of a run.

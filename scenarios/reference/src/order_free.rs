@@ -16,7 +16,7 @@ use std::sync::Arc;
 use stormglass_api::component::{Bolt, ComponentError, Outcome, Spout};
 use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_api::log::{InputLog, PartitionLog, RecordRange};
-use stormglass_api::time::{BEGINNING, END, TimeDomain, Timer};
+use stormglass_api::time::{BEGINNING, END, TimeDomain, Timer, WatermarkSource};
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
 use stormglass_api::value::{Value, fingerprint, push_row};
 use stormglass_sim::sorted::ColdSort;
@@ -25,7 +25,7 @@ use stormglass_verdict::finding::{Finding, OutputRow, StateRow, UserText};
 use stormglass_verdict::report::Findings;
 
 use super::dataflow::{ComponentRouting, Dataflow, KeyGroupAssigner, hash_fields};
-use super::event_time::set_timer;
+use super::event_time::delete_timer;
 use super::grouping::{ExpectedTargets, GroupingRouter};
 use super::keyed_state::OracleTable;
 use super::results::SinkResults;
@@ -661,7 +661,7 @@ impl BlockReplay<'_> {
         {
             (self.time, self.watermark) = (at, at);
             let outcome = table.with_row(hash, &key, |mut row| {
-                row.update(slot.into(), &mut |cell| _ = set_timer(cell, (domain, at), false));
+                row.update(slot.into(), &mut |cell| delete_timer(cell, domain, at));
                 let mut execution = Execution::new(&mut *self, Some(row), operator_state);
                 (true, bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution))
             });
@@ -711,8 +711,8 @@ impl BlockReplay<'_> {
             event_time_error,
             ..
         } = &mut *self;
-        if let Some((_, field, _)) =
-            component.timing.source.filter(|(source, ..)| source.0 == stream)
+        if let Some(WatermarkSource { field, .. }) =
+            component.timing.source.filter(|source| source.stream.0 == stream)
         {
             match &values[usize::from(field)] {
                 Value::Int(event_time) => *time = *event_time,

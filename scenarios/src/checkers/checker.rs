@@ -27,6 +27,13 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 use super::checkpoints::files::FileDefect;
 use crate::outcome::Why;
 
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct MembershipSize {
+    /// Number of voters in the new configuration.
+    pub(crate) voters: u16,
+    pub(crate) joint: bool,
+}
+
 /// Static description of a run, from which checkers take their settings.
 #[derive(Clone, Debug)]
 pub(crate) struct RunDescription {
@@ -161,8 +168,8 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) tables: Vec<(NodeId, LatestRows)>,
     /// A worker that has tasks of the current assignment although its supervisor is not a member.
     pub(crate) non_member: Option<(Generation, NodeId)>,
-    /// The membership that each coordinator uses: the number of voters, and whether it is joint.
-    pub(crate) memberships: Vec<(NodeId, (u16, bool))>,
+    /// The membership that each coordinator uses.
+    pub(crate) memberships: Vec<(NodeId, MembershipSize)>,
     /// Input replicas that their leader considers in sync, except those with a damaged disk.
     pub(crate) in_sync: Vec<ReplicaStatus>,
     pub(crate) file_defects: Vec<FileDefect>,

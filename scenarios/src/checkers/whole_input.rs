@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::InputLog;
-use stormglass_api::time::{BEGINNING, LateTuple};
+use stormglass_api::time::{BEGINNING, LateTuple, WatermarkSource};
 use stormglass_api::topology::{
     Component, ComponentKind, Delivery, ReadPartition, SourceKind, TableChecksum, WholeInput,
     WholeRun,
@@ -305,7 +305,7 @@ impl WholeInputCheck {
     /// spout allows, or because its partition can become idle.
     fn can_be_late(&self) -> bool {
         self.dataflow.topology.components().iter().any(|spout| {
-            let Some((.., strategy)) = spout.timing.source else { return false };
+            let Some(WatermarkSource { strategy, .. }) = spout.timing.source else { return false };
             let has_late = |times: &Vec<i64>| {
                 let mut highest = BEGINNING;
                 times.iter().any(|time| {

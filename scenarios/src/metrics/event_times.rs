@@ -1,8 +1,8 @@
 //! Event time in the input partitions, and the partitions that hold back watermarks.
 
 use stormglass_api::ids::{ComponentId, Partition, TaskId};
-use stormglass_api::time::BEGINNING;
 use stormglass_api::time::source_watermarks::PartitionTime;
+use stormglass_api::time::{BEGINNING, WatermarkSource};
 use stormglass_api::topology::Component;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::sorted::SortedMap;
@@ -16,9 +16,15 @@ pub(crate) type SpoutPartition = (ComponentId, Partition);
 pub(crate) struct EventTimes {
     last_sample: Instant,
     sources: SortedMap<SpoutPartition, SourceTime>,
-    /// By bolt: the longest watermark stall, the partition that caused it, and that partition's
-    /// highest event time.
-    pub(crate) longest_stalls: SortedMap<ComponentId, (Span, SpoutPartition, Option<i64>)>,
+    pub(crate) longest_stalls: SortedMap<ComponentId, WatermarkStall>,
+}
+
+/// A time during which a partition held back the watermark of a bolt.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct WatermarkStall {
+    pub(crate) length: Span,
+    pub(crate) source: SpoutPartition,
+    pub(crate) highest_time: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,7 +52,7 @@ impl EventTimes {
     ) {
         for (task, partitions) in tasks {
             let spout = dataflow.topology.component_of(task);
-            let Some((.., strategy)) = spout.timing.source else { continue };
+            let Some(WatermarkSource { strategy, .. }) = spout.timing.source else { continue };
             for read in partitions {
                 let known = self.sources.entry((spout.id, read.partition)).or_default();
                 if read.highest > known.highest {
@@ -73,7 +79,7 @@ impl EventTimes {
                 time.stalled_at = now;
                 self.sources.insert(source, time);
             }
-            let stall = (time.stalled, source, time.highest);
+            let stall = WatermarkStall { length: time.stalled, source, highest_time: time.highest };
             let longest = self.longest_stalls.entry(bolt.id).or_insert(stall);
             *longest = stall.max(*longest);
         }

@@ -92,7 +92,7 @@ impl SimulatedCluster {
         observer.is_judging = !setup.lacks_input();
         observer.control_events = record.control_events.then(Vec::new);
         observer.rows = setup.row_recorder(
-            layout.joins.published.map(|join| topology.component(join.sink).name.as_str()),
+            layout.shared_topics.published.map(|join| topology.component(join.sink).name.as_str()),
         );
         if record.history {
             observer.start_recording(record.brief_history);
@@ -254,7 +254,7 @@ impl SimulatedCluster {
 
 /// Returns the input that the job's own processes hold, without a topic on another job's brokers.
 fn own_input(setup: &Setup, layout: &ClusterLayout) -> InputLog {
-    if layout.joins.read_from.is_empty() {
+    if layout.shared_topics.read_from.is_empty() {
         return setup.log.clone();
     }
     let empty = vec![Vec::new(); setup.scenario.input.partitions.into()];

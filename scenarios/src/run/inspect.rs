@@ -25,7 +25,7 @@ use super::cluster::SimulatedCluster;
 use super::faults::{FaultInjector, FaultState};
 use super::warnings;
 use crate::checkers::checker::{
-    AckerStatus, ClusterSnapshot, ReplicaStatus, RunnableTask, UploadStatus,
+    AckerStatus, ClusterSnapshot, MembershipSize, ReplicaStatus, RunnableTask, UploadStatus,
 };
 use crate::metrics::event_times::EventTimes;
 use crate::observer::CheckpointStorageEvent;
@@ -143,7 +143,8 @@ impl Inspector {
                 true => DEFAULT_INTERVAL,
             };
         let summarize = |(node, membership): (NodeId, &Membership)| {
-            (node, (membership.voters.len() as u16, membership.is_joint()))
+            let voters = membership.voters.len() as u16;
+            (node, MembershipSize { voters, joint: membership.is_joint() })
         };
         let snapshot = ClusterSnapshot {
             now,
@@ -297,7 +298,7 @@ fn runnable_tasks(
     let NetworkSettings { patience, keepalive, .. } = cluster.setup.scenario.network;
     let metrics = &world.watcher().metrics;
     let mut brokers = cluster.layout.nodes(Role::Broker);
-    brokers.extend(&cluster.layout.joins.read_from);
+    brokers.extend(&cluster.layout.shared_topics.read_from);
     let all_calm_since =
         |nodes: &[NodeId]| nodes.iter().map(calm_since_of).fold(Instant::ZERO, Ord::max);
     let role_calm_since = |role| all_calm_since(&cluster.layout.nodes(role));

@@ -135,7 +135,8 @@ pub(super) fn compare_with_topic(
     broker: NodeId,
     contents: &TopicContents,
 ) {
-    let (Some(topic), topology) = (cluster.layout.joins.published, &cluster.setup.topology) else {
+    let (Some(topic), topology) = (cluster.layout.shared_topics.published, &cluster.setup.topology)
+    else {
         return;
     };
     let sink = topology.component(topic.sink);

@@ -276,8 +276,8 @@ fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> V
         });
         let longest = event_times.longest_stalls.get(&component.id);
         let past_stall = longest
-            .filter(|(time, ..)| *time >= STALL_THRESHOLD)
-            .map(|&(time, source, highest)| (source, highest, Stall::Past(time)));
+            .filter(|stall| stall.length >= STALL_THRESHOLD)
+            .map(|stall| (stall.source, stall.highest_time, Stall::Past(stall.length)));
         let stall = current_stall.or(past_stall).filter(|(source, ..)| !reported.contains(source));
         let Some((source @ (spout, partition), highest, extent)) = stall else { continue };
         reported.push(source);
@@ -286,7 +286,7 @@ fn stalled_watermarks(cluster: &SimulatedCluster, event_times: &EventTimes) -> V
         let newest = highest.map(|time| Name(timestamp_text(time)));
         let spout = dataflow.topology.component(spout);
         let (strategy, spout) = (spout.timing.source, component_name(spout));
-        let idles = strategy.is_some_and(|(.., strategy)| strategy.idle.is_some());
+        let idles = strategy.is_some_and(|source| source.strategy.idle.is_some());
         warnings.push(match extent {
             Stall::Current { waiting } => {
                 Warning::WatermarkStands { bolt, waiting, spout, topic, partition, newest, idles }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_api::topology::{ServiceBinding, Topology};
-use stormglass_cluster::cluster::topics_between_jobs::TopicJoins;
+use stormglass_cluster::cluster::topics_between_jobs::SharedTopics;
 use stormglass_format::scenario::{Medium, Role, Scenario, Target};
 use stormglass_sim::machine::Domain;
 use stormglass_sim::node::{MachineId, NodeId};
@@ -40,7 +40,7 @@ pub struct ClusterLayout {
     shared_supervisor: Option<NodeId>,
     /// `None` for the first job of a world.
     guest: Option<Arc<Guest>>,
-    pub joins: TopicJoins,
+    pub shared_topics: SharedTopics,
     /// Time for which records arrive in the topic of another job that this one reads.
     pub topic_duration: Span,
 }
@@ -86,7 +86,7 @@ impl ClusterLayout {
             zones: cluster.zones,
             shared_supervisor: None,
             guest: None,
-            joins: TopicJoins::default(),
+            shared_topics: SharedTopics::default(),
             topic_duration: Span::ZERO,
         }
     }
@@ -111,13 +111,13 @@ impl ClusterLayout {
 
     /// Makes the job read its first topic from the brokers of another job.
     pub fn read_topic(&mut self, publisher: ServiceBinding, brokers: Vec<NodeId>, duration: Span) {
-        self.joins.publisher = Some(publisher);
-        (self.joins.read_from, self.topic_duration) = (brokers, duration);
+        self.shared_topics.publisher = Some(publisher);
+        (self.shared_topics.read_from, self.topic_duration) = (brokers, duration);
     }
 
     /// Whether a process belongs to this topology, or has a topic that it reads.
     pub fn depends_on(&self, node: NodeId) -> bool {
-        self.contains(node) || self.joins.read_from.contains(&node)
+        self.contains(node) || self.shared_topics.read_from.contains(&node)
     }
 
     /// Creates the layout of a job that joins the `earlier` jobs of a world, in which there are

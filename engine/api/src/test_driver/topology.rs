@@ -13,7 +13,7 @@ use crate::grouping::java;
 use crate::ids::{ComponentId, Root, TaskId};
 use crate::state::foreign::ForeignRead;
 use crate::state_table::Key;
-use crate::time::{LateTuple, TimeDomain, Timing};
+use crate::time::{LateTuple, TimeDomain, Timing, WatermarkSource};
 use crate::topology::stream::DEFAULT_STREAM;
 use crate::topology::{Component, ComponentKind, Grouping, Topology};
 use crate::value::{Value, fingerprint};
@@ -270,7 +270,7 @@ impl TopologyHarness {
             draws: &mut self.draws,
         };
         spout.clone().next(record, &mut collector)?;
-        if let Some((stream, field, _)) = component.timing.source {
+        if let Some(WatermarkSource { stream, field, .. }) = component.timing.source {
             let stream = &component.streams[usize::from(stream.0)].name;
             for tuple in collector.emitted.iter().filter(|tuple| *stream == tuple.stream) {
                 let time = &tuple.values[usize::from(field)];

@@ -26,7 +26,7 @@ impl FailoverRegions {
     pub fn pipelined(topology: &Topology) -> Self {
         let needs_all = |component: &Component| {
             !component.reads.is_empty()
-                || component.timing.source.is_some_and(|(.., time)| time.drift.is_some())
+                || component.timing.source.is_some_and(|source| source.strategy.drift.is_some())
         };
         let mut lowest: Vec<TaskId> = (1..=topology.tasks()).map(TaskId).collect();
         for to in (1..=topology.tasks()).map(TaskId) {

@@ -14,7 +14,7 @@ use crate::message::Data;
 use crate::model::sink_output::TextRecord;
 
 #[derive(Clone, Debug, Default)]
-pub struct TopicJoins {
+pub struct SharedTopics {
     pub published: Option<PublishedTopic>,
     /// The service of another job that holds the first topic of the input.
     pub publisher: Option<ServiceBinding>,

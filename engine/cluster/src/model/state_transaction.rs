@@ -59,29 +59,25 @@ impl TxState {
         }
     }
 
-    /// Returns the following state. A recovery ends at the committed transaction and stays there.
-    pub const fn next(self, recovering: bool) -> TxState {
-        let TxState { txid, phase } = self;
-        match (phase, recovering) {
-            (TransactionPhase::Preparing, false) => {
-                TxState { txid, phase: TransactionPhase::Committing }
-            }
-            (TransactionPhase::Preparing, true) => {
-                TxState { txid: Txid(txid.0 - 1), phase: TransactionPhase::Committed }
-            }
-            (TransactionPhase::Committing, _) => {
-                TxState { txid, phase: TransactionPhase::Committed }
-            }
-            (TransactionPhase::Committed, false) => {
-                TxState { txid: Txid(txid.0 + 1), phase: TransactionPhase::Preparing }
-            }
-            (TransactionPhase::Committed, true) => self,
-        }
+    pub const fn next(self) -> TxState {
+        let (txid, phase) = match self.phase {
+            TransactionPhase::Preparing => (self.txid, TransactionPhase::Committing),
+            TransactionPhase::Committing => (self.txid, TransactionPhase::Committed),
+            TransactionPhase::Committed => (Txid(self.txid.0 + 1), TransactionPhase::Preparing),
+        };
+        TxState { txid, phase }
+    }
+
+    /// Returns the committed transaction at which a recovery ends.
+    pub const fn recovered(self) -> TxState {
+        let rolls_back = matches!(self.phase, TransactionPhase::Preparing);
+        let txid = if rolls_back { Txid(self.txid.0 - 1) } else { self.txid };
+        TxState { txid, phase: TransactionPhase::Committed }
     }
 
     /// Whether the checkpoint spout can move from this state to `next` in one step.
     pub fn leads_to(self, next: TxState) -> bool {
-        next != self && (next == self.next(false) || next == self.next(true))
+        next != self && (next == self.next() || next == self.recovered())
     }
 
     /// Returns the newest transaction that can no longer be rolled back.

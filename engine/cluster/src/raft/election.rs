@@ -18,6 +18,12 @@ use crate::raft::output::{RaftOutput, RaftPoint};
 use crate::raft::replica::{LeaderState, Raft};
 use crate::raft::types::{Index, RaftRole, ReplicaId, Term};
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ElectionCause {
+    Timeout,
+    Transfer,
+}
+
 impl Raft {
     /// "Election timeouts are chosen randomly from a fixed interval" (3.4).
     pub(super) fn reset_election_timer(&mut self, now: Instant) {
@@ -103,7 +109,13 @@ impl Raft {
 
     /// "To begin an election, a follower increments its current term and transitions to candidate
     /// state. It then votes for itself and issues RequestVote RPCs" (3.4).
-    pub(super) fn campaign(&mut self, transfer: bool, now: Instant, out: &mut Vec<RaftOutput>) {
+    pub(super) fn campaign(
+        &mut self,
+        cause: ElectionCause,
+        now: Instant,
+        out: &mut Vec<RaftOutput>,
+    ) {
+        let transfer = cause == ElectionCause::Transfer;
         assert!(self.leader_state.is_none(), "a leader does not campaign");
         self.term.0 += 1;
         self.vote = Some(self.id);
@@ -208,7 +220,7 @@ impl Raft {
         let may_grant = |id| self.votes.get(&id).is_none_or(|granted| *granted);
         if self.quorum_value(&electorate, has_granted, out) == Some(true) {
             match self.role {
-                RaftRole::PreCandidate => self.campaign(false, now, out),
+                RaftRole::PreCandidate => self.campaign(ElectionCause::Timeout, now, out),
                 _ => self.become_leader(now, out),
             }
         } else if self.quorum_value(&electorate, may_grant, out) != Some(true) {

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
+use super::election::ElectionCause;
 use crate::raft::bugs;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, bug};
@@ -72,7 +73,7 @@ impl Raft {
     pub(super) fn on_timeout_now(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
         let is_eligible = self.role == RaftRole::Follower && self.membership.is_voter(self.id);
         if is_eligible && !self.has_pending_change(out) {
-            self.campaign(true, now, out);
+            self.campaign(ElectionCause::Transfer, now, out);
         }
     }
 }

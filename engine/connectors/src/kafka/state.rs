@@ -111,8 +111,10 @@ impl BrokerState {
             ..BrokerSettings::default()
         });
         let mut sinks = SinkTopics::new(cluster, service, partitions, &mut topics);
-        let read =
-            cluster.joins.published.filter(|join| sinks.sinks().any(|sink| sink.id == join.sink));
+        let read = cluster
+            .shared_topics
+            .published
+            .filter(|join| sinks.sinks().any(|sink| sink.id == join.sink));
         sinks.read = read.map(|topic| Box::new(ReadTopic::new(topic, &mut topics)));
         BrokerState {
             sinks,
@@ -133,7 +135,7 @@ impl BrokerState {
     }
 
     pub(super) fn sealed_topic(&self) -> Option<TopicContents> {
-        let sink = self.cluster.joins.published?.sink;
+        let sink = self.cluster.shared_topics.published?.sink;
         self.read_topic()?.contents(|id| self.cluster.topology.component_of(id.task).id == sink)
     }
 
@@ -282,7 +284,7 @@ impl BrokerState {
             self.next_cleanup_at = *now + CLEANUP_INTERVAL_MS;
             topics.forget_expired(*now);
             topics.apply_retention(*now);
-            let compacted = self.sinks.partitions(topics, true);
+            let compacted = self.sinks.compacted(topics);
             if !compacted.is_empty()
                 || self.sinks.read.as_ref().is_some_and(|read| read.awaits_readers())
             {
@@ -339,7 +341,7 @@ impl BrokerState {
 
     /// Takes a snapshot, and deletes the records that it leaves out.
     pub(super) fn snapshot(&mut self, cx: &mut Cx) -> StateSnapshot {
-        let uncompacted = self.sinks.partitions(&self.topics, false);
+        let uncompacted = self.sinks.uncompacted(&self.topics);
         for partition in uncompacted {
             let log = self.topics.log(&partition).expect("no topic is deleted");
             let stable = log.range(Isolation::ReadCommitted).end;

@@ -193,7 +193,7 @@ impl SinkDatabase {
         cx.publish(&self.written_rows(transaction));
         let bug = Some(bugs::COMMIT_PREPARED_DISCARDS).filter(|bug| cx.bug(*bug));
         self.database.bugs = BugSwitches::new(bug);
-        assert_eq!(self.database.finish_prepared(&prepared_name(id), true), Ok(()));
+        assert_eq!(self.database.commit_prepared(&prepared_name(id)), Ok(()));
     }
 
     fn roll_back(&mut self, id: GlobalId, cx: &mut SystemContext) {
@@ -202,7 +202,7 @@ impl SinkDatabase {
             return self.database.roll_back(transaction);
         }
         cx.abort(&self.written_rows(transaction));
-        assert_eq!(self.database.finish_prepared(&prepared_name(id), false), Ok(()));
+        assert_eq!(self.database.rollback_prepared(&prepared_name(id)), Ok(()));
     }
 }
 

@@ -10,6 +10,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::{cast, datetime};
 
+use crate::text::TimestampStyle;
 use crate::{DecodedRows, FormatColumn, RowFormat, error, text, utf8};
 
 /// Length above which Jackson, and therefore Flink, puts any text between quotes.
@@ -72,7 +73,7 @@ impl CsvFormat {
             _ if ty.is_text() => Some(Value::from(field.unwrap_or_default())),
             _ if ty.is_nested() => self.parse_nested(field.unwrap_or_default(), ty),
             Some(field) if self.is_export => parse_exported(field, ty),
-            _ => text::parse(field.unwrap_or_default().trim(), ty, false),
+            _ => text::parse(field.unwrap_or_default().trim(), ty, TimestampStyle::Sql),
         }
     }
 
@@ -174,7 +175,7 @@ impl CsvFormat {
                 let item = |(at, item)| self.unquoted(item, ty.item_type(at));
                 items.iter().enumerate().map(item).collect::<Vec<_>>().join(&self.element_delimiter)
             }
-            _ => text::write(value, ty, false),
+            _ => text::write(value, ty, TimestampStyle::Sql),
         }
     }
 }

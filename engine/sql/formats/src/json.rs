@@ -11,6 +11,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
 
+use crate::text::TimestampStyle;
 use crate::{DecodedRows, FormatColumn, RowFormat, error, text, utf8};
 
 /// Flink's `json` format: a record is an object, or an array of objects. A column is the field with
@@ -22,8 +23,7 @@ pub struct JsonFormat {
     pub fail_on_missing_field: bool,
     /// Whether a bad field is null, and a record that is no object is skipped.
     pub ignore_parse_errors: bool,
-    /// Whether a timestamp has a `T` between date and time, as in ISO 8601, instead of a blank.
-    pub has_iso_timestamps: bool,
+    pub timestamps: TimestampStyle,
     /// Whether a decimal is written as `100.00` instead of `1E+2`.
     pub has_plain_decimals: bool,
     /// Whether nulls are left out of the objects that are written.
@@ -162,7 +162,7 @@ fn compact(json: &str) -> String {
 impl JsonFormat {
     /// Converts one value. Returns `None` if it does not fit the type.
     pub(crate) fn parse_field(&self, json: &str, ty: SqlType) -> Option<Value> {
-        let parse = |text: &str| text::parse(text, ty, self.has_iso_timestamps);
+        let parse = |text: &str| text::parse(text, ty, self.timestamps);
         match json.as_bytes()[0] {
             b'n' => Some(Value::Null),
             _ if ty.is_nested() => self.parse_nested(json, ty),
@@ -196,7 +196,10 @@ impl JsonFormat {
                 let fields = serde_json::Deserializer::from_str(json).deserialize_map(FieldLister);
                 let fields = fields.ok()?.into_iter();
                 let entries = fields.map(|(key, json)| {
-                    Some((text::parse(&key, *key_type, false)?, item(json.get(), *ty)?))
+                    Some((
+                        text::parse(&key, *key_type, TimestampStyle::Sql)?,
+                        item(json.get(), *ty)?,
+                    ))
                 });
                 entries.collect::<Option<Vec<_>>>().map(cast::map_of)
             }
@@ -229,7 +232,7 @@ impl JsonFormat {
                     Some(value) => value,
                     None if self.ignore_parse_errors => Value::Null,
                     None => {
-                        let hint = text::hint(column.ty, self.has_iso_timestamps);
+                        let hint = text::hint(column.ty, self.timestamps);
                         return Err(column.mismatch(json, &hint));
                     }
                 },
@@ -278,7 +281,7 @@ impl JsonFormat {
     }
 
     pub(crate) fn write_value(&self, out: &mut String, value: &Value, ty: SqlType) -> Outcome {
-        let text = || text::write(value, ty, self.has_iso_timestamps);
+        let text = || text::write(value, ty, self.timestamps);
         match (value, ty) {
             (Value::Null, _) => *out += "null",
             (_, SqlType::Row(row)) => {

@@ -11,6 +11,7 @@ use crate::debezium::DebeziumJsonFormat;
 use crate::json::{JsonFormat, NullMapKeys};
 use crate::raw::RawFormat;
 use crate::table::description::{TableDescription, TableFormat};
+use crate::text::TimestampStyle;
 use crate::{FormatColumn, RowFormat};
 
 /// Options of all formats that are based on JSON.
@@ -69,9 +70,11 @@ impl FormatOptions {
             ("charset", "utf-8" | "utf8") | ("endianness", "big-endian") => {}
             ("charset", _) => return Err("only 'UTF-8' is supported"),
             ("endianness", _) => return Err("only 'big-endian' is supported"),
-            ("timestamp-format.standard", _) if value == "SQL" => json.has_iso_timestamps = false,
+            ("timestamp-format.standard", _) if value == "SQL" => {
+                json.timestamps = TimestampStyle::Sql
+            }
             ("timestamp-format.standard", _) if value == "ISO-8601" => {
-                json.has_iso_timestamps = true;
+                json.timestamps = TimestampStyle::Iso;
             }
             ("timestamp-format.standard", _) => return Err("write 'SQL' or 'ISO-8601'"),
             ("map-null-key.mode", "fail") => json.null_keys = NullMapKeys::Fail,

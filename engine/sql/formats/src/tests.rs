@@ -9,6 +9,7 @@ use crate::csv::CsvFormat;
 use crate::debezium::DebeziumJsonFormat;
 use crate::json::JsonFormat;
 use crate::raw::RawFormat;
+use crate::text::TimestampStyle;
 use crate::{FormatColumn, RowFormat};
 
 fn columns(declared: &str) -> Vec<FormatColumn> {
@@ -163,7 +164,7 @@ fn each_format_reads_what_it_writes() {
     let csv = CsvFormat { null_literal: Some(String::new()), ..CsvFormat::default() };
     let written = csv.encode(&columns, RowKind::Insert, &row).unwrap().unwrap();
     assert_eq!(written, br#"100.00,1.0E7,"2026-01-02 03:04:05.12",true,"a,""b""","#);
-    let json = JsonFormat { has_iso_timestamps: true, ..JsonFormat::default() };
+    let json = JsonFormat { timestamps: TimestampStyle::Iso, ..JsonFormat::default() };
     let debezium = DebeziumJsonFormat { has_schema: true, json: json.clone() };
     for (format, kind) in [
         (&csv as &dyn RowFormat, RowKind::Insert),

@@ -6,8 +6,21 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::{cast, datetime, decimal};
 
-/// Parses a text as a value of type `ty`. With `is_iso`, a `T` separates date and time.
-pub(super) fn parse(text: &str, ty: SqlType, is_iso: bool) -> Option<Value> {
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum TimestampStyle {
+    #[default]
+    Sql,
+    Iso,
+}
+
+impl TimestampStyle {
+    /// Returns the letter between date and time.
+    fn separator(self) -> char {
+        if self == TimestampStyle::Iso { 'T' } else { ' ' }
+    }
+}
+
+pub(super) fn parse(text: &str, ty: SqlType, style: TimestampStyle) -> Option<Value> {
     Some(match ty {
         ty if ty.is_text() => Value::from(text),
         SqlType::Boolean => Value::Bool(text.trim().eq_ignore_ascii_case("true")),
@@ -19,8 +32,8 @@ pub(super) fn parse(text: &str, ty: SqlType, is_iso: bool) -> Option<Value> {
             Value::Int(datetime::parse_date(text)?)
         }
         SqlType::Time(_) => Value::Int(parse_time(text)?),
-        SqlType::Timestamp(_) => Value::Int(parse_timestamp(text, is_iso)?),
-        SqlType::TimestampLtz(_) => Value::Int(parse_timestamp(text.strip_suffix('Z')?, is_iso)?),
+        SqlType::Timestamp(_) => Value::Int(parse_timestamp(text, style)?),
+        SqlType::TimestampLtz(_) => Value::Int(parse_timestamp(text.strip_suffix('Z')?, style)?),
         SqlType::Bytes => Value::Bytes(BASE64_STANDARD.decode(text).ok()?.into()),
         _ => return None,
     })
@@ -32,22 +45,22 @@ fn parse_time(text: &str) -> Option<i64> {
     datetime::parse_time(text).filter(|_| has_all_digits)
 }
 
-fn parse_timestamp(text: &str, is_iso: bool) -> Option<i64> {
-    if !is_iso
+fn parse_timestamp(text: &str, style: TimestampStyle) -> Option<i64> {
+    if style == TimestampStyle::Sql
         && let Some((time, length)) = datetime::scan_timestamp(text.as_bytes())
         && length == text.len()
     {
         return Some(time);
     }
     let (date, time) = text.split_at_checked("yyyy-MM-dd".len())?;
-    let time = time.strip_prefix(if is_iso { 'T' } else { ' ' })?;
-    let (days, time) = match (is_iso, time) {
-        (true, time) if time.len() == "HH:mm".len() => {
+    let time = time.strip_prefix(style.separator())?;
+    let (days, time) = match (style, time) {
+        (TimestampStyle::Iso, time) if time.len() == "HH:mm".len() => {
             (datetime::parse_date(date)?, parse_time(&format!("{time}:00"))?)
         }
-        (true, time) => (datetime::parse_date(date)?, parse_time(time)?),
-        (false, "24:00:00") => (parse_clamped_date(date)?, datetime::DAY),
-        (false, time) => (parse_clamped_date(date)?, parse_time(time)?),
+        (TimestampStyle::Iso, time) => (datetime::parse_date(date)?, parse_time(time)?),
+        (TimestampStyle::Sql, "24:00:00") => (parse_clamped_date(date)?, datetime::DAY),
+        (TimestampStyle::Sql, time) => (parse_clamped_date(date)?, parse_time(time)?),
     };
     Some(days * datetime::DAY + time)
 }
@@ -62,8 +75,8 @@ fn parse_clamped_date(text: &str) -> Option<i64> {
 }
 
 /// Returns the remedy for a text that is no value of a timestamp type.
-pub(super) fn hint(ty: SqlType, is_iso: bool) -> String {
-    let separator = if is_iso { 'T' } else { ' ' };
+pub(super) fn hint(ty: SqlType, style: TimestampStyle) -> String {
+    let separator = style.separator();
     let zone = match ty {
         SqlType::Timestamp(_) => "",
         SqlType::TimestampLtz(_) => "Z",
@@ -73,7 +86,7 @@ pub(super) fn hint(ty: SqlType, is_iso: bool) -> String {
 }
 
 /// Formats a value that is not null.
-pub(super) fn write(value: &Value, ty: SqlType, is_iso: bool) -> String {
+pub(super) fn write(value: &Value, ty: SqlType, style: TimestampStyle) -> String {
     if let (Value::Bytes(bytes), SqlType::Bytes) = (value, ty) {
         return BASE64_STANDARD.encode(bytes);
     }
@@ -85,7 +98,7 @@ pub(super) fn write(value: &Value, ty: SqlType, is_iso: bool) -> String {
     };
     let text = text.trim_end_matches('0').trim_end_matches('.');
     let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
-    text.replace(' ', if is_iso { "T" } else { " " }) + zone
+    text.replace(' ', &style.separator().to_string()) + zone
 }
 
 /// Formats a decimal like Java's `BigDecimal.stripTrailingZeros().toString()`: 100.00 is `1E+2`.

@@ -338,19 +338,21 @@ fn substring(args: &[Argument]) -> Result<Value, String> {
     text_result(letters[start as usize..end as usize].iter().collect::<String>())
 }
 
-fn trim(args: &[Argument], left: bool, right: bool) -> Result<Value, String> {
+fn trim(args: &[Argument], sides: &[Side]) -> Result<Value, String> {
     let trim_chars = if args.len() > 1 { string_arg(args, 1) } else { " " };
-    let mut text = string_arg(args, 0);
-    if left {
-        text = text.trim_start_matches(|letter| trim_chars.contains(letter));
-    }
-    if right {
-        text = text.trim_end_matches(|letter| trim_chars.contains(letter));
-    }
-    text_result(text)
+    text_result(sides.iter().fold(string_arg(args, 0), |text, side| match side {
+        Side::Left => text.trim_start_matches(|letter| trim_chars.contains(letter)),
+        Side::Right => text.trim_end_matches(|letter| trim_chars.contains(letter)),
+    }))
 }
 
-fn pad(args: &[Argument], left: bool) -> Result<Value, String> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Left,
+    Right,
+}
+
+fn pad(args: &[Argument], side: Side) -> Result<Value, String> {
     let (text, length, fill) = (string_arg(args, 0), int_arg(args, 1), string_arg(args, 2));
     let Ok(length) = usize::try_from(length) else { return Ok(Value::Null) };
     let missing = length.saturating_sub(text.chars().count());
@@ -360,7 +362,7 @@ fn pad(args: &[Argument], left: bool) -> Result<Value, String> {
     check_length(length)?;
     let padding: String = fill.chars().cycle().take(missing).collect();
     let truncated: String = text.chars().take(length).collect();
-    text_result(if left { padding + &truncated } else { truncated + &padding })
+    text_result(if side == Side::Left { padding + &truncated } else { truncated + &padding })
 }
 
 /// Returns the 1-based position of `needle` in `haystack`, or 0 if it is absent.
@@ -482,10 +484,10 @@ const FUNCTIONS: &[ScalarFunction] = &[
         let count = text.chars().count().saturating_sub(int_arg(a, 1).max(0) as usize);
         text_result(text.chars().skip(count).collect::<String>())
     }),
-    strict("TRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, true, true)),
-    strict("BTRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, true, true)),
-    strict("LTRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, true, false)),
-    strict("RTRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, false, true)),
+    strict("TRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, &[Side::Left, Side::Right])),
+    strict("BTRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, &[Side::Left, Side::Right])),
+    strict("LTRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, &[Side::Left])),
+    strict("RTRIM", (1, 2), TEXT_TO_TEXT, |a, _| trim(a, &[Side::Right])),
     REGEXP,
     with_pattern(
         "REGEXP_EXTRACT",
@@ -555,13 +557,13 @@ const FUNCTIONS: &[ScalarFunction] = &[
         "LPAD",
         (3, 3),
         |t| (texts_then_ints(1, &t[..2]) && t[2].is_text()).then_some(STRING),
-        |a, _| pad(a, true),
+        |a, _| pad(a, Side::Left),
     ),
     strict(
         "RPAD",
         (3, 3),
         |t| (texts_then_ints(1, &t[..2]) && t[2].is_text()).then_some(STRING),
-        |a, _| pad(a, false),
+        |a, _| pad(a, Side::Right),
     ),
     strict(
         "SPLIT_INDEX",

@@ -49,6 +49,13 @@ mod state_types;
 mod upserts;
 mod whole_job;
 
+/// The reason why rows are computed a second time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repetition {
+    Retraction,
+    Replay,
+}
+
 const NO_EVENT_TIME_HELP: &str = "join by an interval, in windows, or with FOR SYSTEM_TIME AS OF";
 
 type PlanResult = SqlResult<Stream>;
@@ -205,8 +212,9 @@ impl<'a> PhysicalPlanner<'a> {
         &self,
         query: &Relation,
         compared: &ColumnSet,
-        is_replay: bool,
+        repetition: Repetition,
     ) -> Vec<UnstableValue> {
+        let is_replay = repetition == Repetition::Replay;
         let is_repeated = &|part: &Relation| is_replay || self.has_updates(part);
         let (tables, settings) = (self.tables, &self.insert.settings);
         let mut check =
@@ -273,7 +281,7 @@ impl<'a> PhysicalPlanner<'a> {
     fn plan_union(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
         let (mut emitters, mut delay) = (Vec::new(), 0);
         // Start with inserts that follow the watermark. Each input can only weaken that.
-        let mut changes = ChangelogTraits::unknown(relation.width(), false, true);
+        let mut changes = ChangelogTraits::inserts(relation.width());
         for input in &relation.inputs {
             let stream = self.plan(input, steps)?;
             for emitter in stream.emitters {

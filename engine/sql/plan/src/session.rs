@@ -9,6 +9,12 @@ use stormglass_sql_syntax::{Ident, SqlResult};
 use crate::relation::Relation;
 use crate::settings::{FlinkVersion, ScriptSettings};
 
+#[derive(Clone, Debug)]
+pub struct ResolvedName {
+    pub is_qualified: bool,
+    pub relation: SqlResult<Arc<Relation>>,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Session {
     pub version: FlinkVersion,
@@ -17,9 +23,8 @@ pub struct Session {
     pub settings: ScriptSettings,
     /// Classes of the user-defined functions, by lower-case name.
     pub functions: BTreeMap<String, String>,
-    /// For each name of a table in the current statement, by its offset: whether it is qualified,
-    /// and the table or view that it refers to.
-    pub resolved: BTreeMap<usize, (bool, SqlResult<Arc<Relation>>)>,
+    /// The names of tables and views in the current statement, by their offset.
+    pub resolved: BTreeMap<usize, ResolvedName>,
     /// The hints `STATE_TTL` of the current statement, by the offset of their `SELECT`.
     pub state_ttl: BTreeMap<usize, Vec<(Ident, Span)>>,
 }

@@ -128,7 +128,7 @@ impl CheckpointRegistry {
     pub fn restart(&mut self, now: Instant) -> Vec<AbortedCheckpoint> {
         let CheckpointRegistry { pending, failures, reused_files, .. } = core::mem::take(self);
         *self = Self { last_trigger: now, failures, reused_files, ..Self::default() };
-        pending.iter().map(|pending| pending.to_aborted(AbortReason::Superseded, false)).collect()
+        pending.iter().map(|pending| pending.to_aborted(AbortReason::Superseded)).collect()
     }
 
     /// Planted bug: moves the pending checkpoints into a new generation.
@@ -392,8 +392,7 @@ impl CheckpointRegistry {
         self.last_completion = Some(now);
         self.failures.on_success(checkpoint);
         let older: Vec<PendingCheckpoint> = self.pending.drain(..=at).collect();
-        let subsumed =
-            |pending: &PendingCheckpoint| pending.to_aborted(AbortReason::Subsumed, false);
+        let subsumed = |pending: &PendingCheckpoint| pending.to_aborted(AbortReason::Subsumed);
         older[..at].iter().map(subsumed).collect()
     }
 
@@ -415,7 +414,8 @@ impl CheckpointRegistry {
         let kind = pending.barrier.kind;
         let counts = any_reason || failures::counts_as_failure(reason, kind);
         let too_many = counts && self.failures.on_failure(checkpoint, tolerated);
-        Some(pending.to_aborted(reason, too_many || kind.stops_job()))
+        let fails_job = too_many || kind.stops_job();
+        Some(AbortedCheckpoint { fails_job, ..pending.to_aborted(reason) })
     }
 
     fn position(&self, checkpoint: CheckpointId) -> Option<usize> {
@@ -424,9 +424,10 @@ impl CheckpointRegistry {
 }
 
 impl PendingCheckpoint {
-    fn to_aborted(&self, reason: AbortReason, fails_job: bool) -> AbortedCheckpoint {
-        let (checkpoint, generation) = (self.barrier.checkpoint, self.generation);
-        AbortedCheckpoint { checkpoint, generation, requester: self.requester, reason, fails_job }
+    fn to_aborted(&self, reason: AbortReason) -> AbortedCheckpoint {
+        let PendingCheckpoint { generation, requester, .. } = *self;
+        let checkpoint = self.barrier.checkpoint;
+        AbortedCheckpoint { checkpoint, generation, requester, reason, fails_job: false }
     }
 
     fn to_completed(&self) -> CompletedCheckpoint {

@@ -86,7 +86,8 @@ impl CheckpointSpout {
     /// Returns the next action, given the persisted transaction state.
     pub fn decide(&mut self, state: TxState, now: Instant, interval: Span) -> SpoutDecision {
         if let StepState::Acked(parts) = &mut self.step {
-            let (next, parts) = (state.next(self.recovering), core::mem::take(parts));
+            let next = if self.recovering { state.recovered() } else { state.next() };
+            let parts = core::mem::take(parts);
             if next != state {
                 self.step = StepState::Persisting;
                 return SpoutDecision::Persist(next, parts);
@@ -104,7 +105,7 @@ impl CheckpointSpout {
             return SpoutDecision::WaitUntil(due);
         }
         (self.last_start, self.is_requested, self.step) = (now, false, StepState::Persisting);
-        SpoutDecision::Persist(state.next(false), Vec::new())
+        SpoutDecision::Persist(state.next(), Vec::new())
     }
 
     /// Records that the requested state is persisted.

@@ -41,8 +41,8 @@ impl Outbox {
             Some(held) => (held.head.root, held.head.tree, &mut held.edges),
             None => (current, self.tree, &mut self.edges),
         };
-        self.joins.links = self.joins.links.wrapping_add(1);
-        let edge = edge_id(root, tree, Child(self.joins.links), self.task, self.task);
+        self.joined_trees.links = self.joined_trees.links.wrapping_add(1);
+        let edge = edge_id(root, tree, Child(self.joined_trees.links), self.task, self.task);
         *edges ^= edge;
         Ack { root, tree, edges: Some(edge) }
     }
@@ -68,8 +68,8 @@ impl Outbox {
         values: &[Value],
     ) {
         let outer = (!links.is_empty()).then(|| {
-            self.joins.last_number = self.joins.last_number % u16::MAX + 1;
-            self.swap_tree((Tree::new(self.task, self.joins.last_number), 0))
+            self.joined_trees.last_number = self.joined_trees.last_number % u16::MAX + 1;
+            self.swap_tree((Tree::new(self.task, self.joined_trees.last_number), 0))
         });
         let (arity, tree) = (values.len() as u16, self.tree);
         for to in tasks.unwrap_or_else(|| self.choose_tasks(stream, values)) {
@@ -81,20 +81,22 @@ impl Outbox {
         }
         if let Some(outer) = outer {
             let (_, edges) = self.swap_tree(outer);
-            self.joins.open.insert((root, tree), (0, links));
+            self.joined_trees.open.insert((root, tree), (0, links));
             self.on_joined_ack(&Ack { root, tree, edges: Some(edges) });
         }
     }
 
     /// Handles an ack or a failure in a tree that this task has started.
     pub(crate) fn on_joined_ack(&mut self, ack: &Ack) {
-        let Some((open, links)) = self.joins.open.get_mut(&(ack.root, ack.tree)) else { return };
+        let Some((open, links)) = self.joined_trees.open.get_mut(&(ack.root, ack.tree)) else {
+            return;
+        };
         // A failure has no edges. It closes the tree and fails each anchor.
         *open ^= ack.edges.unwrap_or(*open);
         if *open == 0 {
             self.acks
                 .extend(links.iter().map(|link| Ack { edges: ack.edges.and(link.edges), ..*link }));
-            self.joins.open.remove(&(ack.root, ack.tree));
+            self.joined_trees.open.remove(&(ack.root, ack.tree));
         }
     }
 }

@@ -17,7 +17,7 @@ use stormglass_cluster::message::store::GetDone;
 use stormglass_cluster::model::files::FileId;
 use stormglass_sim::sorted::SortedMap;
 
-use super::Source;
+use super::{RecordFailure, Source};
 use crate::task::bugs;
 use crate::task::links::Env;
 use crate::task::restore::{DownloadStatus, FileDownload};
@@ -26,7 +26,7 @@ use crate::task::timer_tokens::TaskTimer;
 /// A reader, and the state that the task keeps for it during one generation.
 #[derive(Clone, Debug)]
 pub(super) struct HostedReader {
-    pub(super) code: Box<dyn SourceReader>,
+    pub(super) connector: Box<dyn SourceReader>,
     /// Last file of each partition that was downloaded from the stores.
     downloaded: SortedMap<Partition, FileId>,
     download: Option<Box<(Partition, FileDownload)>>,
@@ -40,16 +40,20 @@ pub(super) struct HostedReader {
 
 impl HostedReader {
     pub(super) fn new(task: TaskId, component: &Component, cluster: &Cluster) -> Self {
-        let mut code = component.source.new_reader().expect("each spout was given a reader");
+        let mut connector = component.source.new_reader().expect("each spout was given a reader");
         // Only the first topic, which begins with partition 0, can be the output of another job.
         if component.partitions.start == 0
-            && let Some(publisher) = &cluster.joins.publisher
+            && let Some(publisher) = &cluster.shared_topics.publisher
         {
-            let joined = publisher.connector().joined_source(&cluster.joins.read_from, task, code);
-            code = joined.expect("the scenario was validated");
+            let joined = publisher.connector().joined_source(
+                &cluster.shared_topics.read_from,
+                task,
+                connector,
+            );
+            connector = joined.expect("the scenario was validated");
         }
         HostedReader {
-            code,
+            connector,
             downloaded: SortedMap::new(),
             download: None,
             snapshots: Vec::new(),
@@ -60,17 +64,17 @@ impl HostedReader {
 }
 
 impl Source {
-    /// Calls the connector's code and acts on its decisions. Returns the records that it delivers.
+    /// Calls the connector and acts on its decisions. Returns the records that it delivers.
     fn call_reader(
         &mut self,
         env: &mut Env,
         call: impl FnOnce(&mut dyn SourceReader, &mut SourceContext),
     ) -> Option<Arc<Records>> {
-        let (task, HostedReader { code, downloaded, .. }) = (self.task, &mut self.reader);
+        let (task, HostedReader { connector, downloaded, .. }) = (self.task, &mut self.reader);
         let (end, fails_pending) = env.call(task, |env| {
             let client = env.source_client(task);
             let mut cx = SourceContext { client, downloaded, end: None, fails_pending: false };
-            call(&mut **code, &mut cx);
+            call(&mut **connector, &mut cx);
             (cx.end, cx.fails_pending)
         });
         if fails_pending {
@@ -177,7 +181,7 @@ impl Source {
         // Two rotations expire every record in flight.
         let mut lost = tracker.pending.rotate();
         lost.extend(tracker.pending.rotate());
-        self.fail(&lost, false, env);
+        self.fail(&lost, RecordFailure::ConnectionLost, env);
     }
 
     pub(crate) fn download(&mut self) -> Option<&mut FileDownload> {

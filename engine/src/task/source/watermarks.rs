@@ -35,7 +35,7 @@ const ALIGNMENT_INTERVAL: Span = Span::millis(500);
 impl SourceTime {
     /// Returns `None` unless the component generates watermarks.
     pub(super) fn new(component: &Component) -> Option<Box<Self>> {
-        let (_, _, strategy) = component.timing.source?;
+        let strategy = component.timing.source?.strategy;
         Some(Box::new(SourceTime {
             strategy,
             progress: SourceProgress::default(),

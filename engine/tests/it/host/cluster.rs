@@ -200,7 +200,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
     let receivers = ["receiver", "receiver-2", "receiver-3"].map(address);
     Arc::new(Cluster {
         audited_keys: stormglass_api::audit::KeySample::All,
-        joins: Default::default(),
+        shared_topics: Default::default(),
         directory: Default::default(),
         input: log(),
         input_files: Default::default(),

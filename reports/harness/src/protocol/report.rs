@@ -40,19 +40,22 @@ pub(super) fn check_lines<Name: Borrow<str> + Ord>(
     sometimes: &BTreeMap<Name, u64>,
     exits: u64,
 ) -> Vec<(&'static str, String)> {
-    fn names<Name: Borrow<str>>(counts: &BTreeMap<Name, u64>, is_counted: bool) -> Vec<&str> {
-        let selected = counts.iter().filter(|(_, count)| (**count > 0) == is_counted);
+    fn names<Name: Borrow<str>>(
+        counts: &BTreeMap<Name, u64>,
+        is_wanted: fn(u64) -> bool,
+    ) -> Vec<&str> {
+        let selected = counts.iter().filter(|(_, count)| is_wanted(**count));
         selected.map(|(name, _)| name.borrow()).collect()
     }
-    let mut unchecked = names(checks, false);
+    let mut unchecked = names(checks, |count| count == 0);
     if !checks.contains_key(PROGRESS) {
         unchecked.push("progress of clients (none calls `has_load`)");
     }
     let lists = [
-        ("checked", names(checks, true)),
+        ("checked", names(checks, |count| count > 0)),
         ("not checked", unchecked),
-        ("reached", names(sometimes, true)),
-        ("not reached", names(sometimes, false)),
+        ("reached", names(sometimes, |count| count > 0)),
+        ("not reached", names(sometimes, |count| count == 0)),
     ];
     let exits = (exits > 0).then(|| ("exits", words::count(exits)));
     lists.into_iter().map(|(label, names)| (label, names.join(", "))).chain(exits).collect()

@@ -435,8 +435,9 @@ fn check_subscriptions(scenario: &Scenario, topology: &Topology) -> Result<(), I
 /// either.
 fn check_watermark_alignment(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let in_batches = scenario.recovery == RecoveryMechanism::MicroBatches;
-    let aligns =
-        |spout: &&Component| spout.timing.source.is_some_and(|(.., time)| time.drift.is_some());
+    let aligns = |spout: &&Component| {
+        spout.timing.source.is_some_and(|source| source.strategy.drift.is_some())
+    };
     let spout = topology.components().iter().find(aligns).filter(|_| in_batches);
     let Some(Component { name, .. }) = spout else { return Ok(()) };
     let message =

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use stormglass_api::ids::{Child, Generation, Root, StreamId, TaskId};
-use stormglass_api::time::{BEGINNING, LateKind, LateTuple};
+use stormglass_api::time::{BEGINNING, LateKind, LateTuple, WatermarkSource};
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::observation::step::{StepKind, TaskStep, copy_state};
@@ -142,9 +142,9 @@ pub(crate) struct OracleCollector<'a> {
     pub(crate) emitter: Emitter<'a>,
     pub(crate) root: Root,
     pub(crate) parent: Child,
-    /// Number of the next emission, and the step to the following one. The step exceeds 1 if all
-    /// tasks receive the input, because each of them may emit.
-    pub(crate) next_emission: (u32, u32),
+    pub(crate) next_emission: u32,
+    /// Exceeds 1 if all tasks receive the input, because each of them may emit.
+    pub(crate) emission_step: u32,
     /// Highest event time among the emitted tuples, for a spout that emits watermarks.
     pub(crate) max_event_time: Option<i64>,
     pub(crate) watermark: i64,
@@ -270,7 +270,8 @@ impl<'a> OracleCollector<'a> {
             emitter,
             root: Root(0),
             parent: Child::ROOT,
-            next_emission: (0, 1),
+            next_emission: 0,
+            emission_step: 1,
             max_event_time: None,
             watermark: BEGINNING,
             streams_used: 0,
@@ -287,7 +288,7 @@ impl<'a> OracleCollector<'a> {
     /// Prepares for the next input, which consumed `nondet_count` nondeterministic values.
     #[inline(always)]
     pub(crate) fn begin_input(&mut self, TupleId { root, child }: TupleId, nondet_count: u16) {
-        (self.root, self.parent, self.next_emission) = (root, child, (0, 1));
+        (self.root, self.parent, self.next_emission, self.emission_step) = (root, child, 0, 1);
         (self.streams_used, self.nondet_calls) = (0, 0);
         self.nondet_values = &[];
         if nondet_count > 0 {
@@ -353,9 +354,8 @@ impl<'a> OracleCollector<'a> {
 
     #[inline(always)]
     fn next_child(&mut self) -> Child {
-        let (number, step) = &mut self.next_emission;
-        let child = self.parent.step(*number);
-        *number += *step;
+        let child = self.parent.step(self.next_emission);
+        self.next_emission += self.emission_step;
         child
     }
 
@@ -373,7 +373,8 @@ impl<'a> OracleCollector<'a> {
         if stream == self.emitter.routing.late_stream {
             self.record_late(values);
         }
-        if let Some((timed_stream, field, _)) = self.emitter.component.timing.source
+        if let Some(WatermarkSource { stream: timed_stream, field, .. }) =
+            self.emitter.component.timing.source
             && timed_stream.0 == stream
         {
             self.max_event_time = self.max_event_time.max(values[usize::from(field)].as_int());

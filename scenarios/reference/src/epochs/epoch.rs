@@ -23,7 +23,7 @@ use super::in_flight::senders;
 use super::repeatability::{DigestCollector, ShadowBolt};
 use super::{Oracle, TaskInstance, reader_task};
 use crate::dataflow::{Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, hash_fields, owned_groups};
-use crate::event_time::{SpoutWatermarks, WatermarkMerger, set_timer};
+use crate::event_time::{SpoutWatermarks, WatermarkMerger, delete_timer};
 use crate::expected_outputs::{EpochWrites, SinkOutput};
 use crate::grouping::GroupingRouter;
 use crate::history::{CutPosition, ExecutionEntry, History, StateRead, TaskHistory};
@@ -370,7 +370,7 @@ impl EpochReplay<'_> {
         spout: &mut dyn Spout,
     ) -> CheckResult<()> {
         let task = usize::from(self.index);
-        let strategy = self.component.timing.source.map(|(.., strategy)| strategy);
+        let strategy = self.component.timing.source.map(|source| source.strategy);
         let is_end = |at: usize, next: u64| !log.is_unbounded && log.partitions[at].len() <= next;
         // Cache the last partition and whether this task reads it, because records arrive in
         // batches.
@@ -652,7 +652,7 @@ impl EpochReplay<'_> {
         self.check_group(entry, None)?;
         out.begin_input(entry.tuple(), entry.nondet_count);
         let signal = values.first().unwrap_or(&Value::Null);
-        out.next_emission = (self.index.into(), component.parallelism.into());
+        (out.next_emission, out.emission_step) = (self.index.into(), component.parallelism.into());
         let Some(cell) = component
             .timing
             .watermark_slot
@@ -729,7 +729,7 @@ impl EpochReplay<'_> {
                 table.refired_timers.push((at, key.clone()));
             }
             table.with_row(hash, &key, |mut row| {
-                row.update(slot.into(), &mut |cell| _ = set_timer(cell, (domain, at), false));
+                row.update(slot.into(), &mut |cell| delete_timer(cell, domain, at));
                 let mut execution = Execution::new(&mut *out, Some(row), operator_state);
                 execution.clock = wall_clock;
                 let describe = || (StepKind::Timer { domain, at }, Some(key.to_vec()));

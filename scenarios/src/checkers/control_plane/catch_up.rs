@@ -12,7 +12,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
+use crate::checkers::checker::{Checker, ClusterSnapshot, MembershipSize, RunDescription};
 
 #[derive(Clone, Debug)]
 pub(crate) struct CatchUpChecker {
@@ -69,8 +69,7 @@ impl Checker for CatchUpChecker {
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let Some(limit) = self.limit else { return };
         // Each replica must count all as voters, with no change of the membership in progress.
-        let is_joint = false;
-        let full = (self.replicas.len() as u16, is_joint);
+        let full = MembershipSize { voters: self.replicas.len() as u16, joint: false };
         let agreeing = snapshot.memberships.iter().filter(|(_, membership)| *membership == full);
         if agreeing.count() != self.replicas.len() {
             return;

@@ -18,7 +18,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_verdict::finding::{Invariant, LogEntry, RaftFinding, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
+use crate::checkers::checker::{Checker, ClusterSnapshot, MembershipSize, RunDescription};
 
 mod durable;
 mod log;
@@ -38,9 +38,8 @@ pub(crate) struct RaftChecker {
     coordinators: Vec<NodeId>,
     replicas: SortedMap<NodeId, Replica>,
     entries: SortedMap<(Index, Term), EntryInfo>,
-    /// By index and term of the entry: the number of voters in the new configuration, and whether
-    /// the membership is joint.
-    memberships: SortedMap<(Index, Term), (u16, bool)>,
+    /// By index and term of the entry.
+    memberships: SortedMap<(Index, Term), MembershipSize>,
     elections: SortedMap<Term, Election>,
     /// The entries that leaders have committed.
     committed: TermLog,
@@ -70,7 +69,7 @@ struct Replica {
     /// Commit index in the current incarnation.
     commit: Index,
     /// A reported membership whose entry has not been appended to the log yet.
-    pending_membership: Option<(Index, (u16, bool))>,
+    pending_membership: Option<(Index, MembershipSize)>,
     /// Last membership change in the current incarnation.
     last_change: Option<(Index, Witness)>,
     votes: Votes,
@@ -115,7 +114,8 @@ impl Checker for RaftChecker {
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         for &(node, used) in &snapshot.memberships {
             if let Some(newest) = self.membership(node).filter(|newest| *newest != used) {
-                let ((voters, joint), (expected, expected_joint)) = (used, newest);
+                let MembershipSize { voters, joint } = used;
+                let MembershipSize { voters: expected, joint: expected_joint } = newest;
                 let finding =
                     RaftFinding::OtherMembership { voters, joint, expected, expected_joint };
                 findings.report(Subject::COORDINATOR, finding.for_replica(node), []);
@@ -153,7 +153,7 @@ impl RaftChecker {
             }
             RaftPoint::Committed { index, term } => self.on_committed(index, term, event),
             RaftPoint::MembershipChanged { index, voters, joint } => {
-                self.on_membership_changed(index, (voters, joint), event);
+                self.on_membership_changed(index, MembershipSize { voters, joint }, event);
             }
             RaftPoint::Compacted { index } => replica.progress.on_compacted(index),
             RaftPoint::SnapshotInstalled { index, term } => {
@@ -166,7 +166,7 @@ impl RaftChecker {
     fn on_membership_changed(
         &mut self,
         index: Index,
-        membership: (u16, bool),
+        membership: MembershipSize,
         event: &mut CheckedEvent<'_>,
     ) {
         let replica = self.replicas.entry(event.node).or_default();
@@ -177,8 +177,7 @@ impl RaftChecker {
         match term {
             Some(term) => {
                 if self.memberships.insert((index, term), membership).is_none() {
-                    let (voters, _) = membership;
-                    self.check_late_membership(index, term, voters, event);
+                    self.check_late_membership(index, term, membership.voters, event);
                 }
             }
             None => replica.pending_membership = Some((index, membership)),
@@ -241,7 +240,7 @@ impl RaftChecker {
         let voted = |(_, replica): &(&NodeId, &Replica)| replica.votes.has_voted(term, leader);
         let voters: Vec<NodeId> = self.replicas.iter().filter(voted).map(|(n, _)| *n).collect();
         let mut needed_voters = vec![event.node];
-        if let Some((members, joint)) = self.membership(event.node) {
+        if let Some(MembershipSize { voters: members, joint }) = self.membership(event.node) {
             let quorum = usize::from(members / 2 + 1);
             if voters.len() < quorum {
                 let (replica, votes) = (event.node, voters.len() as u64);
@@ -258,9 +257,8 @@ impl RaftChecker {
         }
     }
 
-    /// Returns the newest membership in a replica's log: the number of voters in the new
-    /// configuration, and whether it is joint.
-    fn membership(&self, node: NodeId) -> Option<(u16, bool)> {
+    /// Returns the newest membership in a replica's log.
+    fn membership(&self, node: NodeId) -> Option<MembershipSize> {
         let replica = self.replicas.get(&node).filter(|replica| !replica.is_untracked)?;
         let log = replica.logs.certain()?;
         let newest = self.memberships.iter().rev().find(|((index, term), _)| {
@@ -268,7 +266,8 @@ impl RaftChecker {
             *index == Index(0) || source.term_at(*index) == Some(*term)
         });
         let coordinators = u16::try_from(self.coordinators.len()).ok()?;
-        Some(newest.map_or((coordinators, false), |(_, membership)| *membership))
+        let initial = MembershipSize { voters: coordinators, joint: false };
+        Some(newest.map_or(initial, |(_, membership)| *membership))
     }
 
     /// Checks that the leader of `term` was elected with all committed entries up to `upto`.

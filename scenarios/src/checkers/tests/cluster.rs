@@ -19,7 +19,9 @@ use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant};
 use super::mini::MiniEngine;
 use super::{checkpoint_loss_proof, conditions, topologies};
 use crate::checkers::Checkers;
-use crate::checkers::checker::{ClusterSnapshot, ReplicaStatus, RunDescription, RunnableTask};
+use crate::checkers::checker::{
+    ClusterSnapshot, MembershipSize, ReplicaStatus, RunDescription, RunnableTask,
+};
 use crate::checkers::checkpoints::files::FileDefect;
 
 const LEADER: NodeId = NodeId::new(0, 9);
@@ -144,7 +146,7 @@ fn a_majority_that_can_commit_does() {
 #[test]
 fn a_coordinator_uses_the_newest_membership_in_its_log() {
     let (index, term) = (Index(1), Term(1));
-    let found = |used: (u16, bool)| {
+    let found = |used: MembershipSize| {
         let mut history = start();
         history.observe(LEADER, O::Raft(RaftPoint::Appended { index, term, print: 0 }));
         let changed = RaftPoint::MembershipChanged { index, voters: 2, joint: false };
@@ -155,9 +157,9 @@ fn a_coordinator_uses_the_newest_membership_in_its_log() {
             .first()
             .copied()
     };
-    assert_eq!(found((2, false)), None);
-    assert_eq!(found((1, false)), Some(Invariant::OneChange));
-    assert_eq!(found((2, true)), Some(Invariant::OneChange));
+    assert_eq!(found(MembershipSize { voters: 2, joint: false }), None);
+    assert_eq!(found(MembershipSize { voters: 1, joint: false }), Some(Invariant::OneChange));
+    assert_eq!(found(MembershipSize { voters: 2, joint: true }), Some(Invariant::OneChange));
 }
 
 #[test]

@@ -86,7 +86,7 @@ enum StoredId {
 /// The copies of an output in a queue or database.
 #[derive(Clone, Copy, Debug, Default)]
 struct StoredCopies {
-    print: u64,
+    fingerprint: u64,
     visible: u64,
     /// Number that the target has reported since its last restart.
     found: u64,
@@ -373,10 +373,10 @@ impl SinkRecorder {
         let (print, root, child) = id;
         match self.target {
             SinkTarget::Queue => {
-                self.stored.entry(StoredId::Message(root, child)).or_default().print = print
+                self.stored.entry(StoredId::Message(root, child)).or_default().fingerprint = print
             }
             SinkTarget::Database => {
-                self.stored.entry(StoredId::Row(print)).or_default().print = print
+                self.stored.entry(StoredId::Row(print)).or_default().fingerprint = print
             }
             // A tombstone has no values, and is known by its key.
             SinkTarget::Table
@@ -497,7 +497,7 @@ impl SinkRecorder {
         copies.found += 1;
         if copies.found > copies.visible {
             copies.visible += 1;
-            let print = copies.print;
+            let print = copies.fingerprint;
             self.find_output(print).into_iter().for_each(|id| self.write(at, id));
         }
     }

@@ -83,7 +83,7 @@ pub(super) fn cluster(
             _ => FailoverRegions::default(),
         },
         directory: layout.directory().into(),
-        joins: layout.joins.clone(),
+        shared_topics: layout.shared_topics.clone(),
     }
 }
 
@@ -178,7 +178,7 @@ fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
     }
 }
 
-/// Returns the time at which a supervisor first joins, if the plan has such an operation.
+/// Returns the time at which a supervisor first shared_topics, if the plan has such an operation.
 pub(super) fn joins_at(plan: &Plan, supervisor: u32) -> Option<Instant> {
     let joins = |planned: &&PlannedOperation| {
         matches!(planned.operation, Operation::Join { .. })

@@ -56,10 +56,11 @@ impl Server {
         if parser.eat_any(IGNORED_STATEMENTS).is_some() {
             return Ok(());
         }
-        if let Some(decision) = parser.eat_any(&["commit prepared", "rollback prepared"]) {
-            return Ok(self
-                .database
-                .finish_prepared(&parser.text()?, decision == "commit prepared")?);
+        if parser.eat_any(&["commit prepared"]).is_some() {
+            return Ok(self.database.commit_prepared(&parser.text()?)?);
+        }
+        if parser.eat_any(&["rollback prepared"]).is_some() {
+            return Ok(self.database.rollback_prepared(&parser.text()?)?);
         }
         let open = self.transactions.get(connection).copied();
         if parser.eat_any(&["begin", "start transaction"]).is_some() {

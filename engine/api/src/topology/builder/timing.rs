@@ -14,7 +14,7 @@ use stormglass_sim::sorted::ColdSort;
 use super::{ComponentBuilder, GroupingSpec, Subscription, TopologyError};
 use crate::ids::StreamId;
 use crate::state::cell::{Cell, CellKind};
-use crate::time::{Timing, WATERMARKS, WatermarkStrategy};
+use crate::time::{Timing, WATERMARKS, WatermarkSource};
 use crate::topology::stream::{DEFAULT_STREAM, Declarer};
 use crate::topology::{ComponentKind, Grouping};
 
@@ -85,12 +85,12 @@ pub(super) fn wire_watermarks(
     Ok(components.into_iter().zip(timings).collect())
 }
 
-/// Returns the stream, event-time field and watermark strategy of a spout; `None` for a bolt.
+/// Returns `None` for a bolt.
 fn watermark_source(
     from: &ComponentBuilder,
     declared: &Declarer,
     to: &ComponentBuilder,
-) -> Result<Option<(StreamId, u16, WatermarkStrategy)>, TopologyError> {
+) -> Result<Option<WatermarkSource>, TopologyError> {
     let ComponentKind::Spout(_) = from.kind else { return Ok(None) };
     let Some((field, strategy)) = &from.watermarks else {
         return Err(from.error(format!(
@@ -101,8 +101,13 @@ fn watermark_source(
     };
     let stream = declared.streams.iter().position(|stream| stream.name == DEFAULT_STREAM);
     let positions = stream.and_then(|at| Some((at, declared.streams[at].fields.index_of(field)?)));
-    match positions {
-        Some((at, field)) => Ok(Some((StreamId(at as u16), field as u16, *strategy))),
+    let source = positions.map(|(at, field)| WatermarkSource {
+        stream: StreamId(at as u16),
+        field: field as u16,
+        strategy: *strategy,
+    });
+    match source {
+        Some(_) => Ok(source),
         None => Err(from.error(format!(
             "it makes watermarks of field `{field}`, which its default stream does not have"
         ))),

@@ -10,7 +10,7 @@ use crate::kafka::bugs;
 use crate::kafka::model::error::{TopicError, TopicResult};
 use crate::kafka::model::groups::ConsumerGroup;
 use crate::kafka::model::log::{BatchError, ProducerBatch, TopicLog};
-use crate::kafka::model::membership::{GroupMember, GroupMembers};
+use crate::kafka::model::membership::{GroupMember, GroupMembers, OffsetCommitMode};
 use crate::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
 use crate::kafka::model::settings::{BrokerSettings, TimestampType, TopicSettings};
 use crate::kafka::model::transactions::{Participant, TransactionState, Transactions};
@@ -180,7 +180,7 @@ impl Topics {
         let participant = Participant::Group(member.group.clone());
         self.transactions.add(transactional_id, producer, participant, now)?;
         let group = self.groups.entry(member.group.clone()).or_default();
-        group.members.validate_commit(member, partition, true)?;
+        group.members.validate_commit(member, partition, OffsetCommitMode::InTransaction)?;
         group.store_offset(Some(producer.id), partition.clone(), offset, now);
         Ok(())
     }
@@ -256,7 +256,7 @@ impl Topics {
         now: i64,
     ) -> TopicResult {
         let group = self.groups.entry(member.group.clone()).or_default();
-        group.members.validate_commit(member, partition, false)?;
+        group.members.validate_commit(member, partition, OffsetCommitMode::Direct)?;
         group.store_offset(None, partition.clone(), offset, now);
         Ok(())
     }

@@ -17,6 +17,12 @@ use crate::kafka::model::assignors::{Assignor, Subscription};
 use crate::kafka::model::error::{TopicError, TopicResult};
 use crate::kafka::model::record::TopicPartition;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OffsetCommitMode {
+    Direct,
+    InTransaction,
+}
+
 /// Rebalance protocol: `group.protocol`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Names)]
 #[names(what = "a rebalance protocol", plural = "rebalance protocols")]
@@ -375,8 +381,9 @@ impl GroupMembers {
         &self,
         committer: &GroupMember,
         partition: &TopicPartition,
-        in_transaction: bool,
+        mode: OffsetCommitMode,
     ) -> TopicResult {
+        let in_transaction = mode == OffsetCommitMode::InTransaction;
         if committer.id.is_empty() && (in_transaction || self.members.is_empty()) {
             return Ok(());
         }

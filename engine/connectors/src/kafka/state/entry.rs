@@ -64,7 +64,7 @@ pub(crate) struct UpsertedRow {
 }
 
 fn texts_of(batches: &[SinkBatch], cluster: &Cluster) -> Vec<TextRecord> {
-    let Some(topic) = &cluster.joins.published else { return Vec::new() };
+    let Some(topic) = &cluster.shared_topics.published else { return Vec::new() };
     batches.iter().flat_map(|batch| topic.records(&cluster.topology, &batch.data)).collect()
 }
 

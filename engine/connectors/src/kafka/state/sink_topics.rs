@@ -228,7 +228,7 @@ impl SinkTopics {
     /// Reads the compacted topics from their beginning. A record replaces that of its key.
     pub(super) fn rows(&self, topics: &Topics) -> Vec<UpsertedRow> {
         let mut rows = Vec::new();
-        for partition in self.partitions(topics, true) {
+        for partition in self.compacted(topics) {
             let (log, mut latest) = (topics.log(&partition).expect("it exists"), BTreeMap::new());
             let mut position = log.range(Isolation::ReadCommitted).start;
             while let Ok((records, next)) = log.fetch(position, Isolation::ReadCommitted, u64::MAX)
@@ -245,17 +245,12 @@ impl SinkTopics {
         rows
     }
 
-    /// Returns the partitions of the compacted topics, or of the others.
-    pub(super) fn partitions(&self, topics: &Topics, is_compacted: bool) -> Vec<TopicPartition> {
-        let mut partitions = Vec::new();
-        for Component { name, .. } in
-            self.sinks().filter(|sink| self.is_upsert(sink) == is_compacted)
-        {
-            let numbers = 0..topics.topic(name).map_or(0, Topic::partitions);
-            partitions
-                .extend(numbers.map(|partition| TopicPartition { topic: name.clone(), partition }));
-        }
-        partitions
+    pub(super) fn compacted(&self, topics: &Topics) -> Vec<TopicPartition> {
+        partitions(topics, self.sinks().filter(|sink| self.is_upsert(sink)))
+    }
+
+    pub(super) fn uncompacted(&self, topics: &Topics) -> Vec<TopicPartition> {
+        partitions(topics, self.sinks().filter(|sink| !self.is_upsert(sink)))
     }
 
     /// Begins a transaction, and returns its index in `transactions`.
@@ -445,4 +440,15 @@ impl SinkTopics {
             }
         }
     }
+}
+
+fn partitions<'a>(
+    topics: &Topics,
+    sinks: impl Iterator<Item = &'a Component>,
+) -> Vec<TopicPartition> {
+    let all = sinks.flat_map(|Component { name, .. }| {
+        let numbers = 0..topics.topic(name).map_or(0, Topic::partitions);
+        numbers.map(|partition| TopicPartition { topic: name.clone(), partition })
+    });
+    all.collect()
 }

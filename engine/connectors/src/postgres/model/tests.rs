@@ -138,7 +138,7 @@ fn the_log_is_enough_to_recover_what_was_committed_or_prepared() {
     });
     first.unwrap();
     database.commit(by).unwrap();
-    database.finish_prepared("g", true).unwrap();
+    database.commit_prepared("g").unwrap();
     assert_eq!(read(&mut reader, &database), "b +1 3=4 c b +2 c");
     let recovered = Database::recover(database.log().clone());
     assert_eq!(recovered.committed_rows(A), database.committed_rows(A));

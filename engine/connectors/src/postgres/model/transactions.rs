@@ -321,24 +321,32 @@ impl Database {
         Ok(())
     }
 
-    /// Commits or rolls back the transaction that is prepared under `name`.
-    ///
     /// # Errors
     /// If no transaction is prepared under that name.
-    pub fn finish_prepared(&mut self, name: &str, commit: bool) -> Result<(), DatabaseError> {
-        let found = self.open.iter().find(|(_, open)| open.prepared_name.as_deref() == Some(name));
-        let (&id, _) = found.ok_or(DatabaseError::Unknown)?;
-        let name = SmolStr::new(name);
-        if commit && !self.bugs.has(COMMIT_PREPARED_DISCARDS) {
-            let open = self.open.get_mut(&id).map(core::mem::take).unwrap_or_default();
-            self.commit_and_log(id, open, TransactionStep::CommittedPrepared(name));
-        } else {
-            let changes = self.open[&id].changes.as_slice().into();
-            self.undo(id, TRANSACTION_START);
-            self.open.remove(&id);
-            self.write_log(id, TransactionStep::RolledBackPrepared(name), changes);
+    pub fn commit_prepared(&mut self, name: &str) -> Result<(), DatabaseError> {
+        let id = self.find_prepared(name)?;
+        if self.bugs.has(COMMIT_PREPARED_DISCARDS) {
+            return self.rollback_prepared(name);
         }
+        let open = self.open.get_mut(&id).map(core::mem::take).unwrap_or_default();
+        self.commit_and_log(id, open, TransactionStep::CommittedPrepared(name.into()));
         Ok(())
+    }
+
+    /// # Errors
+    /// If no transaction is prepared under that name.
+    pub fn rollback_prepared(&mut self, name: &str) -> Result<(), DatabaseError> {
+        let id = self.find_prepared(name)?;
+        let changes = self.open[&id].changes.as_slice().into();
+        self.undo(id, TRANSACTION_START);
+        self.open.remove(&id);
+        self.write_log(id, TransactionStep::RolledBackPrepared(name.into()), changes);
+        Ok(())
+    }
+
+    fn find_prepared(&self, name: &str) -> Result<DatabaseTransaction, DatabaseError> {
+        let found = self.open.iter().find(|(_, open)| open.prepared_name.as_deref() == Some(name));
+        found.map(|(id, _)| *id).ok_or(DatabaseError::Unknown)
     }
 
     /// Makes a transaction's changes visible and logs them.

@@ -10,6 +10,7 @@ use stormglass_sql_functions::types::SqlType;
 
 use super::description::{ColumnOrigin, TableConnector, TableDescription};
 use crate::json::{JsonFormat, find_fields};
+use crate::text::TimestampStyle;
 
 const INSTANT: SqlType = SqlType::TimestampLtz(3);
 
@@ -188,11 +189,10 @@ impl MetadataColumn {
     /// Converts a field of a line in JSON. A time can have either standard, or be milliseconds.
     pub(super) fn parse(&self, json: &str) -> Option<Value> {
         let (property_type, column_type) = self.types;
-        let parse = |has_iso_timestamps| {
-            JsonFormat { has_iso_timestamps, ..JsonFormat::default() }
-                .parse_field(json, column_type)
+        let parse = |timestamps| {
+            JsonFormat { timestamps, ..JsonFormat::default() }.parse_field(json, column_type)
         };
-        parse(false).or_else(|| parse(true)).or_else(|| {
+        parse(TimestampStyle::Sql).or_else(|| parse(TimestampStyle::Iso)).or_else(|| {
             let time = json.parse().ok().filter(|time| {
                 stormglass_sql_functions::datetime::FOUR_DIGIT_YEARS.contains(time)
             })?;

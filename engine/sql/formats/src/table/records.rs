@@ -15,6 +15,7 @@ use super::description::{ChangelogMode, ColumnOrigin, TableConnector};
 use super::metadata::MetadataColumn;
 use super::record_parts::KIND_COLUMN;
 use crate::json::{JsonFormat, find_fields};
+use crate::text::TimestampStyle;
 use crate::{DecodedRows, FormatColumn, RowFormat, error, print};
 
 /// Returns the kind of change with a name such as `+I`.
@@ -359,8 +360,9 @@ impl TableCodec<'_> {
         let kind = FormatColumn::new(KIND_COLUMN, SqlType::STRING);
         let (columns, mut rows) = (columns.chain([kind]).collect::<Vec<_>>(), Vec::new());
         let mut options = table.description.options.iter();
-        let has_iso_timestamps = options.any(|option| option.value == "ISO-8601");
-        let format = JsonFormat { has_iso_timestamps, ..JsonFormat::default() };
+        let is_iso = options.any(|option| option.value == "ISO-8601");
+        let timestamps = if is_iso { TimestampStyle::Iso } else { TimestampStyle::Sql };
+        let format = JsonFormat { timestamps, ..JsonFormat::default() };
         format.decode(&columns, Some(line.as_bytes()), &mut rows)?;
         let [(_, row)] = &mut rows[..] else {
             return error("it is not one JSON object");

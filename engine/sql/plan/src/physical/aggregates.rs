@@ -133,7 +133,7 @@ impl PhysicalPlanner<'_> {
         let partition = or_constant_key(&windows.partition, windows.input);
         let name =
             self.add_bolt("group", operator, &[rows.by(&partition)], &relation.columns, steps);
-        let mut changes = ChangelogTraits::unknown(relation.width(), false, false);
+        let mut changes = ChangelogTraits::inserts(relation.width()).following_watermark(false);
         changes.key = Some((0..keys.len()).collect());
         Ok(Stream::new(name, 0, changes, steps))
     }
@@ -182,7 +182,7 @@ impl PhysicalPlanner<'_> {
             let expires = frame.by_rows || frame.preceding.is_none();
             let ttl =
                 if expires { self.ttl(None, Some(location), StateContent::Frames) } else { None };
-            let changes = ChangelogTraits::unknown(width, false, follows_watermark);
+            let changes = ChangelogTraits::inserts(width).following_watermark(follows_watermark);
             (expiring(over, ttl, Renewal::CleanupTimer), changes)
         } else if order.iter().any(|by| by.descending && columns[by.column].role == Role::Proctime)
         {
@@ -193,7 +193,10 @@ impl PhysicalPlanner<'_> {
             return fail_at(location, "this window needs an order by time", help);
         } else {
             let over = OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
-            (over.into(), ChangelogTraits::unknown(width, true, false))
+            (
+                over.into(),
+                ChangelogTraits::inserts(width).with_updates(true).following_watermark(false),
+            )
         };
         let name =
             self.add_bolt("over", operator, &[input.by(partition)], &relation.columns, steps);
@@ -212,7 +215,7 @@ impl PhysicalPlanner<'_> {
             (SessionWindows { time: *time, gap: *gap }.into(), relation.width());
         let name =
             self.add_bolt("sessions", operator, &[input.by(partition)], &relation.columns, steps);
-        let changes = ChangelogTraits::unknown(width, input.changes.has_updates, true);
+        let changes = ChangelogTraits::inserts(width).with_updates(input.changes.has_updates);
         Ok(Stream::new(name, input.delay, changes, steps))
     }
 }

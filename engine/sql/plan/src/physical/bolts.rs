@@ -154,7 +154,8 @@ impl PhysicalPlanner<'_> {
     /// Adds a bolt that emits the tuples of a component again, and returns its name.
     pub(super) fn add_relay(&mut self, from: &str) -> String {
         let width = self.fields[from].len() - 1;
-        let stream = Stream::new(from.into(), 0, ChangelogTraits::unknown(width, true, true), &[]);
+        let stream =
+            Stream::new(from.into(), 0, ChangelogTraits::inserts(width).with_updates(true), &[]);
         let untyped = vec![Column::new("", SqlType::Null); width];
         self.add_bolt("again", PassThrough.into(), &[stream.by(&[])], &untyped, &[])
     }

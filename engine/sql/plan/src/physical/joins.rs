@@ -17,7 +17,7 @@ use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
 use super::facts::StateContent;
 use super::join_conditions::{IntervalBounds, JoinConditions};
 use super::retention::expiring;
-use super::{PhysicalPlanner, PlanResult, Stream};
+use super::{PhysicalPlanner, PlanResult, Repetition, Stream};
 use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::constants::constant_rows;
 use crate::relation::{AsOf, Operator, Relation, as_equi_join};
@@ -176,8 +176,9 @@ impl PhysicalPlanner<'_> {
             _ => self.add_unbounded_join(&sides),
         };
         self.add_state(&bolt.name, relation, longest.or(bolt.follows_watermark.then_some(0)));
-        let changes =
-            ChangelogTraits::unknown(relation.width(), bolt.has_updates, bolt.follows_watermark);
+        let changes = ChangelogTraits::inserts(relation.width())
+            .with_updates(bolt.has_updates)
+            .following_watermark(bolt.follows_watermark);
         Ok(Stream::new(bolt.name, delay, changes, steps))
     }
 
@@ -264,7 +265,9 @@ impl PhysicalPlanner<'_> {
             sides.streams[side].changes.has_updates
                 && (drops_update_before(&sides.steps)
                     || self.insert.settings.state_ttl.is_some()
-                    || !self.unstable_values(&inputs[side], &all_columns, false).is_empty())
+                    || !self
+                        .unstable_values(&inputs[side], &all_columns, Repetition::Retraction)
+                        .is_empty())
         };
         let key = self.upsert_keys().of_join_sides(inputs, on)[side].take();
         JoinSide::new(side, ttl.map(Ttl::new), key.filter(|_| needs_key()))

@@ -45,6 +45,6 @@ impl PhysicalPlanner<'_> {
         let operator = MatchMeasures { spec: Arc::clone(pattern), width: child.width() }.into();
         let name =
             self.add_bolt("measures", operator, &[matches.by(&[])], &relation.columns, steps);
-        Ok(Stream::new(name, 0, ChangelogTraits::unknown(width, false, true), steps))
+        Ok(Stream::new(name, 0, ChangelogTraits::inserts(width), steps))
     }
 }

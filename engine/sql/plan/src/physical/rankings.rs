@@ -157,6 +157,6 @@ impl PhysicalPlanner<'_> {
         let key = [relation.inputs[0].width() - 1];
         let operator = EventTimeSort { order: order.to_vec() }.into();
         let name = self.add_bolt("sort", operator, &[input.by(&key)], &relation.columns, steps);
-        Ok(Stream::new(name, input.delay, ChangelogTraits::unknown(width, false, true), steps))
+        Ok(Stream::new(name, input.delay, ChangelogTraits::inserts(width), steps))
     }
 }

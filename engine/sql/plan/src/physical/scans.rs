@@ -86,7 +86,7 @@ impl PhysicalPlanner<'_> {
         let changes = ChangelogTraits {
             key: Some(table.key.clone()).filter(|key| !key.is_empty()),
             pairs_updates: self.sinks_change_events,
-            ..ChangelogTraits::unknown(width, table.mode != ChangelogMode::Insert, true)
+            ..ChangelogTraits::inserts(width).with_updates(table.mode != ChangelogMode::Insert)
         };
         let scans =
             self.job.inserts.iter().map(|insert| count_scans(&insert.relation, table_index));

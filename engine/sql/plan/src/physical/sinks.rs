@@ -10,7 +10,7 @@ use super::bolts::field_names;
 use super::facts::{CaveatKind, PlannedSink};
 use super::scans::scans_change_events;
 use super::upserts::upsert_columns;
-use super::{PhysicalPlanner, Stream};
+use super::{PhysicalPlanner, Repetition, Stream};
 use crate::job::Insert;
 use crate::relation::upsert_keys::ColumnSet;
 use crate::relation::{Operator, Relation};
@@ -111,13 +111,14 @@ impl<'a> PhysicalPlanner<'a> {
         required: &ColumnSet,
     ) -> SqlResult {
         if self.insert.settings.try_resolve {
-            let values = self.unstable_values(&self.insert.relation, required, false);
+            let values =
+                self.unstable_values(&self.insert.relation, required, Repetition::Retraction);
             if let Some(value) = values.iter().find(|value| !value.is_lookup) {
                 let message = format!("TRY_RESOLVE refuses this query: {}", value.in_retraction());
                 return fail_at(&self.insert.location, message, value.remedy());
             }
         }
-        for value in self.unstable_values(&self.insert.relation, compared, false) {
+        for value in self.unstable_values(&self.insert.relation, compared, Repetition::Retraction) {
             let location = value.location.clone();
             self.add_caveat(CaveatKind::UnstableRetraction(value), location.as_ref());
         }

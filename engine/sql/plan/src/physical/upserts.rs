@@ -16,7 +16,7 @@ use stormglass_sql_syntax::{OnConflict, SqlResult, fail_at};
 use super::explain::name_list;
 use super::facts::{CaveatKind, StateContent, StatefulBolt};
 use super::retention::expiring;
-use super::{PhysicalPlanner, PlanResult, Stream};
+use super::{PhysicalPlanner, PlanResult, Repetition, Stream};
 use crate::job::Insert;
 use crate::relation::changelog_mode::ChangelogTraits;
 use crate::relation::is_streamed;
@@ -191,7 +191,7 @@ impl PhysicalPlanner<'_> {
         if self.has_mini_batch {
             self.add_caveat(CaveatKind::ReplayedMiniBatch(table.clone()), None);
         }
-        for value in self.unstable_values(&self.insert.relation, sink_key, true) {
+        for value in self.unstable_values(&self.insert.relation, sink_key, Repetition::Replay) {
             let location = value.location.clone();
             self.add_caveat(CaveatKind::UnstableReplay(table.clone(), value), location.as_ref());
         }

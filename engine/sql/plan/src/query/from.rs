@@ -15,6 +15,7 @@ use super::windows::assign_windows;
 use super::{Planner, Subquery, rename_columns};
 use crate::binder::Scope;
 use crate::relation::{Operator, Relation};
+use crate::session::ResolvedName;
 
 /// A planned item of `FROM`, with its table name and its `FOR SYSTEM_TIME AS OF` expression.
 struct FromItem<'q> {
@@ -130,9 +131,11 @@ impl Planner<'_> {
     fn resolve_table(&self, name: &Ident) -> SqlResult<Relation> {
         match (self.views.get(&name.name), self.session.resolved.get(&name.location.start)) {
             // A common table expression shadows a table, unless the name is qualified.
-            (Some(relation), None | Some((false, _))) => Ok(relation.clone()),
-            (_, Some((_, Ok(relation)))) => Ok(Relation::clone(relation)),
-            (_, Some((is_qualified, Err(error))))
+            (Some(relation), None | Some(ResolvedName { is_qualified: false, .. })) => {
+                Ok(relation.clone())
+            }
+            (_, Some(ResolvedName { relation: Ok(relation), .. })) => Ok(Relation::clone(relation)),
+            (_, Some(ResolvedName { is_qualified, relation: Err(error) }))
                 if *is_qualified || nearest(&name.name, self.view_names()).is_none() =>
             {
                 Err(error.clone())

@@ -34,17 +34,26 @@ pub struct ChangelogTraits {
 }
 
 impl ChangelogTraits {
-    /// Returns traits with no key and unknown monotonicity.
-    pub fn unknown(width: usize, has_updates: bool, follows_watermark: bool) -> ChangelogTraits {
-        let monotonicity = vec![Monotonicity::Unknown; width];
+    /// Returns the traits of inserts that follow the watermark, without key or monotonicity.
+    pub fn inserts(width: usize) -> ChangelogTraits {
         ChangelogTraits {
-            has_updates,
-            has_deletes: has_updates,
+            has_updates: false,
+            has_deletes: false,
             pairs_updates: false,
-            follows_watermark,
+            follows_watermark: true,
             key: None,
-            monotonicity,
+            monotonicity: vec![Monotonicity::Unknown; width],
         }
+    }
+
+    #[must_use]
+    pub fn with_updates(self, has_updates: bool) -> ChangelogTraits {
+        ChangelogTraits { has_updates, has_deletes: has_updates, ..self }
+    }
+
+    #[must_use]
+    pub fn following_watermark(self, follows_watermark: bool) -> ChangelogTraits {
+        ChangelogTraits { follows_watermark, ..self }
     }
 
     /// Returns the traits of rows of `width` columns, of which the first `kept` are these rows'.

@@ -22,7 +22,7 @@ use crate::physical::free_name;
 use crate::query::resolve::resolve_table;
 use crate::query::{Planner, rename_columns};
 use crate::relation::Relation;
-use crate::session::Session;
+use crate::session::{ResolvedName, Session};
 use crate::settings::{
     AppliedOption, FlinkVersion, OptionReader, ScriptNote, ScriptNoteKind, SetEffect,
     parse_duration,
@@ -30,6 +30,11 @@ use crate::settings::{
 
 mod inserts;
 mod values;
+
+enum TableUse {
+    Read,
+    Write,
+}
 
 struct DeclaredTable {
     definition: CreateTable,
@@ -285,7 +290,7 @@ impl<'a> ScriptReader<'a> {
                 let at = self.declare(table, catalog_type.filter(|_| !modifiers.is_temporary))?;
                 self.namespace.insert(path, modifiers.is_temporary, SchemaObject::Table(at));
                 if let Some(((relation, _), names)) = relation.zip(names) {
-                    self.use_table(at, location, true)?;
+                    self.use_table(at, location, TableUse::Write)?;
                     let relation = self.fit_to_target(relation, at, &names, &[], location)?;
                     self.add_insert(relation, None, Some(at), None, parsed)?;
                 }
@@ -489,7 +494,7 @@ impl<'a> ScriptReader<'a> {
                 Err(error) => Err(error),
             };
             let is_qualified = !name.qualifiers.is_empty();
-            self.session.resolved.insert(offset, (is_qualified, resolved));
+            self.session.resolved.insert(offset, ResolvedName { is_qualified, relation: resolved });
         }
         let (tables, session) = (&self.tables, &self.session);
         let planner = Planner { tables, views: &BTreeMap::new(), is_bounded: false, session };
@@ -497,7 +502,7 @@ impl<'a> ScriptReader<'a> {
     }
 
     /// Reports the notes or the mistake of a table's options, if this is its first use.
-    fn use_table(&mut self, at: usize, place: &TextRange, is_written: bool) -> Result<(), Refusal> {
+    fn use_table(&mut self, at: usize, place: &TextRange, usage: TableUse) -> Result<(), Refusal> {
         match self.declared[at].connection.take() {
             Some(Ok(notes)) => {
                 self.notes.extend(notes);
@@ -511,9 +516,9 @@ impl<'a> ScriptReader<'a> {
             None => {}
         }
         let table = &self.tables[at].description;
-        let ability = match table.connector {
-            TableConnector::Generator | TableConnector::Cdc if is_written => "read",
-            TableConnector::Print | TableConnector::Blackhole if !is_written => "written",
+        let ability = match (table.connector, usage) {
+            (TableConnector::Generator | TableConnector::Cdc, TableUse::Write) => "read",
+            (TableConnector::Print | TableConnector::Blackhole, TableUse::Read) => "written",
             _ => return Ok(()),
         };
         let message = format!("`{}` can only be {ability}", table.declared_name);

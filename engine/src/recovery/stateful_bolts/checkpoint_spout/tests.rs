@@ -23,10 +23,11 @@ fn actions_and_transitions_match_storm() {
         (at(4, Committed), true, InitState, at(4, Committed)),
     ] {
         assert_eq!(state.action(recovering), action, "{state:?}, recovering: {recovering}");
-        assert_eq!(state.next(recovering), next, "{state:?}, recovering: {recovering}");
+        let found = if recovering { state.recovered() } else { state.next() };
+        assert_eq!(found, next, "{state:?}, recovering: {recovering}");
         assert_eq!(state.leads_to(next), state != next);
     }
-    assert_eq!(at(4, Committed).next(false), at(5, Preparing));
+    assert_eq!(at(4, Committed).next(), at(5, Preparing));
     assert!(!at(4, Committed).leads_to(at(4, Committing)));
     assert!(!at(4, Preparing).leads_to(at(4, Committed)));
 }

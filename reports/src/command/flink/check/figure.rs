@@ -26,7 +26,7 @@ pub(super) fn plot(script: &str, sizes: &[OperatorSize], load: Load) -> Option<P
     if layers.is_empty() {
         return None;
     }
-    let y = Axis::covering("state", Unit::Bytes, false, layers.iter().flat_map(Layer::y_values));
+    let y = Axis::linear("state", Unit::Bytes, layers.iter().flat_map(Layer::y_values));
     let x = Axis {
         label: "days since the start".into(),
         unit: Unit::Number,

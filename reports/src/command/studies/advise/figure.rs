@@ -46,7 +46,7 @@ pub(super) fn plot(page: &AdvicePage<'_>, curve: &[TriedSettings]) -> Plot {
         let is_log = true;
         let x = Axis::covering("checkpoint interval", Unit::Seconds, is_log, intervals);
         let heights = layers.iter().flat_map(Layer::y_values).chain([0.0, 0.001]);
-        let y = Axis::covering(label, Unit::Seconds, false, heights);
+        let y = Axis::linear(label, Unit::Seconds, heights);
         Panel { title: String::new(), x, y, layers }
     };
     let recovery: [Series; 2] = [

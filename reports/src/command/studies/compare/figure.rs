@@ -67,7 +67,7 @@ pub(super) fn plot(results: &Results) -> Plot {
 
 fn panel(results: &Results, names: &[String], measure: Measure) -> Panel {
     let summaries = (0..names.len()).map(|variant| results.summary(measure, variant));
-    let x = Axis::covering("", measure.unit(), false, summaries.clone().map(|summary| summary.p95));
+    let x = Axis::linear("", measure.unit(), summaries.clone().map(|summary| summary.p95));
     let bars = summaries.zip(names).enumerate().map(|(variant, (summary, name))| Layer::NamedBar {
         name: name.clone(),
         value: (summary.samples > 0).then_some((summary.p50, summary.p5, summary.p95)),

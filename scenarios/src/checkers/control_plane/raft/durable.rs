@@ -15,6 +15,7 @@ use stormglass_verdict::finding::{RaftFinding, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;
 
 use super::{RaftChecker, Replica};
+use crate::checkers::checker::MembershipSize;
 
 /// Number of commits kept for checking memberships that are reported late.
 const MAX_RECENT_COMMITS: usize = 64;
@@ -52,7 +53,7 @@ impl RaftChecker {
         let holders = self.replicas.iter().filter(|(_, r)| r.has_durable(index, term));
         let durable_on = holders.map(|(node, _)| *node).collect();
         let commit = LeaderCommit { index, durable_on, witness: **event };
-        if let Some((voters, _)) = self.membership(event.node) {
+        if let Some(MembershipSize { voters, .. }) = self.membership(event.node) {
             self.check_majority(&commit, (index, term), voters, event);
         }
         if self.recent_commits.len() >= MAX_RECENT_COMMITS {

@@ -111,7 +111,7 @@ impl DirectSinkChecker {
         let publishers = topology.sinks().filter(|sink| queue_broker_of(topology, sink).is_some());
         let has_timer = |component: &Component| {
             let can_idle =
-                component.timing.source.is_some_and(|(.., strategy)| strategy.idle.is_some());
+                component.timing.source.is_some_and(|source| source.strategy.idle.is_some());
             component.timing.has_processing_timers || can_idle && run.log.is_unbounded
         };
         DirectSinkChecker {

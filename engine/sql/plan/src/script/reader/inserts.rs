@@ -12,7 +12,7 @@ use stormglass_sql_syntax::{
     SqlResult, TextRange, error_at, fail_at,
 };
 
-use super::{Refusal, ScriptReader};
+use super::{Refusal, ScriptReader, TableUse};
 use crate::create_table::{bind_over_columns, column_index, is_equivalent};
 use crate::job::{Insert, WrittenQuery};
 use crate::query::resolve::resolve_query;
@@ -91,11 +91,11 @@ impl ScriptReader<'_> {
             self.note(ScriptNoteKind::StandIn, location, text);
             Arc::make_mut(&mut self.tables[at].description).accepts = ChangelogMode::All;
             self.namespace.insert(path, false, SchemaObject::Table(at));
-            self.use_table(at, location, true)?;
+            self.use_table(at, location, TableUse::Write)?;
             return self.add_insert(relation, written, Some(at), *on_conflict, parsed);
         }
         let at = self.with_hint(self.find_table(target)?.1, target, parsed)?;
-        self.use_table(at, location, true)?;
+        self.use_table(at, location, TableUse::Write)?;
         let relation = self.fit_to_target(relation, at, columns, partition, location)?;
         let at = self.with_key_of_query(at, &relation, &target.name)?;
         self.add_insert(relation, written, Some(at), *on_conflict, parsed)
@@ -123,7 +123,7 @@ impl ScriptReader<'_> {
             |at: &usize| Ident { name: table.columns[written[*at]].name.clone(), ..name.clone() };
         let key = key.iter().map(column).collect();
         let at = self.redeclare(at, CreateTable { key, ..CreateTable::named(name.clone()) })?;
-        self.use_table(at, &name.location, true)?;
+        self.use_table(at, &name.location, TableUse::Write)?;
         Ok(at)
     }
 
@@ -236,7 +236,7 @@ impl ScriptReader<'_> {
             options.check_query(&self.session.settings, &parsed.location)?;
         }
         for at in relation.scanned_tables() {
-            self.use_table(at, &parsed.location, false)?;
+            self.use_table(at, &parsed.location, TableUse::Read)?;
         }
         self.notes.extend(resolve_query(&mut relation, &self.session, &parsed.location)?);
         if self.scenario.is_none() {
