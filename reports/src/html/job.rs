@@ -26,8 +26,8 @@ use super::document::{Section, TableCell, TableRow};
 use crate::page::Align::{self, Left, Right};
 use crate::summary::Report;
 use crate::text::lives::difference::paired;
-use crate::text::lives::{LifeLine, LifeWriter, event_time, shortened};
-use crate::text::words::{self, count, plural};
+use crate::text::lives::{LifeLine, LifeWriter, shortened};
+use crate::text::words::{self, count, event_time, plural};
 
 /// Maximum number of rows that are listed for a sink.
 const MAX_SINK_ROWS: usize = 1_000;

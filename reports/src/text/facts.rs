@@ -35,6 +35,7 @@ fn fact_to_json(fact: Fact, names: &Names<'_>) -> Value {
         Fact::Partition(partition) => partition.0.into(),
         Fact::Hex(word) => format!("{word:016x}").into(),
         Fact::Flag(flag) => flag.into(),
+        Fact::EventTime(time) => time.into(),
         Fact::Duration(span) => span.as_nanos().into(),
         Fact::Operation(operation) => {
             format!("{}#{}", names.node(operation.client), operation.number).into()

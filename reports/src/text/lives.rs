@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use stormglass_api::ids::{CheckpointId, Root, StreamId, TaskId};
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::time::{BEGINNING, END, LateKind, TimeDomain};
+use stormglass_api::time::{LateKind, TimeDomain};
 use stormglass_api::topology::{Component, ComponentKind, HIDDEN_FIELD};
 use stormglass_api::value::Value;
 use stormglass_cluster::model::state_transaction::TransactionPhase;
@@ -16,13 +16,12 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::trace::{Concern, Trace, TraceEvent, shown_key};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
-use stormglass_sql::timestamp_text;
 use stormglass_studies::failure::explain::lives::{LifeEvent, LifeFinder, Lives};
 
 use crate::page::printable;
 use crate::summary::report::Report;
 use crate::text::recovery::restart_reason;
-use crate::text::words::{self, Names, count, plural};
+use crate::text::words::{self, DATES, Names, count, event_time, plural};
 
 pub(crate) mod difference;
 
@@ -33,8 +32,6 @@ pub(crate) use stormglass_harness::text::lines::{LifeLine, render};
 const MAX_TEXT: usize = 400;
 /// Maximum number of tuples that are listed for a step.
 const MAX_EMITTED: usize = 8;
-/// Event times in this range are written as dates (1973 to 9999), others as numbers.
-const DATES: RangeInclusive<i64> = 100_000_000_000..=253_402_300_799_999;
 const MONTH_MILLIS: i64 = 31 * 86_400_000;
 
 /// Describes the trace of a run.
@@ -47,16 +44,6 @@ pub(crate) struct LifeWriter<'a> {
     event_times: Option<RangeInclusive<i64>>,
     /// Whether steps show the contents of state. SQL operators pack theirs into numbers.
     shows_state: bool,
-}
-
-/// Formats an event time or a watermark.
-pub(crate) fn event_time(time: i64) -> String {
-    match time {
-        BEGINNING => "none".to_string(),
-        END => "end of input".to_string(),
-        _ if DATES.contains(&time) => timestamp_text(time),
-        _ => time.to_string(),
-    }
 }
 
 /// Cuts a long text short, and makes control characters and repeated spaces visible.

@@ -20,9 +20,9 @@ use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{
-    ClusterFinding as C, Finding as F, FindingTopology, Invariant, LogEntry, MissingStep,
-    OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite, StateRow, TupleId,
-    UserText, Witness,
+    ClusterFinding as C, ElementKind, Finding as F, FindingTopology, Invariant, LogEntry,
+    MissingStep, OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite, StateRow,
+    StreamElement, TupleId, UserText, Witness,
 };
 use stormglass_verdict::layout::ClusterLayout;
 use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
@@ -94,6 +94,8 @@ fn every_finding_has_its_sentence() {
     let (generation, checkpoint, key, root) = (G2, CHECKPOINT, KEY, root(7));
     let tuple = TupleId { root, child: Child(3) };
     let other = TupleId { root, child: Child(4) };
+    let result = StreamElement { id: tuple, kind: ElementKind::TimerResult(999) };
+    let watermark = StreamElement { id: other, kind: ElementKind::Watermark(1200) };
     let (found, expected, task, outputs) = (FOUND, EXPECTED, count, 12);
     let error = || UserText("too large: 29924".to_string());
     let grouping = || Name("fields".to_string());
@@ -165,11 +167,13 @@ fn every_finding_has_its_sentence() {
         F::OperatorStateDiffers { task, checkpoint, found: Some(found), expected },
         F::QueryDiffers { task, generation },
         F::SavedRowDiffers { task, generation },
-        F::WrongKeyGroup { task, tuple, found: None, expected: Some(5) },
-        F::FailsInOracle { task, tuple, error: error() },
-        F::CallsDiffer { task, tuple, found: 1, expected: 2 },
-        F::UndeclaredState { task, tuple, cell: 1 },
-        F::EmitsInOracle { task, tuple },
+        F::WrongKeyGroup { task, tuple: tuple.into(), found: None, expected: Some(5) },
+        F::WatermarkBeforeResult { task, from: words.into(), missing: result },
+        F::TupleBeforeWatermark { task, from: words.into(), watermark },
+        F::FailsInOracle { task, tuple: tuple.into(), error: error() },
+        F::CallsDiffer { task, tuple: tuple.into(), found: 1, expected: 2 },
+        F::UndeclaredState { task, tuple: tuple.into(), cell: 1 },
+        F::EmitsInOracle { task, tuple: tuple.into() },
         F::FailsInOtherOrder { component: counts, root, error: error() },
         F::OrderMatters { component: counts, found: row(1), expected: row(2) },
         F::PublishedUnstaged { task: publish, outputs, staged: 10, checkpoint },
@@ -202,16 +206,23 @@ fn every_finding_has_its_sentence() {
         F::ExecutedBeforeRestore { task, root, generation },
         F::OutOfOrder {
             task,
-            tuple,
+            tuple: tuple.into(),
             from: words.into(),
             generation,
-            why: OrderViolation::NextTuple(other),
+            why: OrderViolation::NextTuple(other.into()),
+        },
+        F::ElementMissing {
+            task,
+            from: words,
+            generation,
+            missing: watermark,
+            earlier: Some(result),
         },
         F::NeverSent { task, tuple },
         F::OrderChanged { task, tuple, expected: other },
         F::Misrouted {
             task: words,
-            tuple: TupleId { root, child: Child::ROOT },
+            tuple: TupleId { root, child: Child::ROOT }.into(),
             child: Child(3),
             grouping: grouping(),
             found: count,
@@ -219,14 +230,14 @@ fn every_finding_has_its_sentence() {
         },
         F::NoSuchTask {
             task: words,
-            tuple: TupleId { root, child: Child::ROOT },
+            tuple: TupleId { root, child: Child::ROOT }.into(),
             child: Child(3),
             grouping: grouping(),
             to: counts,
             index: 9,
             tasks: 4,
         },
-        F::SentAfterSnapshot { task, tuple, from: words, checkpoint },
+        F::SentAfterSnapshot { task, tuple: tuple.into(), from: words, checkpoint },
         F::OffsetDiffers {
             task: words,
             checkpoint,
@@ -235,9 +246,16 @@ fn every_finding_has_its_sentence() {
             found: None,
             expected: 7,
         },
-        F::TuplesLeftOut { from: words, to: count, tuples: 3, checkpoint, first: tuple },
+        F::TuplesLeftOut { from: words, to: count, tuples: 3, checkpoint, first: tuple.into() },
         F::InFlightMiscounted { from: words, to: count, checkpoint, found: 3, expected: 2 },
-        F::InFlightDiffers { task, from: words, to: count, checkpoint, tuples: 3, first: tuple },
+        F::InFlightDiffers {
+            task,
+            from: words,
+            to: count,
+            checkpoint,
+            tuples: 3,
+            first: tuple.into(),
+        },
         F::InFlightInvented { task, from: publish, to: words, checkpoint, tuples: 3 },
         F::CompletedOutOfOrder { checkpoint: OLDER, previous: CHECKPOINT },
         F::CompletedAfterEnd { checkpoint },

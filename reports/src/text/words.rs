@@ -2,6 +2,7 @@
 
 use stormglass_api::ids::{ComponentId, TaskId};
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::time::{BEGINNING, END};
 use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::fact::Fact;
@@ -13,6 +14,7 @@ pub use stormglass_harness::text::words::*;
 use stormglass_scenarios::trace::Trace;
 use stormglass_scenarios::trace::difference::shown_values;
 use stormglass_sim::node::NodeId;
+use stormglass_sql::timestamp_text;
 use stormglass_verdict::layout::ClusterLayout;
 
 use crate::page::printable;
@@ -23,6 +25,19 @@ pub fn amount(amount: MetricValue) -> String {
         MetricValue::Time(time) => span(time),
         MetricValue::Records(records) => count(records),
         MetricValue::Rate(rate) => format!("{}/s", thousandths(rate)),
+    }
+}
+
+/// Event times in this range are written as dates (1973 to 9999), others as numbers.
+pub(super) const DATES: std::ops::RangeInclusive<i64> = 100_000_000_000..=253_402_300_799_999;
+
+/// Formats an event time or a watermark.
+pub(crate) fn event_time(time: i64) -> String {
+    match time {
+        BEGINNING => "none".to_string(),
+        END => "end of input".to_string(),
+        _ if DATES.contains(&time) => timestamp_text(time),
+        _ => time.to_string(),
     }
 }
 
@@ -171,6 +186,7 @@ impl<'a> Names<'a> {
             Fact::Text(text) | Fact::Id(_, text) => printable(text),
             Fact::Number(n) | Fact::Hex(n) => n.to_string(),
             Fact::Duration(time) => span(*time),
+            Fact::EventTime(time) => event_time(*time),
             Fact::Task(task) => self.task(*task),
             Fact::Component(component) => self.component(*component).to_string(),
             Fact::Partition(partition) => self.topology.partition_name(*partition),

@@ -28,7 +28,8 @@ mod raft;
 
 pub use cluster::ClusterFinding;
 pub use facts::{
-    LogEntry, MissingStep, OrderViolation, OutputRow, RegisterCall, SinkWrite, StateRow, TupleId,
+    ElementKind, LogEntry, MissingStep, OrderViolation, OutputRow, RegisterCall, SinkWrite,
+    StateRow, StreamElement, TupleId,
 };
 pub use invariant::Invariant;
 pub use raft::RaftFinding;
@@ -305,21 +306,29 @@ findings! {
         "{task} of generation {generation:#} saved another row of a key than the oracle has at \
         that moment",
     /// A tuple updated a key group other than that of its key.
-    WrongKeyGroup { task: TaskId, tuple: TupleId, found: Option<u16>, expected: Option<u16> }
+    WrongKeyGroup { task: TaskId, tuple: StreamElement, found: Option<u16>, expected: Option<u16> }
         = "wrong-key-group":
         "{task} executed {tuple} under another key than the oracle",
+    /// A keyed task got a watermark where the result of a timer was due.
+    WatermarkBeforeResult { task: TaskId, from: Sender, missing: StreamElement }
+        = "watermark-before-result":
+        "{task} got a watermark from {from}, but not {missing}, which is due before it",
+    /// A keyed task got a tuple where a watermark was due.
+    TupleBeforeWatermark { task: TaskId, from: Sender, watermark: StreamElement }
+        = "tuple-before-watermark":
+        "{task} got a surplus tuple from {from} where {watermark} was due",
     /// User code failed in the oracle and not in the engine.
-    FailsInOracle { task: TaskId, tuple: TupleId, error: UserText } = "fails-in-oracle":
+    FailsInOracle { task: TaskId, tuple: StreamElement, error: UserText } = "fails-in-oracle":
         "{task} executed {tuple} in the engine, but fails on it in the oracle: {error}",
     /// The number of clock, random or routing calls differs between the engine and the oracle.
-    CallsDiffer { task: TaskId, tuple: TupleId, found: u64, expected: u64 } = "calls-differ":
+    CallsDiffer { task: TaskId, tuple: StreamElement, found: u64, expected: u64 } = "calls-differ":
         "{task} asked for the time, a random number or a route {found:time} for {tuple} in the \
         engine, and {expected:time} in the oracle",
     /// User code wrote a cell of state that it has not declared.
-    UndeclaredState { task: TaskId, tuple: TupleId, cell: u16 } = "undeclared-state":
+    UndeclaredState { task: TaskId, tuple: StreamElement, cell: u16 } = "undeclared-state":
         "{task} wrote state cell {cell} for {tuple}, which it has not declared",
     /// User code emits in the oracle where it emitted nothing in the engine.
-    EmitsInOracle { task: TaskId, tuple: TupleId } = "emits-in-oracle":
+    EmitsInOracle { task: TaskId, tuple: StreamElement } = "emits-in-oracle":
         "{task} emitted nothing for {tuple} in the engine, and emits a tuple in the oracle",
     /// User code fails when records arrive in a different order.
     FailsInOtherOrder { component: ComponentId, root: Root, error: UserText }
@@ -423,9 +432,16 @@ findings! {
         = "executed-before-restore":
         "{task} executed {root} in generation {generation:#} before it had restored its state",
     /// A task executed an input out of order.
-    OutOfOrder { task: TaskId, tuple: TupleId, from: Sender, generation: Generation,
+    OutOfOrder { task: TaskId, tuple: StreamElement, from: Sender, generation: Generation,
         why: OrderViolation } = "out-of-order":
         "{task} executed {tuple} from {from} in generation {generation:#}, {why}",
+    /// A watermark or the result of a timer has not arrived. Emissions are not observed, so either
+    /// the sender or the channel is wrong. Results of timers and their watermark are numbered
+    /// together: if the last is missing, the gap may be at the `earlier` one.
+    ElementMissing { task: TaskId, from: TaskId, generation: Generation, missing: StreamElement,
+        earlier: Option<StreamElement> } = "element-missing":
+        "{task} did not get {missing} {earlier:(or * before it)|} from {from} in generation \
+        {generation:#}: it was not emitted, or was lost",
     /// With a changelog: a task consumed a tuple that no transaction had sent.
     NeverSent { task: TaskId, tuple: TupleId } = "never-sent":
         "{task} consumed {tuple}, which no task had committed",
@@ -434,19 +450,19 @@ findings! {
     OrderChanged { task: TaskId, tuple: TupleId, expected: TupleId } = "order-changed":
         "{task} consumed {tuple}; at the same place of its input it had consumed {expected} before",
     /// A tuple went to a task that its grouping does not choose.
-    Misrouted { task: TaskId, tuple: TupleId, child: Child, grouping: Name, found: TaskId,
+    Misrouted { task: TaskId, tuple: StreamElement, child: Child, grouping: Name, found: TaskId,
         expected: TaskId } = "misrouted":
         "{task} sent a result of {tuple} to {found}; its {grouping} grouping chooses \
         {expected}",
     /// A grouping chose a task index that does not exist.
-    NoSuchTask { task: TaskId, tuple: TupleId, child: Child, grouping: Name, to: ComponentId,
+    NoSuchTask { task: TaskId, tuple: StreamElement, child: Child, grouping: Name, to: ComponentId,
         index: u64, tasks: u16 } = "no-such-task":
         "{task} sent a result of {tuple} to {to}[{index}] by its {grouping} grouping, but \
         {to} has {tasks:task}",
 
     [ConsistentCut]
     /// A checkpoint has the effect of a tuple that was sent after the sender's snapshot.
-    SentAfterSnapshot { task: TaskId, tuple: TupleId, from: TaskId, checkpoint: CheckpointId }
+    SentAfterSnapshot { task: TaskId, tuple: StreamElement, from: TaskId, checkpoint: CheckpointId }
         = "sent-after-snapshot":
         "{task} executed {tuple} before its snapshot for checkpoint {checkpoint:#}; {from} sent \
         it after its own",
@@ -455,11 +471,11 @@ findings! {
         partition: Partition, found: Option<u64>, expected: u64 } = "offset-differs":
         "{task} saved {found:offset #|no offset} of {partition} in checkpoint {checkpoint:#} of \
         generation {generation:#}; expected {expected}",
-    /// Tuples that were sent before a checkpoint are not in it.
+    /// Tuples or watermarks that the oracle sends before a checkpoint are not in it.
     TuplesLeftOut { from: TaskId, to: TaskId, tuples: u64, checkpoint: CheckpointId,
-        first: TupleId } = "tuples-left-out":
-        "{from} sent {tuples:tuple} to {to} before checkpoint {checkpoint:#} that are neither \
-        executed before it nor saved in it; the first is {first}",
+        first: StreamElement } = "tuples-left-out":
+        "checkpoint {checkpoint:#} lacks {tuples:input} of {to} from {from}, due before it but \
+        neither executed nor saved in flight; the first is {first}",
     /// A checkpoint has the wrong number of in-flight tuples.
     InFlightMiscounted { from: TaskId, to: TaskId, checkpoint: CheckpointId, found: u64,
         expected: u64 } = "in-flight-miscounted":
@@ -467,7 +483,7 @@ findings! {
         {expected:,}",
     /// A checkpoint has the wrong in-flight tuples, or has them in the wrong order.
     InFlightDiffers { task: TaskId, from: TaskId, to: TaskId, checkpoint: CheckpointId,
-        tuples: u64, first: TupleId } = "in-flight-differs":
+        tuples: u64, first: StreamElement } = "in-flight-differs":
         "{task} saved {tuples:tuple} in flight from {from} to {to} in checkpoint {checkpoint:#}, \
         but the wrong ones or in the wrong order; expected {first} first",
     /// A checkpoint holds tuples in flight on a channel that does not exist.

@@ -81,6 +81,7 @@ pub enum Fact {
     Id(u64, String),
     Flag(bool),
     Duration(Span),
+    EventTime(i64),
     Task(TaskId),
     Component(ComponentId),
     Partition(Partition),

@@ -9,7 +9,7 @@ use stormglass_api::topology::{Component, Grouping};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::observation::step::{StepKind, TaskStep, copy_state};
 use stormglass_verdict::expectations::Expectations;
-use stormglass_verdict::finding::TupleId;
+use stormglass_verdict::finding::{ElementKind, StreamElement, TupleId};
 
 use crate::dataflow::{ComponentRouting, FastPath, KeyGroupAssigner, Outlet, hash_fields, owner};
 use crate::event_time::LateEntry;
@@ -25,6 +25,7 @@ pub(crate) struct SentTuple {
     pub(crate) input: u16,
     pub(crate) arity: u16,
     pub(crate) contents: TupleContents,
+    pub(crate) kind: ElementKind,
 }
 
 /// Stored form of a tuple's values.
@@ -51,6 +52,9 @@ impl TupleContents {
 impl SentTuple {
     pub(crate) fn tuple(&self) -> TupleId {
         TupleId { root: self.root, child: self.child }
+    }
+    pub(crate) fn element(&self) -> StreamElement {
+        StreamElement { id: self.tuple(), kind: self.kind }
     }
     /// Returns the tuple as it arrives over `outlet` at the subscriber's task `index`.
     fn for_target(self, outlet: &Outlet, index: u16) -> SentTuple {
@@ -142,6 +146,8 @@ pub(crate) struct OracleCollector<'a> {
     pub(crate) emitter: Emitter<'a>,
     pub(crate) root: Root,
     pub(crate) parent: Child,
+    /// Kind of the current input, which its emissions inherit.
+    pub(crate) kind: ElementKind,
     pub(crate) next_emission: u32,
     /// Exceeds 1 if all tasks receive the input, because each of them may emit.
     pub(crate) emission_step: u32,
@@ -270,6 +276,7 @@ impl<'a> OracleCollector<'a> {
             emitter,
             root: Root(0),
             parent: Child::ROOT,
+            kind: ElementKind::Tuple,
             next_emission: 0,
             emission_step: 1,
             max_event_time: None,
@@ -346,10 +353,10 @@ impl<'a> OracleCollector<'a> {
             (&self.emitter.routing.outlets[0], self.emitter.routing.fingerprint_only[0]);
         let contents = store_values(values, fingerprint_only, self.emitter.arena).with_hash(hash);
         let child = outlet.child_at(self.next_child(), index);
-        let (root, arity) = (self.root, values.len() as u16);
+        let (root, kind, arity) = (self.root, self.kind, values.len() as u16);
         self.streams_used |= 1;
         let channel = &mut self.emitter.channels[channel_index(outlet, self.emitter.index, index)];
-        channel.sent.push(SentTuple { root, child, arity, contents, input: outlet.input });
+        channel.sent.push(SentTuple { root, child, arity, contents, kind, input: outlet.input });
     }
 
     #[inline(always)]
@@ -382,12 +389,12 @@ impl<'a> OracleCollector<'a> {
         let routing = self.emitter.routing;
         let contents =
             store_values(values, routing.fingerprint_only[usize::from(stream)], self.emitter.arena);
-        let (root, arity) = (self.root, values.len() as u16);
+        let (root, kind, arity) = (self.root, self.kind, values.len() as u16);
         let mut reached = false;
         for (nth, outlet) in
             routing.outlets.iter().enumerate().filter(|(_, outlet)| outlet.stream == stream)
         {
-            let tuple = SentTuple { root, child, arity, contents, input: outlet.input };
+            let tuple = SentTuple { root, child, arity, contents, kind, input: outlet.input };
             reached |= self.send_over(nth, outlet, tuple, direct, values);
         }
         self.streams_used |= u64::from(reached) << (stream % 64);
@@ -398,7 +405,10 @@ impl<'a> OracleCollector<'a> {
     pub(crate) fn emit_time_signal(&mut self, signal: Value) {
         if let Some(stream) = self.emitter.component.timing.stream {
             self.report_step(|| StepKind::Mark(signal.clone()));
+            let kind = signal.as_int().map_or(ElementKind::Idleness, ElementKind::Watermark);
+            let input_kind = std::mem::replace(&mut self.kind, kind);
             self.send(Some(stream.0), None, &[signal]);
+            self.kind = input_kind;
         }
     }
 

@@ -14,7 +14,7 @@ use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep, tuple_step};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::expectations::Expectations;
-use stormglass_verdict::finding::{Finding, OrderViolation, Violation};
+use stormglass_verdict::finding::{ElementKind, Finding, OrderViolation, Violation};
 
 use super::collector::{
     Emitter, OracleChannel, OracleCollector, OracleExecution, SentTuple, TupleContents,
@@ -390,7 +390,7 @@ impl EpochReplay<'_> {
                     || entry.from != Sender::BROKER
                     || entry.child != Child::ROOT && !is_tick
                 {
-                    return Err(self.order_violation(entry, OrderViolation::ForeignPartition));
+                    return Err(self.source_violation(entry, OrderViolation::ForeignPartition));
                 }
                 if offset != positions[at] {
                     skip_removed(&mut positions[at], entry.root, removed);
@@ -403,7 +403,7 @@ impl EpochReplay<'_> {
                         || entry.root != next
                         || is_seal && !(is_end(at, positions[at]) && time.on_seal(at))
                     {
-                        return Err(self.order_violation(entry, OrderViolation::NextRecord(next)));
+                        return Err(self.source_violation(entry, OrderViolation::NextRecord(next)));
                     }
                     out.begin_input(entry.tuple(), 0);
                     if !is_seal {
@@ -425,7 +425,7 @@ impl EpochReplay<'_> {
                 let record = segment.as_ref().and_then(|segment| segment.at(offset));
                 if offset != positions[at] || record.is_none() {
                     let next = Root::new(partition, positions[at]);
-                    return Err(self.order_violation(entry, OrderViolation::NextRecord(next)));
+                    return Err(self.source_violation(entry, OrderViolation::NextRecord(next)));
                 }
                 positions[at] += 1;
                 out.begin_input(entry.tuple(), entry.nondet_count);
@@ -503,6 +503,8 @@ impl EpochReplay<'_> {
                         for (entry, sent) in inputs {
                             let table = table.as_deref_mut();
                             let values = sent.values(arena);
+                            self.check_group(entry, sent, None)?;
+                            out.kind = sent.kind;
                             self.on_time_signal(entry, values, table, operator_state, out, bolt)?;
                         }
                     } else {
@@ -553,18 +555,18 @@ impl EpochReplay<'_> {
         let (mut tuple, mut key_buffer) = (feed.tuple(Root(0), &[]), Vec::new());
         let Some(table) = table else {
             for (entry, sent) in inputs {
-                (tuple.root, tuple.values) = (entry.root, sent.values(arena));
-                self.check_group(entry, None)?;
+                (tuple.root, tuple.values, out.kind) = (entry.root, sent.values(arena), sent.kind);
+                self.check_group(entry, sent, None)?;
                 let execution = Execution::new(&mut *out, None, operator_state);
                 self.execute_tuple(entry, &tuple, execution, bolt, shadow.as_deref_mut()).1?;
             }
             return Ok(());
         };
         for (entry, sent) in inputs {
-            (tuple.root, tuple.values) = (entry.root, sent.values(arena));
+            (tuple.root, tuple.values, out.kind) = (entry.root, sent.values(arena), sent.kind);
             let found =
                 table.find(sent.hash(), key_of(tuple.values, feed.key_fields, &mut key_buffer));
-            self.check_group(entry, Some(found.group))?;
+            self.check_group(entry, sent, Some(found.group))?;
             table.change(found, |row| {
                 let execution = Execution::new(&mut *out, Some(row), operator_state);
                 self.execute_tuple(entry, &tuple, execution, bolt, shadow.as_deref_mut())
@@ -575,10 +577,15 @@ impl EpochReplay<'_> {
 
     /// Checks that the engine updated the expected key group.
     #[inline(always)]
-    fn check_group(&self, entry: &ExecutionEntry, expected: Option<u16>) -> CheckResult<()> {
+    fn check_group(
+        &self,
+        entry: &ExecutionEntry,
+        sent: &SentTuple,
+        expected: Option<u16>,
+    ) -> CheckResult<()> {
         match expected == entry.group().map(|group| group.0) {
             true => Ok(()),
-            false => Err(self.key_group_violation(entry, expected)),
+            false => Err(self.key_group_violation(entry, sent, expected)),
         }
     }
 
@@ -649,7 +656,6 @@ impl EpochReplay<'_> {
         bolt: &mut dyn Bolt,
     ) -> CheckResult<()> {
         let (component, topology) = (self.component, &self.dataflow.topology);
-        self.check_group(entry, None)?;
         out.begin_input(entry.tuple(), entry.nondet_count);
         let signal = values.first().unwrap_or(&Value::Null);
         (out.next_emission, out.emission_step) = (self.index.into(), component.parallelism.into());
@@ -695,6 +701,7 @@ impl EpochReplay<'_> {
         bolt: &mut dyn Bolt,
     ) -> CheckResult<()> {
         out.begin_input(entry.tuple(), entry.nondet_count);
+        out.kind = ElementKind::Tuple;
         let wall_clock = out.next_nondet();
         let until = self.component.timing.fires_until((wall_clock / 1_000_000) as i64);
         let until = Some((TimeDomain::Processing, until));
@@ -720,6 +727,7 @@ impl EpochReplay<'_> {
             table.prefetch_timers(domain, until, &owned);
         }
         let (mut outcome, mut undeclared) = (Ok(()), None);
+        let input_kind = out.kind;
         while let Some(((domain, until), table)) = until.zip(table.as_deref_mut())
             && outcome.is_ok()
             && let Some((at, hash, key)) = table.next_timer(domain, until, owned.clone())
@@ -727,6 +735,9 @@ impl EpochReplay<'_> {
             let slot = self.component.timing.timer_slot.unwrap_or_default();
             if domain == TimeDomain::Event && at <= table.lost_watermark {
                 table.refired_timers.push((at, key.clone()));
+            }
+            if domain == TimeDomain::Event {
+                out.kind = ElementKind::TimerResult(at);
             }
             table.with_row(hash, &key, |mut row| {
                 row.update(slot.into(), &mut |cell| delete_timer(cell, domain, at));
@@ -739,6 +750,7 @@ impl EpochReplay<'_> {
                 (true, ())
             });
         }
+        out.kind = input_kind;
         (outcome, undeclared)
     }
 
@@ -832,7 +844,7 @@ impl EpochReplay<'_> {
         let first = &rest[0];
         let channel = |from| self.dataflow.channel(from, self.component, self.index);
         let Some(channel) = first.from.task().and_then(channel) else {
-            return Err(self.channel_violation(None, first));
+            return Err(self.channel_violation(&OracleChannel::default(), first));
         };
         let OracleChannel { sent, next, .. } = &mut channels[channel];
         let (at, expected) = (*next, &sent[*next..]);
@@ -844,7 +856,7 @@ impl EpochReplay<'_> {
         let run;
         (run, *rest) = rest.split_at(rest.iter().zip(expected).take_while(is_match).count());
         if run.is_empty() {
-            return Err(self.channel_violation(expected.first(), first));
+            return Err(self.channel_violation(&channels[channel], first));
         }
         *next += run.len();
         Ok((run, channel, at))

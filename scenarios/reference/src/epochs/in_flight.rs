@@ -185,7 +185,7 @@ impl EpochReplay<'_> {
             to: self.task,
             checkpoint: self.checkpoint,
             tuples: expected.len() as u64,
-            first: expected.first().map_or(none, SentTuple::tuple),
+            first: expected.first().map_or(none.into(), SentTuple::element),
         };
         self.cut_violation(finding, from, vec![state.witness])
     }

@@ -4,9 +4,11 @@ use stormglass_api::component::Outcome;
 use stormglass_api::ids::{ComponentId, Partition, TaskId};
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::Name;
-use stormglass_verdict::finding::{Finding, OrderViolation, UserText, Violation, Witness};
+use stormglass_verdict::finding::{
+    ElementKind, Finding, OrderViolation, StreamElement, UserText, Violation, Witness,
+};
 
-use super::collector::{MisroutedTuple, OracleCollector, RoutingError, SentTuple};
+use super::collector::{MisroutedTuple, OracleChannel, OracleCollector, RoutingError, SentTuple};
 use super::epoch::{CheckResult, EpochReplay};
 use super::repeatability::ExecutionResult;
 use crate::history::{ExecutionEntry, StateRead};
@@ -18,20 +20,65 @@ impl EpochReplay<'_> {
     }
 
     #[cold]
-    pub(crate) fn order_violation(
+    pub(crate) fn source_violation(
         &self,
         entry: &ExecutionEntry,
         why: OrderViolation,
     ) -> Box<Violation> {
-        let finding = Finding::OutOfOrder {
-            task: self.task,
-            tuple: entry.tuple(),
-            from: entry.from,
-            generation: self.history.generation(),
-            why,
+        let kind = if entry.child.is_tick() { ElementKind::Tick } else { ElementKind::Tuple };
+        self.order_violation(entry, kind, why)
+    }
+
+    fn order_violation(
+        &self,
+        entry: &ExecutionEntry,
+        kind: ElementKind,
+        why: OrderViolation,
+    ) -> Box<Violation> {
+        let (task, tuple) = (self.task, StreamElement { id: entry.tuple(), kind });
+        let generation = self.history.generation();
+        let finding = Finding::OutOfOrder { task, tuple, from: entry.from, generation, why };
+        self.violation(finding, self.evidence(entry, kind))
+    }
+
+    /// Returns the observation of an execution. It names a record, so for other inputs than tuples
+    /// the snapshot that ends the epoch takes its place.
+    fn evidence(&self, entry: &ExecutionEntry, kind: ElementKind) -> Vec<Witness> {
+        match kind {
+            ElementKind::Tuple => vec![self.history.witness(self.task, entry)],
+            _ => Vec::from_iter(self.history.cut_witness(self.task, self.checkpoint)),
+        }
+    }
+
+    /// Returns the kind of an input that is not the next on its channel.
+    fn kind_of(&self, entry: &ExecutionEntry, channel: &OracleChannel) -> ElementKind {
+        let mut components = self.dataflow.topology.components().iter();
+        match channel.sent.iter().find(|sent| sent.tuple() == entry.tuple()) {
+            Some(sent) => sent.kind,
+            None if components.any(|spout| spout.timing.source.is_some()) => ElementKind::Unknown,
+            None => ElementKind::Tuple,
+        }
+    }
+
+    /// Reports the next element of a channel, if event time has caused it and the task has not
+    /// executed it later either.
+    fn missing_element(&self, from: TaskId, channel: &OracleChannel) -> Option<Finding> {
+        let (received, due) = channel.sent.split_at(channel.next);
+        let next = due.first().filter(|next| next.kind != ElementKind::Tuple)?;
+        let entries = self.task_history.entries.until(u64::MAX).flatten();
+        let mut later =
+            entries.filter(|entry| entry.from.task() == Some(from)).skip(received.len());
+        if later.any(|entry| entry.tuple() == next.tuple()) {
+            return None;
+        }
+        let is_sibling = |last: &&SentTuple| {
+            matches!(last.kind, ElementKind::TimerResult(_))
+                && last.root == next.root
+                && last.kind != next.kind
         };
-        let events = vec![self.history.witness(self.task, entry)];
-        self.violation(finding, events)
+        let earlier = received.last().filter(is_sibling).map(SentTuple::element);
+        let (task, generation) = (self.task, self.history.generation());
+        Some(Finding::ElementMissing { task, from, generation, missing: next.element(), earlier })
     }
 
     /// Builds the violation for a state read that returned a row different from the oracle's.
@@ -50,24 +97,33 @@ impl EpochReplay<'_> {
     #[cold]
     pub(crate) fn channel_violation(
         &self,
-        expected: Option<&SentTuple>,
+        channel: &OracleChannel,
         entry: &ExecutionEntry,
     ) -> Box<Violation> {
-        if let Some(next) = expected {
-            return self.order_violation(entry, OrderViolation::NextTuple(next.tuple()));
+        let kind = self.kind_of(entry, channel);
+        // An element that is due later shows that the next one was passed over.
+        let is_due = channel.sent[channel.next..].iter().any(|sent| sent.tuple() == entry.tuple());
+        if is_due
+            && let Some(finding) =
+                entry.from.task().and_then(|from| self.missing_element(from, channel))
+        {
+            return self.violation(finding, self.evidence(entry, kind));
+        }
+        if let Some(next) = channel.sent.get(channel.next) {
+            return self.order_violation(entry, kind, OrderViolation::NextTuple(next.element()));
         }
         let sender = entry.from.task().and_then(|from| Some((from, self.history.task(from)?)));
         let Some((from, emitter)) = sender else {
-            return self.order_violation(entry, OrderViolation::NoChannel);
+            return self.order_violation(entry, kind, OrderViolation::NoChannel);
         };
         let Some(cut) = emitter.cut(self.checkpoint) else {
-            return self.order_violation(entry, OrderViolation::NothingSent);
+            return self.order_violation(entry, kind, OrderViolation::NothingSent);
         };
         let mut later = emitter.entries.range(cut.entries, u64::MAX).flatten();
         let Some(cause) = later.find(|other| other.root == entry.root) else {
-            return self.order_violation(entry, OrderViolation::NothingSent);
+            return self.order_violation(entry, kind, OrderViolation::NothingSent);
         };
-        let (task, tuple) = (self.task, entry.tuple());
+        let (task, tuple) = (self.task, StreamElement { id: entry.tuple(), kind });
         let finding = Finding::SentAfterSnapshot { task, tuple, from, checkpoint: self.checkpoint };
         let mut events = vec![self.history.witness(from, cause)];
         events.extend(self.history.cut_witness(from, self.checkpoint));
@@ -99,13 +155,22 @@ impl EpochReplay<'_> {
     pub(crate) fn key_group_violation(
         &self,
         entry: &ExecutionEntry,
+        sent: &SentTuple,
         expected: Option<u16>,
     ) -> Box<Violation> {
-        let (task, tuple) = (self.task, entry.tuple());
+        let (task, tuple) = (self.task, sent.element());
         let found = entry.group().map(|group| group.0);
-        let finding = Finding::WrongKeyGroup { task, tuple, found, expected };
-        let events = vec![self.history.witness(self.task, entry)];
-        self.violation(finding, events)
+        // With a timer more or less, a watermark and a result of a timer take each other's id.
+        let finding = match (sent.kind, found) {
+            (ElementKind::TimerResult(_), None) => {
+                Finding::WatermarkBeforeResult { task, from: entry.from, missing: tuple }
+            }
+            (ElementKind::Watermark(_), Some(_)) => {
+                Finding::TupleBeforeWatermark { task, from: entry.from, watermark: tuple }
+            }
+            _ => Finding::WrongKeyGroup { task, tuple, found, expected },
+        };
+        self.violation(finding, self.evidence(entry, sent.kind))
     }
 
     /// Checks that user code behaved in the oracle as the engine reported.
@@ -130,7 +195,7 @@ impl EpochReplay<'_> {
         if let Some(misrouted) =
             collector.misrouted.filter(|_| collector.nondet_calls == collector.nondet_values.len())
         {
-            return Err(self.routing_violation(entry, misrouted));
+            return Err(self.routing_violation(entry, collector.kind, misrouted));
         }
         Err(self.execution_violation(entry, outcome, collector, undeclared))
     }
@@ -143,7 +208,7 @@ impl EpochReplay<'_> {
         collector: &OracleCollector<'_>,
         undeclared: Option<u16>,
     ) -> Box<Violation> {
-        let (task, tuple) = (self.task, entry.tuple());
+        let (task, tuple) = (self.task, StreamElement { id: entry.tuple(), kind: collector.kind });
         let finding = if let Err(error) = outcome {
             Finding::FailsInOracle { task, tuple, error: UserText::from(&error) }
         } else if collector.nondet_calls != collector.nondet_values.len() {
@@ -155,19 +220,23 @@ impl EpochReplay<'_> {
         } else {
             Finding::EmitsInOracle { task, tuple }
         };
-        let events = vec![self.history.witness(self.task, entry)];
-        self.violation(finding, events)
+        self.violation(finding, self.evidence(entry, collector.kind))
     }
 
     /// Builds the violation for a tuple that was sent to a target that its grouping does not allow.
     #[cold]
-    fn routing_violation(&self, entry: &ExecutionEntry, wrong: MisroutedTuple) -> Box<Violation> {
+    fn routing_violation(
+        &self,
+        entry: &ExecutionEntry,
+        kind: ElementKind,
+        wrong: MisroutedTuple,
+    ) -> Box<Violation> {
         let routing = &self.dataflow.routing[usize::from(self.component.id.0)];
         let outlet = &routing.outlets[usize::from(wrong.outlet)];
         let (grouping, child) = (Name(outlet.grouping.to_string()), wrong.child);
-        let (task, tuple) = (self.task, entry.tuple());
+        let (task, tuple) = (self.task, StreamElement { id: entry.tuple(), kind });
         let target = |index: u16| TaskId(outlet.first_task + index);
-        let mut events = vec![self.history.witness(self.task, entry)];
+        let mut events = self.evidence(entry, kind);
         let (found, expected) = match wrong.error {
             RoutingError::WrongTarget(actual, expected) => (target(actual), target(expected)),
             RoutingError::InvalidIndex(index) => {
@@ -221,7 +290,7 @@ impl EpochReplay<'_> {
             to: self.task,
             tuples,
             checkpoint: self.checkpoint,
-            first: first.tuple(),
+            first: first.element(),
         };
         self.cut_violation(finding, from, Vec::new())
     }

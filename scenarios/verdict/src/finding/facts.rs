@@ -3,6 +3,7 @@
 use std::fmt;
 
 use stormglass_api::ids::{Child, Root};
+use stormglass_api::time::END;
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::fact::{Fact, IsFact};
 use stormglass_cluster::observation::{OperationId, RegisterOp};
@@ -16,6 +17,35 @@ use super::UserText;
 pub struct TupleId {
     pub root: Root,
     pub child: Child,
+}
+
+/// An input of a task. Watermarks and the results of timers have ids as tuples do, but their root
+/// is only a position in the input, at which there may be no record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StreamElement {
+    pub id: TupleId,
+    pub kind: ElementKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ElementKind {
+    /// A record or a firing of processing-time timers, or a tuple that stems from it.
+    Tuple,
+    /// A tuple that stems from the timer for this event time.
+    TimerResult(i64),
+    Watermark(i64),
+    /// A signal that the sender is idle, or active again.
+    Idleness,
+    /// A source's report of event time without a record.
+    Tick,
+    /// An element that the oracle has not computed, in a job with watermarks.
+    Unknown,
+}
+
+impl From<TupleId> for StreamElement {
+    fn from(id: TupleId) -> Self {
+        StreamElement { id, kind: ElementKind::Tuple }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,6 +70,25 @@ impl IsFact for TupleId {
         match self.child {
             Child::ROOT => self.root.fact(),
             child => Fact::Tuple(self.root, child),
+        }
+    }
+}
+impl IsFact for StreamElement {
+    const FORM: &'static str = "text";
+    fn fact(&self) -> Fact {
+        let phrase = |text: &str, fact| Fact::Phrase(vec![Fact::Text(text.into()), fact]);
+        match self.kind {
+            ElementKind::Tuple => self.id.fact(),
+            ElementKind::TimerResult(at) => {
+                phrase("a result of the timer for ", Fact::EventTime(at))
+            }
+            ElementKind::Watermark(END) => Fact::Text("the final watermark".into()),
+            ElementKind::Watermark(time) => phrase("watermark ", Fact::EventTime(time)),
+            ElementKind::Idleness => Fact::Text("a change of idleness".into()),
+            ElementKind::Tick => {
+                phrase("a report of event time for ", self.id.root.partition().fact())
+            }
+            ElementKind::Unknown => Fact::Text("an unexpected tuple or watermark".into()),
         }
     }
 }
@@ -81,7 +130,7 @@ impl IsFact for OrderViolation {
             OrderViolation::NextRecord(root) => but(root.fact(), " was next"),
             OrderViolation::NextTuple(next) => but(next.fact(), " was next on the channel"),
             OrderViolation::NoChannel => text("which does not send to it"),
-            OrderViolation::NothingSent => text("which had not sent it"),
+            OrderViolation::NothingSent => text("from which nothing more was due"),
         }
     }
 }
@@ -136,10 +185,10 @@ pub enum OrderViolation {
     /// Another record was next in its partition.
     NextRecord(Root),
     /// Another tuple was next on the channel.
-    NextTuple(TupleId),
+    NextTuple(StreamElement),
     /// The sender has no channel to the task.
     NoChannel,
-    /// The sender had sent nothing more.
+    /// In the oracle, the sender had sent nothing more.
     NothingSent,
 }
 

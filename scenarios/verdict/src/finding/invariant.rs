@@ -37,7 +37,7 @@ invariants! {
     Repeatable = "repeatable":
         "a bolt gives the same results for the same input and state, also after a restart",
     LegalOrder = "legal-order":
-        "every channel delivers its tuples in order, without gaps or additions",
+        "a task gets all tuples and watermarks that are due, in order, and no more",
     ConsistentCut = "consistent-cut":
         "a completed checkpoint contains exactly what was sent before it",
     VisibleOnlyWhenComplete = "visible-only-when-complete":
