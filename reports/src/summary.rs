@@ -182,6 +182,7 @@ impl Report<'_> {
             }
             _ => {}
         }
+        caveats.extend(self.scenario.input_caveat());
         caveats.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
         caveats.extend((!warnings.is_empty()).then(|| plural(warnings.len() as u64, "warning")));
         caveats

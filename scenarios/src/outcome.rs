@@ -343,6 +343,9 @@ named! {
     /// The new job cannot restore the savepoint.
     UpgradeRefused { effect: Name, component: Name, reason: Name } = "upgrade-refused":
         "the upgrade is {effect} because of `{component}`: {reason}",
+    /// A setting, option, hint or function bears on the result, and had no effect.
+    NotSimulated { reason: Name } = "not-simulated":
+        "{reason}",
     /// The topology was deactivated, and not activated again.
     LeftInactive = "left-inactive":
         "the topology was still deactivated when time was up",
@@ -372,6 +375,8 @@ pub enum Cause {
     JobFailed,
     /// The run reached its limit on events or memory.
     LimitReached,
+    /// An input that bears on the result had no effect.
+    NotSimulated,
 }
 
 impl Unjudged {

@@ -29,8 +29,9 @@ pub struct ScriptArgs {
     /// flink-conf.yaml, or from the folder that has it
     #[arg(long, value_name = "FILE")]
     pub flink_config: Option<PathBuf>,
-    /// Accept a hazard of the script, such as ttl; may be repeated
-    #[arg(long = "allow", value_name = "HAZARD", value_parser = hazard, value_delimiter = ',')]
+    /// Accept a hazard such as ttl, an input that is not simulated, or unaudited:SINK; may be
+    /// repeated
+    #[arg(long = "allow", value_name = "NAME", value_delimiter = ',')]
     pub allowed: Vec<String>,
     /// Run the user-defined functions of the script from this Python file; may be repeated
     #[arg(long, value_name = "FILE")]

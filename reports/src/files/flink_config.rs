@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use stormglass_flink::config::{FlinkConfig, UnusedKey};
-use stormglass_flink_rules::options::table::{CHECKPOINT_INTERVAL, FlinkOption};
+use stormglass_flink_rules::options::table::{CHECKPOINT_INTERVAL, FlinkOption, meant_key};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_sql::FlinkVersion;
@@ -33,7 +33,14 @@ pub(crate) fn settings(
         Some(scenario.origin.script()?.script().settings().sets.clone())
     });
     let options = config.options_after(is_used, &sets.unwrap_or_default())?;
-    let mut notes = unused_notes(&config, config.unused_keys(is_used, &options));
+    let unused = config.unused_keys(is_used, &options);
+    let unknown = unused.iter().filter(|(_, why)| *why == UnusedKey::Unknown).count();
+    if let Some((first, _)) = unused.first().filter(|_| unknown == config.loaded().count()) {
+        let problem = Diagnostic::new(&source, format!("no key is an option of Flink: `{first}`"));
+        let meant = meant_key(first).map(|key| format!("did you mean `{key}`?"));
+        return Err(problem.help(meant.unwrap_or("name a config.yaml or a FlinkDeployment".into())));
+    }
+    let mut notes = unused_notes(&config, unused);
     if options.checkpoint_interval().is_none() {
         let text = format!("{CHECKPOINT_INTERVAL}: the job must enable checkpoints itself");
         notes.push(("not set", text));

@@ -16,7 +16,9 @@ pub(crate) const ENV_FILTER: &str = "flux.env-filter";
 
 /// Whether a name on the command line is that of a Flux file.
 pub(crate) fn is_flux(name: &str) -> bool {
-    Path::new(name).extension().is_some_and(|ending| ending == "yaml" || ending == "yml")
+    ["yaml", "yml", "flux"]
+        .iter()
+        .any(|ending| Path::new(name).extension() == Some(ending.as_ref()))
 }
 
 /// Returns the scenario of a Flux file. `storm.yaml` and the folder `resources` are used

@@ -67,6 +67,8 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         let notes = script.notes().iter().filter(|note| note.kind == kind);
         lines.extend(notes.map(|note| (label, located(&note.location, &note.text))));
     }
+    let inputs = scenario.unsimulated();
+    lines.extend(inputs.iter().map(|input| ("not simulated", scenario.describe_input(input))));
     for hazard in script_hazards(script) {
         let text = format!("{} ({})", hazard.message, hazard.kind.name());
         lines.push(("can differ", located(&hazard.location, &text)));

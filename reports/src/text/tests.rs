@@ -600,6 +600,7 @@ fn every_reason_has_its_sentence() {
             component: Name("count".into()),
             reason: Name("the state has another key".into()),
         },
+        Why::NotSimulated { reason: Name("`LOOKUP` in line 3 has no effect here".into()) },
         Why::LeftInactive,
         Why::HeldByAlignment { partition: Partition(1), by: Partition(0) },
         Why::SubmittedUnjudged {

@@ -3,4 +3,5 @@
 pub(crate) mod check;
 pub(crate) mod imports;
 pub(crate) mod scripts;
+pub(crate) mod unsimulated;
 pub(crate) mod upgrades;

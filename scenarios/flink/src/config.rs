@@ -8,6 +8,7 @@ use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
 use stormglass_flink_rules::options::{
     DEFAULTS, FlinkOptions, GivenOption, OptionValue, ScenarioKey,
 };
+use stormglass_flink_rules::unsimulated::can_bear_on_result;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_format::yaml::error_at;
@@ -21,12 +22,6 @@ pub use advice::advised_options;
 
 /// The file of Flink 1, which is read line by line.
 const OLD_FILE: &str = "flink-conf.yaml";
-/// Prefixes of keys that plugins read, or that end with a name of the user's choice.
-const OPEN_PREFIXES: &str = "\
-    containerized. env. external-resource. flink.hadoop. flink.yarn. fs. gs. \
-    high-availability. job.autoscaler. kubernetes. metrics. pipeline.global-job-parameters. \
-    presto. python. s3. s3a. security. sql-client. sql-gateway. state.backend.forst.metrics. \
-    state.backend.rocksdb.metrics. table.catalog-store. table.exec.emit. traces. yarn.";
 
 #[derive(Clone, Debug)]
 pub struct FlinkConfig {
@@ -196,6 +191,11 @@ impl FlinkConfig {
                 keys.map(|set| Override::new(set.key, set.value).with_origin(&origin(set.option))),
             );
         }
+        // The scenario accounts for these, and a saved case keeps them.
+        for (key, value) in self.loaded().filter(|(key, value)| can_bear_on_result(key, value)) {
+            let setting = Override::at(&["topology", "flink-options", key], value);
+            overrides.push(setting.with_origin(&self.source));
+        }
         overrides
     }
 
@@ -206,14 +206,12 @@ impl FlinkConfig {
         options: &FlinkOptions,
     ) -> Vec<(&str, UnusedKey)> {
         let reason = |key: &str| {
-            let is_in = |version| table::keys_in(version).flatten().any(|known| known == key);
             let mut by_option = table::keys_in(self.version);
             let Some(mut keys) = by_option.find(|keys| keys.clone().any(|known| known == key))
             else {
-                let is_open = OPEN_PREFIXES.split(' ').any(|prefix| key.starts_with(prefix));
-                return Some(match is_in(FlinkVersion::V1_20) || is_in(FlinkVersion::V2_3) {
+                return Some(match table::current_key(key).is_some() {
                     true => UnusedKey::OtherRelease,
-                    false if is_open => UnusedKey::NotSimulated,
+                    false if table::has_open_prefix(key) => UnusedKey::NotSimulated,
                     false => UnusedKey::Unknown,
                 });
             };

@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 
 use stormglass_flink_rules::options::table;
+use stormglass_flink_rules::unsimulated::can_bear_on_result;
 use stormglass_sql::{Script, TableOption};
 
 pub use self::findings::{
@@ -51,9 +52,12 @@ fn passed_over(script: &Script) -> impl Iterator<Item = &TableOption> {
     script.settings().sets.iter().filter(|set| table::find(&set.key).is_none())
 }
 
-/// Returns the settings that can change Flink's graph and are not modelled.
+/// Returns the settings that can change Flink's graph or rows and are not modelled.
 fn planner_settings(script: &Script) -> BTreeSet<(&String, &String)> {
-    let sets = passed_over(script).filter(|set| set.key.starts_with("table.optimizer."));
+    let sets = passed_over(script).filter(|TableOption { key, value, .. }| {
+        key.starts_with("table.optimizer.")
+            || key.starts_with("table.") && can_bear_on_result(key, value)
+    });
     sets.map(|set| (&set.key, &set.value)).collect()
 }
 

@@ -14,6 +14,7 @@
 //! * [`storm_topology`]: the topology of a job of programs, also from Storm's Flux files.
 //! * [`vertices`]: the topology of a job without code.
 //! * [`plan`]: the faults of one run.
+//! * `unsimulated`: the inputs that bear on the result, and have no effect here.
 //! * `validation`: parses and validates a scenario.
 //! * [`schema`]: the JSON schema, for editors.
 //! * [`budget`]: the faults that a job must survive.
@@ -29,6 +30,7 @@ pub mod scenario;
 pub mod schema;
 pub mod storm_topology;
 pub mod units;
+mod unsimulated;
 mod validation;
 pub mod vertices;
 pub mod yaml;

@@ -232,7 +232,7 @@ pub struct Scenario {
     #[setting(default)]
     pub expected_rows: BTreeMap<String, String>,
     /// Hazards of the script that are accepted, by name, such as "ttl". Others fail the run if they
-    /// change a result.
+    /// change a result. Also accepts an input that is not simulated, and "unaudited:SINK".
     #[setting(default)]
     pub allow_hazards: Vec<String>,
     /// The keys for which built-in operators are audited.

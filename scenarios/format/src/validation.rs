@@ -6,6 +6,7 @@
 //! combination that a seed may draw) and `topology` (per-component settings).
 
 use stormglass_flink_rules::HazardKind;
+use stormglass_flink_rules::unsimulated::{RowOrigin, can_bear_on_result};
 use stormglass_sim::settings::{TreeNode, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Share, Size, Text};
@@ -152,10 +153,13 @@ impl Scenario {
 }
 
 const MAX_BROKERS: u16 = 7;
+/// Partitions are numbered with 16 bits, and sums of their numbers must fit, too.
+const MAX_PARTITIONS: u32 = 30_000;
 
 fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_counts(scenario)?;
     check_script(scenario)?;
+    check_allowed(scenario)?;
     check_rescaled_from(scenario)?;
     check_stores(scenario)?;
     check_timing(scenario)?;
@@ -212,34 +216,48 @@ fn check_scale(scenario: &Scenario) -> Result<(), InvalidValue> {
     }
 }
 
-/// Checks the keys that need a script, and those that exclude one.
-fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let choice = &scenario.topology;
+/// Checks the names in `allow-hazards`. The job need not have a key with dots, so that one list
+/// serves many jobs.
+fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
+    let has_sql = scenario.origin.script().is_some() || scenario.topology.sql.is_some();
     let has_upgrade = scenario.operations.iter().any(|spec| spec.operation.is_upgrade());
-    let of_upgrade = has_upgrade.then_some(Operation::UPGRADE_HAZARD);
-    let names = HazardKind::ALL.iter().map(|kind| kind.name()).chain(of_upgrade);
+    let hazards = HazardKind::ALL.iter().map(|kind| kind.name());
     for (number, name) in (1..).zip(&scenario.allow_hazards) {
-        if names.clone().all(|known| known != name) {
+        let is_hazard = hazards.clone().any(|known| known == name);
+        if is_hazard && !has_sql {
+            let help = "name a .sql file, or remove it";
+            return invalid("allow-hazards", "`allow-hazards` needs a script", help);
+        }
+        if is_hazard || name.contains('.') || name.starts_with("unaudited:") {
+            continue;
+        }
+        let inputs = scenario.unsimulated_with(RowOrigin::Given);
+        let mut names = Vec::from_iter(hazards.clone());
+        names.extend(has_upgrade.then_some(Operation::UPGRADE_HAZARD));
+        names.extend(inputs.iter().map(|input| input.name.as_str()));
+        if !names.contains(&name.as_str()) {
             let (path, help) = (format!("allow-hazards.{number}"), suggest(name, names, "hazards"));
             return invalid(path, format!("unknown hazard `{name}`"), help);
         }
     }
+    Ok(())
+}
+
+/// Checks the keys that need a script, and those that exclude one.
+fn check_script(scenario: &Scenario) -> Result<(), InvalidValue> {
+    let choice = &scenario.topology;
     let has_script = scenario.origin.script().is_some();
+    let has_script_options =
+        choice.flink_options.iter().any(|(key, value)| !can_bear_on_result(key, value));
     let keys = [
         ("topology.sql", has_script && choice.sql.is_some()),
         ("topology.query", has_script && choice.query.is_some()),
         ("topology.settings", has_script && !choice.settings.is_absent()),
         ("topology.vertices", has_script && !choice.vertices.is_empty()),
-        ("topology.flink-options", !has_script && !choice.flink_options.is_empty()),
+        ("topology.flink-options", !has_script && has_script_options),
         ("topology.functions", !has_script && !choice.functions.is_empty()),
         ("topology.script", !has_script && choice.script.is_some()),
         ("topology.flink-version", !has_script && choice.flink_version.is_some()),
-        (
-            "allow-hazards",
-            !has_script
-                && choice.sql.is_none()
-                && scenario.allow_hazards.iter().any(|hazard| hazard != Operation::UPGRADE_HAZARD),
-        ),
     ];
     let Some((key, _)) = keys.iter().find(|(_, is_wrong)| *is_wrong) else { return Ok(()) };
     match has_script {
@@ -309,9 +327,10 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
             return invalid("", "`input` is the name of the first topic", help).map_err(locate);
         }
     }
-    if partitions > u32::from(u16::MAX) {
+    if partitions > MAX_PARTITIONS {
         let message = format!("{partitions} partitions are too many");
-        return invalid("topics", message, format!("the topics may have {} in all", u16::MAX));
+        let path = if scenario.topics.is_empty() { "input.partitions" } else { "topics" };
+        return invalid(path, message, format!("the topics may have {MAX_PARTITIONS} in all"));
     }
     if scenario.topic_in(Medium::Topic).is_none() && scenario.input.retention.is_some() {
         let help = "remove `retention`, or `medium`";
@@ -353,7 +372,8 @@ fn check_counts(scenario: &Scenario) -> Result<(), InvalidValue> {
     if let Some((path, _, message)) = counts.iter().find(|(_, count, _)| *count == 0) {
         return invalid(*path, *message, "");
     }
-    let limits: [(&str, u64, u64); 4] = [
+    let limits: [(&str, u64, u64); 5] = [
+        ("changelog.standby-replicas", scenario.changelog.standby_replicas.into(), 100),
         ("cluster.workers", cluster.workers.into(), 10_000),
         ("cluster.clients", cluster.clients.into(), 10_000),
         ("cluster.slots", cluster.slots.into(), 1_000),
@@ -361,6 +381,10 @@ fn check_counts(scenario: &Scenario) -> Result<(), InvalidValue> {
     ];
     if let Some((path, count, most)) = limits.iter().find(|(_, count, most)| count > most) {
         return invalid(*path, format!("{count} are too many"), format!("write at most {most}"));
+    }
+    if let Some(size) = scenario.state.bytes_per_key.filter(|size| size.0 > 1_000_000_000_000) {
+        let message = format!("{} bytes are too many for one key", size.0);
+        return invalid("state.bytes-per-key", message, "write at most 1TB");
     }
     let (racks, zones) = (cluster.racks, cluster.zones);
     if zones > racks {

@@ -34,6 +34,19 @@ pub fn error_at(source: &str, line: usize, message: impl Into<String>) -> Diagno
 }
 
 impl YamlNode {
+    /// Returns the value at a path of keys with dots between them.
+    pub fn find(&self, path: &str) -> Option<&YamlNode> {
+        path.split('.').try_fold(self, |node, wanted| {
+            let YamlValue::Map(entries) = &node.value else { return None };
+            entries.iter().find(|(key, _)| key == wanted).map(|(_, value)| value)
+        })
+    }
+
+    /// Returns the `kind` of a document that is a manifest of Kubernetes.
+    pub fn kubernetes_kind(&self) -> Option<&YamlNode> {
+        self.find("apiVersion").and(self.find("kind"))
+    }
+
     /// Parses a text with one document, and expands its aliases. An empty text is an empty map.
     ///
     /// # Errors

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use stormglass_api::planted::PlantedBug;
 use stormglass_cluster::probes::Probe;
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::Threshold;
+use stormglass_format::scenario::{Scenario, Threshold};
 use stormglass_sim::sorted::ColdSort;
-use stormglass_verdict::finding::Violation;
+use stormglass_verdict::finding::{Invariant, Violation};
 use stormglass_verdict::pending::UnfinishedRun;
 
 use super::cluster::SimulatedCluster;
@@ -174,9 +174,25 @@ pub(super) fn outcome(
     outcome.add_threshold_checks(&scenario.thresholds);
     outcome.checks.cold_sort_by_key(|result| result.check);
     outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
+    account_for_inputs(scenario, &mut outcome);
     programs::judge(cluster, &mut outcome);
     upgrade::report_damage(scenario, &mut outcome);
     outcome
+}
+
+/// Withdraws a verdict on the user's job if the simulated one lacks an input. A broken invariant of
+/// the engine stands, because it holds for any job.
+fn account_for_inputs(scenario: &Scenario, outcome: &mut RunOutcome) {
+    use Invariant::{ExpectedRows, Hazard};
+    let is_about_job = |violation: &Violation| {
+        matches!(violation.invariant(), ExpectedRows | Hazard | Invariant::Threshold)
+    };
+    if outcome.violations().iter().all(is_about_job)
+        && let Some(reason) = scenario.unsimulated_reason()
+    {
+        let (cause, why) = (Cause::NotSimulated, Why::NotSimulated { reason: Name(reason) });
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged { cause, why, proofs: Vec::new() });
+    }
 }
 
 /// Returns how often each disabled planted bug was reached, if that was counted.

@@ -56,7 +56,8 @@ pub(super) fn hand_over(
             ignores_unclaimed = ignore_unclaimed_state;
         }
     }
-    if outcome.unjudged().is_some_and(|unjudged| unjudged.cause == Cause::Vacuous) {
+    let cause = outcome.unjudged().map(|unjudged| unjudged.cause);
+    if matches!(cause, Some(Cause::Vacuous | Cause::NotSimulated)) {
         outcome.verdict = Verdict::Holds;
     }
     let mut facts = UpgradeFacts {
@@ -149,8 +150,7 @@ pub(super) fn merge(OldRun { outcome: old, facts, spent_faults }: &OldRun, new: 
 pub(super) fn report_damage(scenario: &Scenario, outcome: &mut RunOutcome) {
     use UpgradeEffect::{CountedTwice, Lost, Mixed, Replayed};
     let Some(facts) = &outcome.upgrade else { return };
-    let is_allowed =
-        scenario.allow_hazards.iter().any(|hazard| hazard == Operation::UPGRADE_HAZARD);
+    let is_allowed = scenario.allows(Operation::UPGRADE_HAZARD);
     let is_damage = |effect| matches!(effect, Lost | Replayed | CountedTwice | Mixed);
     for state in facts.states.iter().filter(|state| is_damage(state.effect)) {
         let [effect, component, state] = [state.effect.name(), &state.component, &state.state]

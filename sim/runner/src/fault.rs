@@ -8,6 +8,7 @@ use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Names, Share, Text};
 
+pub(crate) mod declared;
 pub(crate) mod inject;
 pub(crate) mod plan;
 pub(crate) mod roster;
@@ -81,6 +82,10 @@ impl FaultKind {
             || (self, word) == (FaultKind::Duplicate, "by")
     }
 
+    pub(crate) fn reaches_spared(self) -> bool {
+        self.has_peers() || self == FaultKind::Command
+    }
+
     pub(crate) fn has_peers(self) -> bool {
         matches!(self.words(), ["from" | "to", ..])
     }
@@ -95,7 +100,7 @@ pub struct FaultBudget {
     pub faults: u64,
     /// Maximum number of processes of a group that are down at once; no limit by default.
     pub down: usize,
-    /// Groups that only faults of the network strike, such as the model of an outside service.
+    /// Groups that get only commands and faults of the network, such as an outside service.
     pub spared: Vec<&'static str>,
 }
 

@@ -52,6 +52,8 @@ pub struct CheckCounts {
     pub checks: BTreeMap<&'static str, u64>,
     /// Number of times that each `sometimes` was true, each role taken and each point passed.
     pub sometimes: BTreeMap<&'static str, u64>,
+    /// Number of times that each declared command or fault took effect.
+    pub declared: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Debug, Default)]

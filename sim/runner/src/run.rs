@@ -164,6 +164,12 @@ impl<M: UserMessage> Driver<M> {
                         && effect.at.is_some_and(|at| (at..at + fault.duration).contains(&by.at))
                 });
         }
+        let effective =
+            self.faults.iter().zip(&self.effects).filter(|(_, effect)| effect.took_effect);
+        for declared in &self.system.declared {
+            let count = effective.clone().filter(|(fault, _)| declared.covers(fault)).count();
+            recorder.counts.declared.insert(declared.to_string(), count as u64);
+        }
         let (ended, events) = (self.world.now(), self.world.events());
         recorder.digest.wide(self.world.digest().0);
         recorder.entries.retain(|entry| entry.at <= ended || entry.event == events);
@@ -320,10 +326,9 @@ impl<M: UserMessage> Driver<M> {
     fn targets(&self, fault: &ProtocolFault) -> Vec<usize> {
         let roster = &self.recorder().roster;
         let mut targets = roster.resolve(&fault.target).expect("the names are checked");
-        let is_harmless = fault.kind.has_peers() || fault.kind == FaultKind::Command;
         targets.retain(|at| {
             let member = &roster.members[*at];
-            is_harmless
+            fault.kind.reaches_spared()
                 || fault.target.split(',').any(|name| name == member.name || name == member.group)
                 || !(self.system.budget.spared.contains(&member.group)
                     || member.is_client && fault.kind.kills())

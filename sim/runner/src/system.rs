@@ -14,6 +14,7 @@ use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::case::ProtocolCase;
+use crate::fault::declared::DeclaredFault;
 use crate::fault::roster::{Member, address};
 use crate::fault::{FaultBudget, FaultKind, ProtocolFault};
 use crate::host::process::Start;
@@ -45,6 +46,7 @@ pub struct System<M: UserMessage> {
     pub(crate) defaults: BTreeMap<String, String>,
     pub(crate) known_bugs: BTreeSet<&'static str>,
     pub(crate) faults: Vec<ProtocolFault>,
+    pub(crate) declared: Vec<DeclaredFault>,
     pub(crate) processes: Vec<(MachineSpec, Start<M>)>,
     pub(crate) eventually: Vec<(&'static str, Eventually)>,
     pub(crate) histories: Vec<FinalCheck>,
@@ -86,6 +88,7 @@ impl<M: UserMessage> System<M> {
             defaults,
             known_bugs,
             faults,
+            declared: Vec::new(),
             processes,
             eventually,
             histories,
@@ -232,7 +235,8 @@ impl<M: UserMessage> System<M> {
         self.recorder.roster.points.push(name);
     }
 
-    /// Declares a command of an operator, which is drawn and shrunk like a fault.
+    /// Declares a command of an operator, which is drawn and shrunk like a fault. A campaign in
+    /// which no process receives it is not judged.
     pub fn command(&mut self, target: &'static str, command: &'static str) {
         self.check_word(command);
         self.recorder.roster.commands.push((target, command));
@@ -292,6 +296,7 @@ impl<M: UserMessage> System<M> {
             return Err(format!("the budget spares `{name}`, which is not a group"));
         }
         let faults = self.case.faults.get_or_insert_with(|| {
+            self.declared = DeclaredFault::all(roster, &self.budget, &self.faults);
             let drawn =
                 crate::fault::plan::draw(self.case.seed, roster, &self.budget, self.duration);
             [std::mem::take(&mut self.faults), drawn].concat()

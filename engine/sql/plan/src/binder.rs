@@ -304,6 +304,10 @@ impl Binder<'_> {
         b: Expression,
         location: &TextRange,
     ) -> SqlResult<Expression> {
+        if op == Arithmetic::Remainder && (a.ty.is_float() || b.ty.is_float()) {
+            let message = format!("a remainder needs exact numbers, not {} and {}", a.ty, b.ty);
+            return fail_at(location, message, "cast to DECIMAL or BIGINT, as Flink demands");
+        }
         let operation = Operation::Arithmetic(op);
         let is_additive = matches!(op, Arithmetic::Plus | Arithmetic::Minus);
         let ty = match (a.ty, b.ty) {

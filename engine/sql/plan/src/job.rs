@@ -11,7 +11,7 @@ use stormglass_sql_operators::stateless::constraints::SinkConstraints;
 use stormglass_sql_syntax::{Ident, OnConflict, Query};
 
 use crate::relation::pruning::prune_columns;
-use crate::relation::{Relation, is_streamed};
+use crate::relation::{Operator, Relation, is_streamed};
 use crate::settings::{FlinkVersion, ScriptSettings};
 
 #[derive(Debug)]
@@ -103,7 +103,11 @@ impl Job {
         self.readers(table).next().is_some()
     }
 
-    fn is_written(&self, table: usize) -> bool {
+    pub fn looks_up(&self, table: usize) -> bool {
+        self.inserts.iter().any(|insert| looks_up(&insert.relation, table))
+    }
+
+    pub fn is_written(&self, table: usize) -> bool {
         self.inserts.iter().any(|insert| insert.target == Some(table))
     }
 
@@ -175,6 +179,12 @@ impl Job {
         let read: std::collections::BTreeSet<usize> = read.collect();
         read.into_iter().map(|at| &*self.tables[at].description).collect()
     }
+}
+
+fn looks_up(relation: &Relation, table: usize) -> bool {
+    matches!(relation.operator, Operator::LookupJoin { .. })
+        && relation.inputs[1].operator == Operator::Table(table)
+        || relation.inputs.iter().any(|input| looks_up(input, table))
 }
 
 /// Returns the settings at the last insert, which also list what applied to earlier ones only.

@@ -22,6 +22,7 @@
 //! * [`create_table`] reads the declaration of a table.
 //! * [`query`] reads queries, and `binder` resolves the names and types in their expressions.
 //! * A [`job`] has one tree of operators ([`relation`]) per insert.
+//! * `built_in` has the names of Flink's functions.
 //! * [`physical`] turns the trees into spouts and bolts.
 
 pub use stormglass_sql_formats::table::TableCodec;
@@ -41,11 +42,13 @@ pub use crate::script::{
     Explanation, Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase, redact_secrets,
 };
 pub use crate::settings::{
-    AppliedOption, FlinkVersion, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind,
-    ScriptSettings, SetEffect, UpsertMaterialize, duration_text, flink_duration, parse_duration,
+    AppliedOption, FlinkVersion, IgnoredInput, OptionReader, SCRIPT_EPOCH, ScriptNote,
+    ScriptNoteKind, ScriptSettings, SetEffect, UpsertMaterialize, duration_text, flink_duration,
+    parse_duration,
 };
 
 mod binder;
+mod built_in;
 pub mod create_table;
 pub mod job;
 pub mod physical;

@@ -201,7 +201,7 @@ impl<'a> PhysicalPlanner<'a> {
     }
 
     fn add_note(&mut self, kind: ScriptNoteKind, text: String) {
-        self.notes.push(ScriptNote { kind, location: self.insert.location.clone(), text });
+        self.notes.push(kind.at(&self.insert.location, text));
     }
 
     fn target(&self) -> Option<&'a Arc<TableDescription>> {

@@ -149,7 +149,7 @@ impl Relation {
     }
 
     /// Whether any operator in the tree may wait for the watermark.
-    pub(crate) fn uses_event_time(&self) -> bool {
+    pub fn uses_event_time(&self) -> bool {
         let has_time = |relation: &Relation| {
             relation.columns.iter().any(|column| column.role == Role::Rowtime)
         };

@@ -13,18 +13,19 @@ use stormglass_sql_syntax::{OnConflict, SqlResult, fail_at};
 
 use self::reader::{Refusal, ScriptReader};
 pub use self::secrets::redact_secrets;
+use crate::built_in;
 use crate::create_table::TopicFormats;
 use crate::create_table::datagen::generator_rows;
 use crate::job::{Insert, Job};
 use crate::physical;
 use crate::physical::facts::{Caveat, PlannedJob};
 use crate::relation::clock_windows::ClockWindows;
-use crate::relation::{Operator, Relation, is_streamed};
+use crate::relation::is_streamed;
 use crate::settings::{
-    FlinkVersion, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
+    FlinkVersion, IgnoredInput, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind,
+    ScriptSettings,
 };
 
-mod functions;
 mod namespace;
 mod reader;
 mod secrets;
@@ -86,12 +87,6 @@ pub struct Script {
     explanations: Vec<Explanation>,
 }
 
-fn looks_up(relation: &Relation, table: usize) -> bool {
-    matches!(relation.operator, Operator::LookupJoin { .. })
-        && relation.inputs[1].operator == Operator::Table(table)
-        || relation.inputs.iter().any(|input| looks_up(input, table))
-}
-
 impl ScriptError {
     fn of_plan(statement: usize, error: SettingsError) -> ScriptError {
         ScriptError { statement, phase: ScriptPhase::Plan, error }
@@ -128,7 +123,7 @@ impl Script {
         let version = options.flink_version;
         let (mut reader, mut errors) = (ScriptReader::new(options, scenario), Vec::new());
         let is_lenient = reader.session.is_lenient;
-        let is_user_function = is_lenient.then_some(functions::is_user_function as fn(&str) -> _);
+        let is_user_function = is_lenient.then_some(built_in::is_user_function as fn(&str) -> _);
         let text = redact_secrets(text);
         for parsed in stormglass_sql_syntax::parse(&text, is_user_function, &options.functions) {
             if let Err(Refusal::Mistake(error)) = reader.read(&parsed) {
@@ -164,6 +159,15 @@ impl Script {
     /// Settings and options that were passed over, stand-ins, and refusals of other releases.
     pub fn notes(&self) -> &[ScriptNote] {
         &self.notes
+    }
+
+    /// Returns the names of the user-defined functions whose values are made up.
+    pub fn functions_without_code(&self) -> Vec<&str> {
+        let names = self.notes.iter().filter_map(|note| match &note.ignored {
+            Some(IgnoredInput::Function(name)) => Some(name.as_str()),
+            _ => None,
+        });
+        Vec::from_iter(std::collections::BTreeSet::from_iter(names))
     }
 
     /// Returns the tables that are read. Each has a spout and a topic of its name.
@@ -223,7 +227,7 @@ impl Script {
     ) -> Option<Script> {
         let mut loaded = None;
         for (at, table) in self.job.tables.iter().enumerate() {
-            if self.job.inserts.iter().any(|insert| looks_up(&insert.relation, at))
+            if self.job.looks_up(at)
                 && let Some(records) = records(&table.name)
             {
                 let script = loaded.get_or_insert_with(|| self.clone());
@@ -287,6 +291,7 @@ impl Job {
                 "table `{}`: its input stands in for the rows that the script writes to it",
                 table.declared_name
             ),
+            ignored: None,
         };
         let sources = self.sources().into_iter();
         sources.filter(|table| written.contains(&&table.storage)).map(note).collect()
@@ -309,6 +314,7 @@ impl Job {
                 "the batch job runs as a stream: `{sink}` receives the changes that lead to its \
                  final rows"
             ),
+            ignored: None,
         };
         self.inserts.iter().filter(|insert| insert.settings.is_batch).map(note).collect()
     }

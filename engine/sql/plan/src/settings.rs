@@ -35,7 +35,7 @@ impl FlinkVersion {
             return Err(error);
         }
         let text = format!("Flink refuses this: {}", error.message);
-        Ok(ScriptNote { kind: ScriptNoteKind::Version, location: error.span, text })
+        Ok(ScriptNoteKind::Version.at(&error.span, text))
     }
 }
 
@@ -53,7 +53,7 @@ pub enum ScriptNoteKind {
 
 impl ScriptNoteKind {
     pub(crate) fn at(self, location: &Range<usize>, text: String) -> ScriptNote {
-        ScriptNote { kind: self, location: location.clone(), text }
+        ScriptNote { kind: self, location: location.clone(), text, ignored: None }
     }
 }
 
@@ -64,6 +64,24 @@ pub struct ScriptNote {
     /// Byte range in the script.
     pub location: Range<usize>,
     pub text: String,
+    pub ignored: Option<IgnoredInput>,
+}
+
+/// A part of a script that has no effect here, and may have one on Flink's result.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum IgnoredInput {
+    Hint {
+        name: String,
+        options: Vec<TableOption>,
+    },
+    MisspeltOption {
+        key: String,
+        meant: String,
+    },
+    /// A user-defined function without code, by its name in lower case.
+    Function(String),
+    /// `INSERT OVERWRITE` after another insert into its table.
+    Overwrite,
 }
 
 /// Whether a sink puts the changes of each key in order.

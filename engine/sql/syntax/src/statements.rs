@@ -93,6 +93,8 @@ pub struct ParsedStatement {
 /// The by-products of parsing a statement.
 #[derive(Clone, Debug, Default)]
 pub struct ParserFindings {
+    /// Location of the keyword `OVERWRITE`.
+    pub overwrite: Option<TextRange>,
     /// The table or view that is created.
     pub created: Option<ObjectName>,
     /// The tables and views that queries read.
@@ -280,8 +282,7 @@ impl Parser<'_> {
 
     fn insert(&mut self) -> SqlResult<Statement> {
         if self.eat_keyword("OVERWRITE") {
-            let text = "OVERWRITE: the table begins empty, and keeps the rows of each INSERT";
-            self.findings.passed_over.push((self.last_location(), text.into()));
+            self.findings.overwrite = Some(self.last_location());
         } else {
             self.expect_keyword("INTO")?;
         }

@@ -32,6 +32,7 @@ pub(super) fn run_row(report: ProtocolReport<'_>) -> RunRow {
         ("exits", json!(counts.exits)),
         ("checks", json!(counts.checks)),
         ("sometimes", json!(counts.sometimes)),
+        ("declared", json!(counts.declared)),
         ("faults", json!(fault_kinds(report))),
     ];
     RunRow {
@@ -62,6 +63,7 @@ pub(crate) struct CheckCoverage {
     exits: u64,
     checks: BTreeMap<String, u64>,
     sometimes: BTreeMap<String, u64>,
+    declared: BTreeMap<String, u64>,
     /// Number of runs in which each kind of fault took effect.
     faults: BTreeMap<String, u64>,
 }
@@ -71,7 +73,11 @@ impl Coverage for CheckCoverage {
         let value = |key| row.counts.get(key).cloned().unwrap_or_default();
         self.operations += serde_json::from_value::<u64>(value("operations"))?;
         self.exits += serde_json::from_value::<u64>(value("exits"))?;
-        for (sums, key) in [(&mut self.checks, "checks"), (&mut self.sometimes, "sometimes")] {
+        for (sums, key) in [
+            (&mut self.checks, "checks"),
+            (&mut self.sometimes, "sometimes"),
+            (&mut self.declared, "declared"),
+        ] {
             for (name, count) in serde_json::from_value::<BTreeMap<String, u64>>(value(key))? {
                 *sums.entry(name).or_default() += count;
             }
@@ -95,20 +101,24 @@ impl Coverage for CheckCoverage {
     }
 
     fn json(&self, _: &Tally) -> Value {
-        let CheckCoverage { operations, exits, checks, sometimes, faults } = self;
+        let CheckCoverage { operations, exits, checks, sometimes, declared, faults } = self;
         json!({
             "operations": operations, "exits": exits, "checks": checks, "sometimes": sometimes,
-            "faults": faults,
+            "declared": declared, "faults": faults,
         })
     }
 
     /// Each `sometimes` must be reached, and each monitor and history must get something to check.
+    /// Each declared command and fault must take effect.
     fn gap(&self) -> Option<(ExitStatus, String)> {
         let unused = |counts: &BTreeMap<String, u64>| {
             counts.iter().find(|(_, count)| **count == 0).map(|(name, _)| name.clone())
         };
         match unused(&self.sometimes) {
             Some(name) => Some((ExitStatus::Broken, format!("`{name}` is not reached"))),
+            None if let Some(fault) = unused(&self.declared) => {
+                Some((ExitStatus::CouldNotJudge, format!("{fault} has no effect")))
+            }
             None => Some((
                 ExitStatus::CouldNotJudge,
                 format!("`{}` gets nothing of its type", unused(&self.checks)?),

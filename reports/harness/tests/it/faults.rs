@@ -6,7 +6,7 @@ use stormglass_harness::prelude::*;
 use stormglass_harness::runner::fault::ProtocolFault;
 use stormglass_harness::runner::trace::EntryKind;
 
-use crate::nodes;
+use crate::{assert_fails, nodes};
 
 /// Sends the time to all nodes, and saves a byte. The second node is the leader.
 fn gossip(host: &mut Host<u64>) {
@@ -122,4 +122,39 @@ fn ordered_links_keep_their_order_under_all_faults() {
         },
         twice
     )));
+}
+
+#[test]
+fn a_spared_group_receives_its_commands() {
+    let describe = |system: &mut System<u64>| {
+        (system.budget.faults, system.budget.spared) = (12, vec!["node"]);
+        system.role("leader");
+        system.command("leader", "replace");
+    };
+    let mut commands = 0;
+    nodes(describe, gossip).for_each_run(0..10, &mut |run| {
+        commands += run.counts.declared["the command `replace` to `leader`"];
+        Next::Continue
+    });
+    assert!(commands > 0);
+}
+
+#[test]
+fn a_declared_command_or_fault_without_effect_leaves_a_campaign_unjudged() {
+    let assert_names = |describe: fn(&mut System<u64>), name| {
+        let harness = nodes(describe, |host| host.complete("round"));
+        assert_fails(|| harness.assert_holds(0..5), &["not judged", name, "has no effect"]);
+    };
+    assert_names(|system| system.command("node", "compact"), "the command `compact`");
+    assert_names(|system| system.fault("crash node at 1s on sync for 1s"), "`crash node`");
+    let rots_no_file = |system: &mut System<u64>| {
+        (system.budget.faults, system.budget.kinds) =
+            (4, vec![FaultKind::Crash, FaultKind::BitRot]);
+    };
+    assert_names(rots_no_file, "`bit-rot`");
+    let spares_all = |system: &mut System<u64>| {
+        (system.budget.faults, system.budget.kinds) = (4, vec![FaultKind::Crash]);
+        system.budget.spared = vec!["node"];
+    };
+    assert_names(spares_all, "the fault budget");
 }

@@ -107,6 +107,7 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
         untried
             .map(|name| ("passed over", format!("--try {name}: the job cannot have this hazard"))),
     );
+    report.account_for_inputs(&scenario);
     let text =
         if args.json { to_json(&report) } else { page::page(&report, Terminal::of_stdout()) };
     let mut result = CommandResult::new(text, report.exit);

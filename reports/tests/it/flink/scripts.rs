@@ -11,11 +11,12 @@ CREATE TABLE counts (page STRING, n BIGINT, PRIMARY KEY (page) NOT ENFORCED) WIT
     'connector' = 'jdbc', 'url' = 'jdbc:postgresql://db/shop', 'table-name' = 'counts',
     'username' = 'shop', 'password' = 'open-sesame');
 ";
-const COUNT: &str = "INSERT INTO counts SELECT page, COUNT(*) FROM clicks GROUP BY page;\n";
+pub(super) const COUNT: &str =
+    "INSERT INTO counts SELECT page, COUNT(*) FROM clicks GROUP BY page;\n";
 const CLICKS: &str = "{\"page\": \"a\"}\n{\"page\": \"b\"}\n{\"page\": \"a\"}\n{\"page\": \"a\"}\n";
 
 /// Creates a folder with `clicks.jsonl`, and `job.sql` with the tables and these statements.
-fn job(test: &str, statements: &str) -> Folder {
+pub(super) fn job(test: &str, statements: &str) -> Folder {
     let folder = Folder::new(&format!("scripts-{test}"));
     folder.write("job.sql", &format!("{TABLES}{statements}"));
     folder.write("clicks.jsonl", CLICKS);
@@ -23,7 +24,7 @@ fn job(test: &str, statements: &str) -> Folder {
 }
 
 #[track_caller]
-fn assert_shows(output: &ProgramOutput, code: i32, parts: &[&str]) {
+pub(super) fn assert_shows(output: &ProgramOutput, code: i32, parts: &[&str]) {
     let text = format!("{}{}", output.out, output.err);
     assert_eq!(output.code, Some(code), "{text}");
     parts.iter().for_each(|part| assert!(text.contains(part), "no `{part}` in\n{text}"));

@@ -1,6 +1,7 @@
 //! What is known about the plans of Apache Flink, without running them.
 //!
 //! * [`options`] is the one table of its options, for `SET` and `config.yaml`.
+//! * [`unsimulated`] finds the inputs that bear on a result, and have no effect here.
 //! * `hazards` are causes in Flink's design by which a sink can differ from what its query means.
 //! * `defects` are known bugs of Flink that a job can meet.
 //! * `growth` tells the limits of each operator's state.
@@ -13,3 +14,4 @@ mod defects;
 mod growth;
 mod hazards;
 pub mod options;
+pub mod unsimulated;

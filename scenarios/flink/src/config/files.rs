@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_flink_rules::options::table;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::yaml::{YamlNode, YamlValue, error_at};
 
@@ -23,14 +24,47 @@ pub(super) fn read_lines(text: &str) -> (Entries, Vec<usize>) {
     (entries, skipped)
 }
 
-/// Reads `config.yaml`.
+/// Reads `config.yaml`, or a manifest of the Kubernetes operator.
 pub(super) fn read_yaml(text: &str, source: &str) -> Result<Entries, Diagnostic> {
     let (document, mut entries) = (YamlNode::parse(text, source)?, Entries::new());
     let YamlValue::Map(keys) = &document.value else {
         return Err(error_at(source, document.line, "the file has no keys")
             .help("write lines of `key: value`"));
     };
+    if let Some(kind) = document.kubernetes_kind() {
+        return read_manifest(&document, kind, source);
+    }
     flatten(keys, "", source, &mut entries)?;
+    Ok(entries)
+}
+
+fn read_manifest(
+    manifest: &YamlNode,
+    kind: &YamlNode,
+    source: &str,
+) -> Result<Entries, Diagnostic> {
+    let name = as_text(kind, false);
+    if !["FlinkDeployment", "FlinkSessionJob"].contains(&name.as_str()) {
+        return Err(error_at(source, kind.line, format!("this is the manifest of a {name}"))
+            .help("name a config.yaml, a FlinkDeployment or a FlinkSessionJob"));
+    }
+    let mut entries = Entries::new();
+    if let Some(options) = manifest.find("spec.flinkConfiguration") {
+        let YamlValue::Map(keys) = &options.value else {
+            return Err(error_at(source, options.line, "`flinkConfiguration` has no keys")
+                .help("write lines of `key: value` under it, or remove it"));
+        };
+        flatten(keys, "", source, &mut entries)?;
+    }
+    for (field, option) in [
+        ("spec.job.parallelism", table::PARALLELISM),
+        ("spec.job.initialSavepointPath", table::SAVEPOINT_PATH),
+        ("spec.job.allowNonRestoredState", table::IGNORE_UNCLAIMED),
+    ] {
+        if let Some(node) = manifest.find(field).filter(|node| !node.is_null()) {
+            entries.insert(option.into(), (as_text(node, false), node.line));
+        }
+    }
     Ok(entries)
 }
 

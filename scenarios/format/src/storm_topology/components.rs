@@ -25,7 +25,7 @@ pub(crate) const KAFKA_FIELDS: [&str; 5] = ["topic", "partition", "offset", "key
 /// The key of a Kafka spout's `conf` that has the name of its topic.
 pub(crate) const KAFKA_TOPIC: &str = "topic";
 const KRYO: &str = "topology.kryo.register";
-const TICKS: &str = "topology.tick.tuple.freq.secs";
+pub(super) const TICKS: &str = "topology.tick.tuple.freq.secs";
 /// The settings of Storm, among the defaults below, that a component may override.
 const PER_COMPONENT: [&str; 3] = [TICKS, "topology.max.spout.pending", "topology.debug"];
 /// Maximum number of processes of a run.
@@ -57,7 +57,7 @@ impl Spout for KafkaSpout {
 }
 
 /// Converts a table of settings. TOML has no null, so a text may be a [`Value::json`].
-fn json_table(table: &TreeNode) -> Map<String, Json> {
+pub(super) fn json_table(table: &TreeNode) -> Map<String, Json> {
     fn convert(node: &TreeNode) -> Json {
         match &node.tree {
             SettingsTree::Table(_) => json_table(node).into(),

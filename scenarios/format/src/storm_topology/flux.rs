@@ -87,6 +87,11 @@ impl FluxTopology {
     pub fn read(path: &str, files: &FluxFiles<'_>) -> Result<FluxTopology, Diagnostic> {
         let mut flux = FluxTopology::default();
         let main = files.load(path, &mut flux.notes)?;
+        if let Ok(version) = main.require("apiVersion") {
+            return Err(version
+                .error("this is a manifest of Kubernetes, not a topology of Flux")
+                .help("name the job's .sql file, and this file after --flink-config"));
+        }
         // Each document, and whether it overrides the earlier ones.
         let mut documents = vec![(main.clone(), true)];
         for include in main.get("includes").items()? {

@@ -251,14 +251,17 @@ fn parse_range(text: &str) -> Option<(Quantity, Quantity)> {
 /// Returns up to `count` distinct values from `from` to `to` inclusive. Inner values are rounded to
 /// three significant digits.
 fn spaced_values(from: Quantity, to: Quantity, count: u64, is_log: bool) -> Vec<AxisValue> {
-    let (low, high) = (from.base as f64, to.base as f64);
+    // Rates are rounded per minute, unless an end of the range needs hours.
+    let has_minutes = [from, to].iter().all(|end| end.base.is_multiple_of(60));
+    let unit = if from.kind == Dimension::Rate && has_minutes { 60 } else { 1 };
+    let (low, high) = ((from.base / unit) as f64, (to.base / unit) as f64);
     let interpolate = |step: u64| {
         let fraction = step as f64 / (count - 1) as f64;
         let value = match is_log {
             true => low * libm::pow(high / low, fraction),
             false => low + (high - low) * fraction,
         };
-        round(value)
+        round(value).saturating_mul(unit)
     };
     let values = (0..count).map(|step| match step {
         0 => from.base,
@@ -334,7 +337,7 @@ impl Dimension {
         match self {
             Dimension::Time => 1e9,
             Dimension::Bandwidth | Dimension::Size => 1.0,
-            Dimension::Rate => 60.0,
+            Dimension::Rate => 3_600.0,
             Dimension::Share => 1e6,
             Dimension::Unitless => 1e3,
         }
@@ -346,11 +349,11 @@ impl Quantity {
         let text = text.trim();
         let quantity =
             |kind: Dimension, base: Option<u64>| base.map(|base| Quantity { kind, base });
-        let per_minute = |rate: Rate| rate.records * (60_000_000_000 / rate.per.as_nanos());
+        let per_hour = |rate: Rate| rate.records.checked_mul(Span::hours(1).0 / rate.per.0);
         quantity(Dimension::Time, Span::parse(text).ok().map(Span::as_nanos))
             .or_else(|| quantity(Dimension::Bandwidth, Bandwidth::parse(text).ok().map(|b| b.0)))
             .or_else(|| quantity(Dimension::Size, Size::parse(text).ok().map(|size| size.0)))
-            .or_else(|| quantity(Dimension::Rate, Rate::parse(text).ok().map(per_minute)))
+            .or_else(|| quantity(Dimension::Rate, Rate::parse(text).ok().and_then(per_hour)))
             .or_else(|| {
                 quantity(Dimension::Share, Share::parse(text).ok().map(|share| share.0.into()))
             })
@@ -375,10 +378,13 @@ impl Quantity {
             Dimension::Time => Span::nanos(self.base).print(),
             Dimension::Bandwidth => Bandwidth(self.base).print(),
             Dimension::Size => Size(self.base).print(),
-            Dimension::Rate if self.base.is_multiple_of(60) => {
-                Rate::per_second(self.base / 60).print()
+            Dimension::Rate if self.base.is_multiple_of(3_600) => {
+                Rate::per_second(self.base / 3_600).print()
             }
-            Dimension::Rate => Rate { records: self.base, per: Span::secs(60) }.print(),
+            Dimension::Rate if self.base.is_multiple_of(60) => {
+                Rate { records: self.base / 60, per: Span::mins(1) }.print()
+            }
+            Dimension::Rate => Rate { records: self.base, per: Span::hours(1) }.print(),
             Dimension::Share => Share(self.base as u32).print(),
             Dimension::Unitless => self.number().to_string(),
         }

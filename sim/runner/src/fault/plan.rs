@@ -102,7 +102,7 @@ impl Planner<'_> {
             kind.has_peers() || matches!(kind, Pause | ClockAhead | ClockBehind | ClockDrift);
         let is_client = strikes_clients && self.percent(35);
         let is_target =
-            |member: &Member| kind.has_peers() || !self.budget.spared.contains(&member.group);
+            |member: &Member| kind.reaches_spared() || !self.budget.spared.contains(&member.group);
         // The processes of the drawn side, and a fallback in case there are none.
         let candidates = [is_client, !is_client && strikes_clients].map(|is_client| {
             roster.select(|member| member.is_client == is_client && is_target(member))

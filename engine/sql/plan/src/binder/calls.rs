@@ -152,6 +152,10 @@ impl Binder<'_> {
                     "write FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND))"
                         .into()
                 }
+                _ if crate::built_in::is_built_in(name) => {
+                    "Flink has it; replace it, or supply it with CREATE FUNCTION and --functions"
+                        .into()
+                }
                 _ => {
                     let known = suggest(name, scalar::names(), "functions");
                     format!("{known} (a user-defined function needs CREATE FUNCTION)")

@@ -1,6 +1,6 @@
 //! Maps Flink's connectors and their options to the kinds of tables that can be simulated.
 
-use stormglass_sim::settings::suggest;
+use stormglass_sim::settings::{nearest, suggest};
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::ChangelogMode::{self, All, Insert, Upsert};
 use stormglass_sql_formats::table::description::TableConnector::{
@@ -12,7 +12,7 @@ use stormglass_sql_formats::table::description::{
 use stormglass_sql_syntax::{SqlResult, TextRange, error_at, fail_at};
 
 use crate::session::Session;
-use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind, parse_duration};
+use crate::settings::{FlinkVersion, IgnoredInput, ScriptNote, ScriptNoteKind, parse_duration};
 
 const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
 const TRANSACTION_PREFIX: &str = "sink.transactional-id-prefix";
@@ -24,24 +24,27 @@ const FORMATS: [&str; 6] = ["csv", "json", "debezium-json", "canal-json", "maxwe
 pub const RECORD_KEY: &str = "hoodie.datasource.write.recordkey.field";
 /// Options that take effect with any connector. A final `*` matches any rest.
 const TAKES_EFFECT: &str = "connector connector.type format format.type value.format update-mode \
-    topic path table-name print-identifier scan.watermark.idle-timeout sink.delivery-guarantee \
-    sink.semantic lookup.partial-cache.* lookup.cache.max-rows lookup.cache.ttl \
-    lookup.cache.caching-missing-key";
+    topic path table-name print-identifier scan.watermark.idle-timeout \
+    lookup.partial-cache.* lookup.cache.max-rows lookup.cache.ttl \
+    lookup.cache.caching-missing-key scan.watermark.emit.strategy";
+const WATERMARK_OPTIONS: &str = "scan.watermark.idle-timeout scan.watermark.emit.strategy \
+    scan.watermark.alignment.group scan.watermark.alignment.max-drift \
+    scan.watermark.alignment.update-interval";
 const FIELD_OPTIONS: &str = "kind start end min max max-past length null-rate expression";
 /// Options that tell tables with the same place apart.
 const ADDRESS: &str = "url properties.bootstrap.servers hostname port database-name schema-name \
     table-name topic path fields.* number-of-rows";
 
 /// Options that Flink's connectors know, besides `connector` and those of formats.
-const KNOWN: [(&[TableConnector], &str); 5] = [
+const KNOWN: [(&[TableConnector], &str); 6] = [
     (
         &[Kafka, UpsertKafka],
         "topic format key.format value.format key.fields-prefix value.fields-include \
          sink.delivery-guarantee properties.* topic-pattern scan.bounded.mode \
          scan.bounded.specific-offsets scan.bounded.timestamp-millis scan.parallelism \
-         sink.parallelism sink.transactional-id-prefix sink.transaction-naming-strategy \
-         scan.watermark.*",
+         sink.parallelism sink.transactional-id-prefix sink.transaction-naming-strategy",
     ),
+    (&[Kafka, UpsertKafka], WATERMARK_OPTIONS),
     (
         &[Kafka],
         "scan.startup.mode scan.startup.specific-offsets scan.startup.timestamp-millis \
@@ -50,9 +53,12 @@ const KNOWN: [(&[TableConnector], &str); 5] = [
     (&[UpsertKafka, Jdbc], "sink.buffer-flush.max-rows sink.buffer-flush.interval"),
     (
         &[Jdbc],
-        "url driver username password compatible-mode connection.* lookup.* scan.partition.* \
+        "url driver username password compatible-mode connection.* scan.partition.* \
          scan.fetch-size scan.auto-commit sink.max-retries sink.parallelism filter.handling.policy \
-         table-name",
+         table-name lookup.cache lookup.max-retries lookup.full-cache.* lookup.cache.max-rows \
+         lookup.cache.ttl lookup.cache.caching-missing-key lookup.partial-cache.max-rows \
+         lookup.partial-cache.expire-after-write lookup.partial-cache.expire-after-access \
+         lookup.partial-cache.cache-missing-key",
     ),
     (&[Print], "print-identifier standard-error sink.parallelism"),
 ];
@@ -307,6 +313,8 @@ fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<V
     let (mut notes, mut passed_over) = (Vec::new(), Vec::new());
     for option in &table.options {
         let key = option.key.as_str();
+        let is_of_planner = known.is_empty() && key.starts_with("scan.watermark.");
+        let known = if is_of_planner { &[WATERMARK_OPTIONS] } else { &known[..] };
         if is_format_option(table, key) {
             continue;
         }
@@ -326,9 +334,10 @@ fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<V
             || is_of_format
             || known.iter().any(|list| is_listed(list, key));
         if !is_known {
-            let names = known.iter().flat_map(|list| list.split(' '));
-            let error = unknown(suggest(key, names.collect::<Vec<_>>(), "options"));
-            notes.push(version.tolerate(error)?);
+            let names = Vec::from_iter(known.iter().flat_map(|list| list.split(' ')));
+            let ignored = misspelling(table, key, &names);
+            let refusal = version.tolerate(unknown(suggest(key, names, "options")))?;
+            notes.push(ScriptNote { ignored, ..refusal });
         } else if !takes_effect(table, key) {
             passed_over.push(option);
         }
@@ -339,18 +348,23 @@ fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<V
         let location = table.location_of("sink.delivery-guarantee");
         notes.push(version.tolerate(error_at(location, message, "add it, with a unique value"))?);
     }
-    for key in ["sink.delivery-guarantee", "sink.semantic"] {
-        if table.option(key).is_some_and(|value| value.eq_ignore_ascii_case("none")) {
-            let text = "at-least-once stands in for the guarantee 'none', with which Flink can \
-                        lose rows in a failure";
-            notes.push(note(table, ScriptNoteKind::StandIn, table.location_of(key), text));
-        }
-    }
     if let Some(first) = passed_over.first() {
         let keys: Vec<&str> = passed_over.iter().map(|option| option.key.as_str()).collect();
         notes.push(note(table, ScriptNoteKind::PassedOver, &first.location, &keys.join(", ")));
     }
     Ok(notes)
+}
+
+/// Finds the option that an unknown key stands for: one of the format under another prefix, or one
+/// of the `known` that can change the result.
+fn misspelling(table: &TableDescription, key: &str, known: &[&str]) -> Option<IgnoredInput> {
+    let of_format = table.format.as_ref().and_then(|format| {
+        let (_, option) = key.split_once(&format!("{}.", format.name))?;
+        Some(format!("{}{option}", format.prefix))
+    });
+    let near = nearest(key, known.iter().copied()).filter(|near| !near.ends_with(".parallelism"));
+    let meant = of_format.or(near.map(String::from))?;
+    Some(IgnoredInput::MisspeltOption { key: key.into(), meant })
 }
 
 /// Returns the time without records after which a partition no longer holds back the watermark.
@@ -375,6 +389,9 @@ fn takes_effect(table: &TableDescription, key: &str) -> bool {
     match key.split('.').collect::<Vec<_>>()[..] {
         _ if is_format_option(table, key) => true,
         _ if key == TRANSACTION_TIMEOUT => table.transaction_timeout().is_some(),
+        ["sink", "delivery-guarantee" | "semantic"] => {
+            !table.option(key).is_some_and(|guarantee| guarantee.eq_ignore_ascii_case("none"))
+        }
         ["changelog-mode"] => table.connector == Scenario,
         ["number-of-rows"] => table.connector == Generator,
         ["fields", .., last] => table.connector == Generator && is_listed(FIELD_OPTIONS, last),

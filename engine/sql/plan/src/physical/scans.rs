@@ -146,6 +146,10 @@ impl PhysicalPlanner<'_> {
             let disorder = Span::millis(delay.saturating_sub(1).max(0) as u64);
             let mut strategy = WatermarkStrategy::bounded(disorder);
             strategy.idle = table.idle_timeout;
+            let emission = table.description.option("scan.watermark.emit.strategy");
+            if emission.is_some_and(|name| name.eq_ignore_ascii_case("on-event")) {
+                strategy.every = Span::millis(1);
+            }
             component.watermarks(&fields[time + 1], strategy);
         }
         if let Some(topic) = &table.topic {

@@ -163,6 +163,13 @@ impl GroupBinder<'_> {
         Some(Expression::call(stand_in, args.into_iter().map(count).collect(), bound.ty))
     }
 
+    /// Whether this is a call whose mistake cannot lie in its arguments, such as that of an
+    /// aggregate that is not supported.
+    fn has_valid_arguments(&self, expr: &Expr) -> bool {
+        let ExprKind::Call(call) = &expr.kind else { return false };
+        call.over.is_none() && call.args.iter().all(|arg| self.input.bind_expr(arg).is_ok())
+    }
+
     /// Binds an expression that equals a key, and refuses the name of any other column.
     fn bind_key(&self, expr: &Expr) -> Option<SqlResult<Expression>> {
         let name = if let ExprKind::Name(parts) = &expr.kind { parts.last() } else { None };
@@ -170,7 +177,8 @@ impl GroupBinder<'_> {
             Ok(bound) => bound,
             Err(mistake) => {
                 let is_window_property = (self.input.hook)(expr).is_some();
-                return (name.is_some() || is_window_property).then_some(Err(mistake));
+                return (name.is_some() || is_window_property || self.has_valid_arguments(expr))
+                    .then_some(Err(mistake));
             }
         };
         if let Some(at) = self.keys.exprs.iter().position(|key| *key == bound) {

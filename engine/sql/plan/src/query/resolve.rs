@@ -20,7 +20,7 @@ use stormglass_sql_syntax::{Ident, SqlResult, TextRange, fail_at};
 
 use crate::relation::{Operator, Relation};
 use crate::session::Session;
-use crate::settings::{ScriptNote, ScriptNoteKind};
+use crate::settings::{IgnoredInput, ScriptNote, ScriptNoteKind};
 
 struct Resolver<'a> {
     session: &'a Session,
@@ -178,7 +178,8 @@ impl Resolver<'_> {
                 "the code of `{name}` ({class}) is not run: a stand-in computes a value of type \
                  {ty} from the arguments"
             );
-            Ok(ScriptNote { kind: ScriptNoteKind::StandIn, location, text })
+            let ignored = Some(IgnoredInput::Function(function.to_lowercase()));
+            Ok(ScriptNote { kind: ScriptNoteKind::StandIn, location, text, ignored })
         };
         let tolerate = |error| {
             if self.session.is_lenient { self.session.version.tolerate(error) } else { Err(error) }

@@ -24,7 +24,7 @@ use crate::query::{Planner, rename_columns};
 use crate::relation::Relation;
 use crate::session::{ResolvedName, Session};
 use crate::settings::{
-    AppliedOption, FlinkVersion, OptionReader, ScriptNote, ScriptNoteKind, SetEffect,
+    AppliedOption, FlinkVersion, IgnoredInput, OptionReader, ScriptNote, ScriptNoteKind, SetEffect,
     parse_duration,
 };
 
@@ -107,10 +107,19 @@ impl<'a> ScriptReader<'a> {
 
     /// Notes something that has no effect. A scenario shows no notes, so there it is a mistake.
     fn pass_over(&mut self, location: &TextRange, text: String) -> SqlResult {
+        self.ignore(location, text, None)
+    }
+
+    fn ignore(
+        &mut self,
+        location: &TextRange,
+        text: String,
+        ignored: Option<IgnoredInput>,
+    ) -> SqlResult {
         if self.scenario.is_some() {
             return fail_at(location, format!("{text} has no effect"), "remove it");
         }
-        self.note(ScriptNoteKind::PassedOver, location, text);
+        self.notes.push(ScriptNote { ignored, ..ScriptNoteKind::PassedOver.at(location, text) });
         Ok(())
     }
 
@@ -148,7 +157,12 @@ impl<'a> ScriptReader<'a> {
             Statement::Reset(key) => self.change_sets(|sets| {
                 sets.retain(|set| key.as_ref().is_some_and(|key| set.key != *key));
             }),
-            Statement::Insert(insert) => self.insert(insert, parsed)?,
+            Statement::Insert(insert) => {
+                self.insert(insert, parsed)?;
+                if let Some(keyword) = &parsed.findings.overwrite {
+                    self.pass_over_overwrite(keyword)?;
+                }
+            }
             Statement::Query(query) => {
                 let (relation, written) = self.plan(query, parsed)?;
                 self.add_insert(relation, Some(written), None, None, parsed)?;
@@ -170,6 +184,14 @@ impl<'a> ScriptReader<'a> {
             Statement::Delimiter => {}
         }
         Ok(())
+    }
+
+    fn pass_over_overwrite(&mut self, keyword: &TextRange) -> SqlResult {
+        let replaces_rows = self.inserts.split_last().is_some_and(|(last, earlier)| {
+            earlier.iter().any(|insert| insert.target == last.target)
+        });
+        let text = "OVERWRITE: the table begins empty, and keeps the rows of each INSERT";
+        self.ignore(keyword, text.into(), replaces_rows.then_some(IgnoredInput::Overwrite))
     }
 
     fn set(&mut self, set: &TableOption) -> SqlResult {
@@ -247,7 +269,11 @@ impl<'a> ScriptReader<'a> {
                 "OPTIONS" if table_names(parsed).any(|name| is_options_of(hint, name)) => {
                     options?;
                 }
-                name => self.pass_over(&hint.location, format!("the hint `{name}`"))?,
+                name => {
+                    let options = options.cloned().unwrap_or_default();
+                    let ignored = IgnoredInput::Hint { name: name.into(), options };
+                    self.ignore(&hint.location, format!("the hint `{name}`"), Some(ignored))?;
+                }
             }
         }
         Ok(())

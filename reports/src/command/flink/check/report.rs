@@ -11,7 +11,7 @@ use stormglass_flink::hazard_search::{
 };
 use stormglass_flink::step_run::StepRecord;
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
-use stormglass_format::scenario::ScenarioScript;
+use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_sim::units::{Rate, Text as _};
 use stormglass_sql::{ScriptNoteKind, duration_text};
 
@@ -339,6 +339,16 @@ fn summary(verdict: &CheckVerdict, sinks: &[SinkCheck], allowed: &[HazardKind]) 
 }
 
 impl CheckReport {
+    /// Withdraws the verdict if the checked job lacks an input of the user's.
+    pub(super) fn account_for_inputs(&mut self, scenario: &Scenario) {
+        if let Some(reason) = scenario.unsimulated_reason() {
+            (self.verdict, self.summary) = ("not judged", reason);
+            (self.exit, self.is_clear) = (ExitStatus::CouldNotJudge, false);
+        } else if let Some(caveat) = scenario.input_caveat() {
+            self.summary += &format!("; {caveat}");
+        }
+    }
+
     pub(super) fn new(
         parsed: &ScenarioScript,
         sinks: &[SinkCheck],

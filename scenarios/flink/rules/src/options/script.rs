@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use stormglass_sim::settings::{SettingsError, nearest};
+use stormglass_sim::settings::SettingsError;
 use stormglass_sql::{
     AppliedOption, OptionReader, ScriptOptions, ScriptSettings, SetEffect, TableOption,
 };
@@ -43,7 +43,7 @@ impl OptionReader for FlinkOptions {
             SettingsError::new(location.clone(), format!("`{key}` cannot be '{text}'"), remedy)
         })?;
         let Some(GivenOption { option, value, .. }) = given else {
-            return Ok(SetEffect::PassedOver { meant: misspelt_key(key) });
+            return Ok(SetEffect::PassedOver { meant: table::meant_key(key) });
         };
         Ok(match option.values.cut(&value) {
             _ if !option.acts_on_script() => SetEffect::PassedOver { meant: None },
@@ -94,12 +94,4 @@ impl OptionReader for FlinkOptions {
         let help = "SET it to a value above 0 before this statement";
         Err(SettingsError::new(location.clone(), message, help))
     }
-}
-
-/// Returns the key that differs by a slip of one or two letters. Many keys of Flink are alike.
-fn misspelt_key(key: &str) -> Option<&'static str> {
-    nearest(key, table::OPTIONS.iter().map(|option| option.key)).filter(|near| {
-        let differing = near.bytes().zip(key.bytes()).filter(|(a, b)| a != b).count();
-        matches!(near.len().abs_diff(key.len()) + differing, 1 | 2)
-    })
 }

@@ -3,6 +3,7 @@
 //! `names.txt` has the deprecated keys of each option. It also lists Flink's other options, which
 //! are passed over because they are not simulated.
 
+use stormglass_sim::settings::nearest;
 use stormglass_sql::{FlinkVersion, LengthEnforcer, ScriptSettings, UpsertMaterialize};
 
 use self::Effect::{Barriers, Import, Insert, Job, RestartParameter, Scenario, Upgrade};
@@ -68,10 +69,18 @@ pub const STATE_TTL: &str = "table.exec.state.ttl";
 pub const MINI_BATCH_LATENCY: &str = "table.exec.mini-batch.allow-latency";
 pub const MINI_BATCH_SIZE: &str = "table.exec.mini-batch.size";
 pub const IGNORE_UNCLAIMED: &str = "execution.state-recovery.ignore-unclaimed-state";
+pub const SAVEPOINT_PATH: &str = "execution.state-recovery.path";
 pub const CHAINING: &str = "pipeline.operator-chaining.enabled";
 pub const MAX_PARALLELISM: &str = "pipeline.max-parallelism";
 pub const UID_GENERATION: &str = "table.exec.uid.generation";
 pub const SEGMENT_SIZE: &str = "taskmanager.memory.segment-size";
+
+/// Prefixes of keys that plugins read, or that end with a name of the user's choice.
+const OPEN_PREFIXES: &str = "\
+    containerized. env. external-resource. flink.hadoop. flink.yarn. fs. gs. \
+    high-availability. job.autoscaler. kubernetes. metrics. pipeline.global-job-parameters. \
+    presto. python. s3. s3a. security. sql-client. sql-gateway. state.backend.forst.metrics. \
+    state.backend.rocksdb.metrics. table.catalog-store. table.exec.emit. traces. yarn.";
 
 /// A run cuts a parallelism to Flink's default number of key groups.
 const TASKS: ValueType = Whole { min: -1, cut_to: 128 };
@@ -270,4 +279,26 @@ pub fn find(key: &str) -> Option<&'static FlinkOption> {
         let renamed = keys_in(FlinkVersion::Any).filter(|keys| keys.clone().any(|old| old == key));
         renamed.filter_map(|mut keys| keys.next()).find_map(current)
     })
+}
+
+fn keys_of_all_releases() -> impl Iterator<Item = std::str::Split<'static, char>> {
+    keys_in(FlinkVersion::V2_3).chain(keys_in(FlinkVersion::V1_20))
+}
+
+/// Returns the newest key of any option of Flink, simulated or not.
+pub fn current_key(key: &str) -> Option<&'static str> {
+    keys_of_all_releases().find(|keys| keys.clone().any(|known| known == key))?.next()
+}
+
+pub fn has_open_prefix(key: &str) -> bool {
+    OPEN_PREFIXES.split(' ').any(|prefix| key.starts_with(prefix))
+}
+
+/// Returns the key that an unknown one resembles, or has behind a wrong prefix.
+pub fn meant_key(key: &str) -> Option<&'static str> {
+    if current_key(key).is_some() || has_open_prefix(key) {
+        return None;
+    }
+    let nested = key.match_indices('.').find_map(|(at, _)| find(&key[at + 1..]));
+    nested.map(|option| option.key).or_else(|| nearest(key, keys_of_all_releases().flatten()))
 }

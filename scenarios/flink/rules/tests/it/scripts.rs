@@ -1,6 +1,7 @@
 //! Statements of scripts: their outcomes are in `scripts.txt`.
 
 use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_flink_rules::unsimulated::{self, RowOrigin};
 use stormglass_sql::{FlinkVersion, Script, redact_secrets};
 
 const PRELUDE: &str = "
@@ -31,6 +32,9 @@ fn outcome(statements: &str) -> String {
                     "reads {} {:?} {} {:?}",
                     source.name, source.connector, source.place, source.mode
                 ));
+            }
+            for input in unsimulated::of_script(&script, &Default::default(), RowOrigin::Given) {
+                lines.push(format!("Unsimulated: {}", input.name));
             }
             for output in script.outputs() {
                 let columns = output.columns.iter().map(|(name, ty)| format!("{name} {ty}"));
@@ -68,6 +72,15 @@ fn statements_have_their_outcomes() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[test]
+fn no_function_of_flink_gets_a_stand_in() {
+    let list = include_str!("../../../../../engine/sql/plan/src/built_in.txt");
+    for name in list.lines().filter(|line| !line.starts_with('#')).flat_map(str::split_whitespace) {
+        assert!(!outcome(&format!("SELECT {name}(name) FROM t")).contains("StandIn"), "{name}");
+    }
+    assert!(outcome("SELECT shout(name) FROM t").contains("StandIn"));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use super::document::Entry;
 use crate::problem::Diagnostic;
 use crate::scenario::{ComponentInput, ComponentRole};
 use crate::storm_topology::components::{KAFKA_FIELDS, KAFKA_TOPIC};
+use crate::storm_topology::conf::kafka_property;
 
 const SHELL_SPOUT: &str = "org.apache.storm.flux.wrappers.spouts.FluxShellSpout";
 const SHELL_BOLT: &str = "org.apache.storm.flux.wrappers.bolts.FluxShellBolt";
@@ -181,6 +182,24 @@ impl FluxComponent {
         Ok(())
     }
 
+    /// Copies the properties of a Kafka object that bear on the result to `conf`, where the
+    /// scenario accounts for them.
+    fn keep_unsimulated(&mut self, object: &Entry) -> Result<(), Diagnostic> {
+        for call in
+            [object.get("properties").items()?, object.get("configMethods").items()?].concat()
+        {
+            let name = call.require("name")?.text()?;
+            let mut name = name.strip_prefix("set").unwrap_or(&name).to_string();
+            name.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
+            let argument = call.get("args").items()?.into_iter().next();
+            let value = argument.unwrap_or_else(|| call.get("value")).json();
+            if kafka_property(&name, &value).is_some() {
+                self.conf.insert(name, value);
+            }
+        }
+        Ok(())
+    }
+
     /// Checks the objects that configure a Kafka spout or bolt, and takes the topic from them.
     fn read_kafka(
         &mut self,
@@ -188,6 +207,7 @@ impl FluxComponent {
         beans: &BTreeMap<&str, &Entry>,
         notes: &mut Vec<String>,
     ) -> Result<(), Diagnostic> {
+        self.keep_unsimulated(entry)?;
         let (mut open, mut seen) = (references(entry), BTreeSet::new());
         while let Some(reference) = open.pop() {
             let id = reference.text()?;
@@ -213,6 +233,7 @@ impl FluxComponent {
                 let topics = &bean.get("constructorArgs").json()[1];
                 let topic = topics[0].as_str().or(topics.as_str());
                 self.conf.extend(topic.map(|name| (KAFKA_TOPIC.into(), name.into())));
+                self.keep_unsimulated(bean)?;
                 let options = ["properties", "configMethods"]
                     .into_iter()
                     .find_map(|key| bean.require(key).ok());

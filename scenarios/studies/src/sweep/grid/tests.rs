@@ -29,6 +29,7 @@ fn numbers_are_in_base_units() {
     };
     assert_eq!(numbers("a=500ms,2s"), (Unit::Seconds, vec![0.5, 2.0]));
     assert_eq!(numbers("a=1k/s,30/min"), (Unit::PerSecond, vec![1000.0, 0.5]));
+    assert_eq!(numbers("a=30/h,1800/h"), (Unit::PerSecond, vec![30.0 / 3_600.0, 0.5]));
     assert_eq!(numbers("a=10%,1ppm"), (Unit::Share, vec![0.1, 1e-6]));
     assert_eq!(numbers("a=8Mbit/s"), (Unit::BytesPerSecond, vec![1e6]));
     assert_eq!(numbers("a=2_000,3"), (Unit::Number, vec![2000.0, 3.0]));

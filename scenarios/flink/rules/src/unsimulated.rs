@@ -1,0 +1,165 @@
+//! Settings, options, hints and functions that bear on a job's result, and are not simulated.
+//!
+//! An input *bears on the result* if the real engine can write other rows because of it, or refuses
+//! the job. Addresses, resources and tuning do not. `rules` has the options that can.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use stormglass_sim::settings::nearest;
+use stormglass_sql::job::Insert;
+use stormglass_sql::{IgnoredInput, Script, ScriptNote, TableOption};
+
+use self::rules::{JobFeature, SETTINGS, TABLE_OPTIONS};
+use crate::options::{FlinkOptions, table};
+
+mod rules;
+
+/// An input that keeps a job from being judged, unless the user allows it by name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnsimulatedInput {
+    pub name: String,
+    /// Byte range in the script, if it is written there.
+    pub location: Option<Range<usize>>,
+    /// The difference between the real job and the simulated one.
+    pub difference: String,
+}
+
+/// Source of the rows that a job reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RowOrigin {
+    /// All values are made up, so those of a user-defined function can be, too.
+    Generated,
+    /// The user gives rows, or expects some.
+    Given,
+}
+
+impl UnsimulatedInput {
+    pub fn new(name: &str, difference: impl Into<String>) -> UnsimulatedInput {
+        UnsimulatedInput { name: name.into(), location: None, difference: difference.into() }
+    }
+
+    pub fn misspelt(name: &str, meant: &str) -> UnsimulatedInput {
+        UnsimulatedInput::new(name, format!("the name is unknown, and resembles `{meant}`"))
+    }
+
+    fn at(self, location: &Range<usize>) -> UnsimulatedInput {
+        UnsimulatedInput { location: Some(location.clone()), ..self }
+    }
+}
+
+/// Whether a setting is not simulated, and bears on the result of some job.
+pub fn can_bear_on_result(key: &str, value: &str) -> bool {
+    of_setting(key, value, &|_| true).is_some()
+}
+
+/// Judges a setting of the cluster for a job without SQL.
+pub fn of_cluster(key: &str, value: &str) -> Option<UnsimulatedInput> {
+    of_setting(key, value, &|feature| feature == JobFeature::Any)
+}
+
+/// Returns the inputs of a script that starts with the settings of its `cluster`.
+pub fn of_script(
+    script: &Script,
+    cluster: &BTreeMap<String, String>,
+    rows: RowOrigin,
+) -> Vec<UnsimulatedInput> {
+    let mut inputs = Vec::new();
+    for insert in &script.job.inserts {
+        let (sets, has) = (&insert.settings.sets, |feature: JobFeature| feature.is_in(insert));
+        for (key, value) in cluster {
+            if !is_set(key, sets) {
+                inputs.extend(of_setting(key, value, &has));
+            }
+        }
+        for TableOption { key, value, location } in sets {
+            inputs.extend(of_setting(key, value, &has).map(|input| input.at(location)));
+        }
+        inputs.extend(of_earlier_job(insert, script));
+    }
+    inputs.extend(of_tables(script, rows));
+    inputs.extend(script.notes().iter().filter_map(|note| of_note(note, script, rows)));
+    inputs
+}
+
+fn is_set(key: &str, sets: &[TableOption]) -> bool {
+    let current = |key| table::current_key(key).unwrap_or(key);
+    sets.iter().any(|set| current(&set.key) == current(key))
+}
+
+fn of_setting(
+    key: &str,
+    value: &str,
+    has: &dyn Fn(JobFeature) -> bool,
+) -> Option<UnsimulatedInput> {
+    let current = table::current_key(key).unwrap_or(key);
+    if let Some(rule) = SETTINGS.iter().find(|rule| rule.covers(current)) {
+        let bears = rule.values.contains(value) && has(rule.needs);
+        return bears.then(|| UnsimulatedInput::new(key, rule.difference));
+    }
+    let meant = table::meant_key(key)?;
+    let is_simulated = table::find(meant).is_some_and(|option| option.acts_on_script());
+    let bears = is_simulated || of_setting(meant, value, has).is_some();
+    bears.then(|| UnsimulatedInput::misspelt(key, meant))
+}
+
+/// Finds a guarantee that an insert loses to the settings of the last one.
+fn of_earlier_job(insert: &Insert, script: &Script) -> Option<UnsimulatedInput> {
+    let is_at_least_once = |sets: &[TableOption]| {
+        let mode = sets.iter().find(|set| set.key == table::CHECKPOINT_MODE).cloned();
+        FlinkOptions::default().after(mode.as_slice()).is_at_least_once()
+    };
+    let difference = "all inserts run as one job, with the mode of the last";
+    (is_at_least_once(&insert.settings.sets) != is_at_least_once(&script.settings().sets))
+        .then(|| UnsimulatedInput::new(table::CHECKPOINT_MODE, difference).at(&insert.location))
+}
+
+fn of_tables(script: &Script, rows: RowOrigin) -> Vec<UnsimulatedInput> {
+    let mut inputs = Vec::new();
+    for (at, table) in script.job.tables.iter().enumerate() {
+        for TableOption { key, value, location } in &table.description.options {
+            let rule = TABLE_OPTIONS.iter().find(|rule| {
+                rule.covers(key)
+                    && rule.values.contains(value)
+                    && rule.needs.applies_to(at, &script.job, rows)
+            });
+            inputs
+                .extend(rule.map(|rule| UnsimulatedInput::new(key, rule.difference).at(location)));
+        }
+    }
+    inputs
+}
+
+fn of_note(note: &ScriptNote, script: &Script, rows: RowOrigin) -> Option<UnsimulatedInput> {
+    let input = match note.ignored.as_ref()? {
+        IgnoredInput::Hint { name, options } => of_hint(name, options, script)?,
+        IgnoredInput::MisspeltOption { key, meant } => UnsimulatedInput::misspelt(key, meant),
+        IgnoredInput::Function(_) if rows == RowOrigin::Generated => return None,
+        IgnoredInput::Function(name) => {
+            UnsimulatedInput::new(name, "its values are made up, unless `--functions` has its code")
+        }
+        IgnoredInput::Overwrite => {
+            UnsimulatedInput::new("OVERWRITE", "Flink removes the rows of the earlier INSERT")
+        }
+    };
+    Some(input.at(&note.location))
+}
+
+fn of_hint(name: &str, options: &[TableOption], script: &Script) -> Option<UnsimulatedInput> {
+    let has = |feature: JobFeature| script.job.inserts.iter().any(|insert| feature.is_in(insert));
+    let find = |key: &str| options.iter().find(|option| option.key == key);
+    let is_unordered = |mode: &TableOption| mode.value.eq_ignore_ascii_case("allow_unordered");
+    let difference = match name {
+        "LOOKUP" if find("retry-predicate").is_some() => {
+            "Flink repeats a look-up that finds no row"
+        }
+        "LOOKUP" if find("output-mode").is_some_and(is_unordered) => rules::UNORDERED_LOOKUPS,
+        "STATE_TTL" if has(JobFeature::Streaming) => "this hint must stand right after SELECT",
+        "MULTI_JOIN" if has(JobFeature::ExpiringState) => rules::OTHER_STATE,
+        _ => {
+            let meant = nearest(name, ["STATE_TTL", "OPTIONS", "LOOKUP"])?;
+            return (meant != name).then(|| UnsimulatedInput::misspelt(name, meant));
+        }
+    };
+    Some(UnsimulatedInput::new(name, difference))
+}

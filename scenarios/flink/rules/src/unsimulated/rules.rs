@@ -1,0 +1,252 @@
+//! The options that are not simulated, with the values and jobs for which they change the result.
+//!
+//! The settings are chosen from all of `options/names.txt`. The effects are those that Flink and
+//! its connectors document; they were not recorded.
+
+use stormglass_sim::time::Span;
+use stormglass_sql::job::{Insert, Job};
+use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql::{ChangelogMode, parse_duration};
+
+use self::JobFeature::{Any, Batch, EventTime, ExpiringState, Join, Lookup, Sql, Streaming};
+use self::OptionValues::{All, AllBut, Durations, Only};
+use self::TableUse::{LookedUp, ReadFromGivenRows, Updated, Watermarked, Written};
+use super::RowOrigin;
+use crate::options::table::{CHECKPOINT_INTERVAL, SAVEPOINT_PATH};
+
+pub(super) struct OptionRule<Condition> {
+    /// Separated by spaces.
+    keys: &'static str,
+    pub(super) values: OptionValues,
+    pub(super) needs: Condition,
+    pub(super) difference: &'static str,
+}
+
+/// Lists are separated by spaces, and compared without case.
+pub(super) enum OptionValues {
+    All,
+    Only(&'static str),
+    AllBut(&'static str),
+    Durations(fn(Span) -> bool),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum JobFeature {
+    Any,
+    Sql,
+    Streaming,
+    Batch,
+    EventTime,
+    Join,
+    Lookup,
+    ExpiringState,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum TableUse {
+    /// For an option that selects rows. Generated rows stand for the selected ones.
+    ReadFromGivenRows,
+    Watermarked,
+    LookedUp,
+    Written,
+    /// Written, and able to take updates.
+    Updated,
+}
+
+pub(super) const UNORDERED_LOOKUPS: &str = "Flink lets look-ups overtake each other";
+pub(super) const OTHER_STATE: &str = "Flink keeps other state, so other rows expire";
+
+pub(super) static SETTINGS: &[OptionRule<JobFeature>] = &[
+    rule(CHECKPOINT_INTERVAL, Durations(Span::is_zero), Any, "Flink takes no checkpoints"),
+    rule(SAVEPOINT_PATH, All, Any, "Flink starts from this savepoint"),
+    rule(
+        "execution.state-recovery.approximate-local-recovery",
+        Only("true"),
+        Any,
+        "Flink loses records in a failover",
+    ),
+    rule(
+        "execution.state-recovery.without-channel-state.checkpoint-id",
+        AllBut("-1"),
+        Any,
+        "Flink drops the records in flight of this checkpoint",
+    ),
+    rule(
+        "execution.checkpointing.checkpoints-after-tasks-finish",
+        Only("false"),
+        Any,
+        "Flink commits nothing after a source has ended",
+    ),
+    rule(
+        "pipeline.auto-watermark-interval",
+        Durations(|interval| interval.is_zero() || interval > Span::secs(1)),
+        EventTime,
+        "Flink sends watermarks rarely or never",
+    ),
+    rule(
+        "table.exec.emit.early-fire.enabled table.exec.emit.late-fire.enabled",
+        Only("true"),
+        Streaming,
+        "Flink updates the results of group windows",
+    ),
+    rule(
+        "table.exec.emit.allow-lateness",
+        Durations(|lateness| !lateness.is_zero()),
+        EventTime,
+        "Flink adds late rows to group windows",
+    ),
+    rule("table.sql-dialect", AllBut("default"), Sql, "Flink reads the query in this dialect"),
+    rule("table.exec.legacy-cast-behaviour", Only("enabled"), Sql, "Flink casts by older rules"),
+    rule("table.legacy-nested-row-nullability", Only("true"), Sql, "Flink derives other types"),
+    rule("table.column-expansion-strategy", All, Sql, "Flink leaves columns out of `*`"),
+    rule("table.dynamic-table-options.enabled", Only("false"), Sql, "Flink refuses hints OPTIONS"),
+    rule(
+        "table.exec.sink.nested-constraint-enforcer",
+        AllBut("ignore"),
+        Sql,
+        "Flink checks the constraints of nested fields",
+    ),
+    rule(
+        "table.exec.sink.keyed-shuffle",
+        Only("none"),
+        Streaming,
+        "Flink can write the changes of a key out of order",
+    ),
+    rule(
+        "table.exec.deduplicate.insert-update-after-sensitive-enabled",
+        Only("false"),
+        Streaming,
+        "Flink sends the first row of a key as an update",
+    ),
+    rule(
+        "table.exec.interval-join.min-cleanup-interval",
+        Durations(|interval| !interval.is_zero()),
+        Join,
+        "Flink keeps rows longer, so late rows can find them",
+    ),
+    rule("table.exec.sort.default-limit", AllBut("-1"), Batch, "Flink limits each ORDER BY"),
+    rule("table.exec.async-lookup.output-mode", AllBut("ordered"), Lookup, UNORDERED_LOOKUPS),
+    rule(
+        "table.optimizer.delta-join.strategy",
+        Only("force"),
+        Join,
+        "Flink joins by look-ups in both tables, or refuses the job",
+    ),
+    rule(
+        "table.optimizer.multi-join.enabled table.optimizer.join-reorder-enabled \
+         table.optimizer.distinct-agg.split.enabled",
+        Only("true"),
+        ExpiringState,
+        OTHER_STATE,
+    ),
+];
+
+pub(super) static TABLE_OPTIONS: &[OptionRule<TableUse>] = &[
+    // Sources.
+    rule("scan.watermark.alignment.max-drift", All, Watermarked, "Flink pauses a fast partition"),
+    rule("lookup.cache", Only("full"), LookedUp, "Flink sees changes only after a reload"),
+    rule(
+        "scan.partition.lower-bound scan.partition.upper-bound debezium.skipped.operations",
+        All,
+        ReadFromGivenRows,
+        FEWER_ROWS,
+    ),
+    rule("scan.bounded.mode", Only("group-offsets"), ReadFromGivenRows, FEWER_ROWS),
+    rule("scan.startup.mode", Only("snapshot specific-offset"), ReadFromGivenRows, FEWER_ROWS),
+    rule(
+        "scan.read-changelog-as-append-only.enabled",
+        Only("true"),
+        ReadFromGivenRows,
+        "Flink reads each change as an insert",
+    ),
+    // Kafka's sinks.
+    rule("sink.delivery-guarantee sink.semantic", Only("none"), Written, LOST_ROWS),
+    rule("properties.acks", Only("0"), Written, LOST_ROWS),
+    rule(
+        "sink.partitioner",
+        AllBut("default fixed"),
+        Updated,
+        "Flink can spread the changes of a key over partitions",
+    ),
+    // Table formats and databases.
+    rule("merge-engine table.merge-engine", AllBut("deduplicate"), Updated, MERGED_ROWS),
+    rule(
+        "sequence.field rowkind.field precombine.field write.precombine.field ordering.fields \
+         payload.class write.payload.class sink.properties.merge_condition",
+        All,
+        Updated,
+        MERGED_ROWS,
+    ),
+    rule("sink.ignore-null-value", Only("true"), Updated, MERGED_ROWS),
+    rule("sink.on-conflict.action", AllBut("update"), Updated, MERGED_ROWS),
+    rule("write.operation", AllBut("upsert"), Updated, APPENDED_ROWS),
+    rule("write.upsert.enabled upsert-enabled", Only("false"), Updated, APPENDED_ROWS),
+    rule("ignore-delete sink.ignore-delete ignoreDelete", Only("true"), Updated, KEPT_ROWS),
+    rule("sink.enable-delete", Only("false"), Updated, KEPT_ROWS),
+    rule("record-level.expire-time", All, Written, "the real table removes old rows"),
+];
+
+const FEWER_ROWS: &str = "Flink reads only a part of the rows";
+const LOST_ROWS: &str = "Flink can lose rows in a failure";
+const MERGED_ROWS: &str = "the real table need not keep the last row of a key";
+const APPENDED_ROWS: &str = "the real table can keep several rows of a key";
+const KEPT_ROWS: &str = "the real table keeps deleted rows";
+
+const fn rule<Condition>(
+    keys: &'static str,
+    values: OptionValues,
+    needs: Condition,
+    difference: &'static str,
+) -> OptionRule<Condition> {
+    OptionRule { keys, values, needs, difference }
+}
+
+impl<Condition> OptionRule<Condition> {
+    pub(super) fn covers(&self, key: &str) -> bool {
+        self.keys.split(' ').any(|own| own == key)
+    }
+}
+
+impl OptionValues {
+    pub(super) fn contains(&self, value: &str) -> bool {
+        let is_in = |list: &str| list.split(' ').any(|own| own.eq_ignore_ascii_case(value.trim()));
+        match self {
+            All => !value.is_empty(),
+            Only(list) => is_in(list),
+            AllBut(list) => !is_in(list),
+            Durations(accepts) => parse_duration(value).is_none_or(accepts),
+        }
+    }
+}
+
+fn has_operator(relation: &Relation, is_wanted: fn(&Operator) -> bool) -> bool {
+    is_wanted(&relation.operator)
+        || relation.inputs.iter().any(|input| has_operator(input, is_wanted))
+}
+
+impl JobFeature {
+    pub(super) fn is_in(self, Insert { relation, settings, .. }: &Insert) -> bool {
+        match self {
+            Any | Sql => true,
+            Streaming => !settings.is_batch,
+            Batch => settings.is_batch,
+            EventTime => !settings.is_batch && relation.uses_event_time(),
+            Join => has_operator(relation, |node| matches!(node, Operator::Join { .. })),
+            Lookup => has_operator(relation, |node| matches!(node, Operator::LookupJoin { .. })),
+            ExpiringState => settings.state_ttl.is_some(),
+        }
+    }
+}
+
+impl TableUse {
+    pub(super) fn applies_to(self, at: usize, job: &Job, rows: RowOrigin) -> bool {
+        let table = &job.tables[at];
+        match self {
+            ReadFromGivenRows => rows == RowOrigin::Given && job.is_streamed(at),
+            Watermarked => table.watermark.is_some(),
+            LookedUp => job.looks_up(at),
+            Written => job.is_written(at),
+            Updated => job.is_written(at) && table.description.accepts != ChangelogMode::Insert,
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The account of a scenario's inputs: those that bear on its result and are not simulated.
+
+use std::collections::BTreeSet;
+
+use stormglass_flink_rules::options::table::CHECKPOINT_INTERVAL;
+use stormglass_flink_rules::unsimulated::{self, RowOrigin, UnsimulatedInput};
+
+use crate::scenario::{MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript};
+
+impl Scenario {
+    /// Whether the user accepts the hazard, input or unaudited sink with this name.
+    pub fn allows(&self, name: &str) -> bool {
+        self.allow_hazards.iter().any(|allowed| allowed == name)
+    }
+
+    /// Returns the inputs that are not simulated, one per name, whether they are allowed or not.
+    pub fn unsimulated(&self) -> Vec<UnsimulatedInput> {
+        let has_files = self.script_topics().iter().any(|(_, topic)| topic.source.file().is_some());
+        let has_rows = has_files || !self.expected_rows.is_empty();
+        self.unsimulated_with(if has_rows { RowOrigin::Given } else { RowOrigin::Generated })
+    }
+
+    pub(crate) fn unsimulated_with(&self, rows: RowOrigin) -> Vec<UnsimulatedInput> {
+        let mut inputs = crate::storm_topology::conf::unsimulated(self);
+        let cluster = &self.topology.flink_options;
+        if let Some(parsed) = self.origin.script() {
+            inputs.extend(unsimulated::of_script(parsed.script(), cluster, rows));
+            inputs.extend(self.cut_interval(parsed));
+        } else {
+            inputs.extend(cluster.iter().filter_map(|(key, to)| unsimulated::of_cluster(key, to)));
+        }
+        let mut names = BTreeSet::new();
+        inputs.retain(|input| names.insert(input.name.clone()));
+        inputs
+    }
+
+    /// Finds a checkpoint interval that fits into a transaction timeout only because it is cut.
+    fn cut_interval(&self, parsed: &ScenarioScript) -> Option<UnsimulatedInput> {
+        let outputs = parsed.script().outputs();
+        let timeout = outputs.iter().filter_map(|sink| sink.target?.transaction_timeout()).min()?;
+        let (asked, used) = (parsed.options.checkpoint_interval()?, self.checkpoint.interval);
+        (used == MAX_SCRIPT_INTERVAL && used < timeout && timeout <= asked).then(|| {
+            let difference =
+                format!("it is cut to {used}; in {asked}, transactions of {timeout} expire");
+            UnsimulatedInput::new(CHECKPOINT_INTERVAL, difference)
+        })
+    }
+
+    /// Returns the sentence that says why the job is not judged, if an input is not allowed.
+    pub fn unsimulated_reason(&self) -> Option<String> {
+        let mut inputs = self.unsimulated();
+        inputs.retain(|input| !self.allows(&input.name));
+        let first = self.describe_input(inputs.first()?);
+        let names = Vec::from_iter(inputs.iter().map(|input| input.name.as_str()));
+        let accepted = if names.len() == 1 { "it" } else { "these" };
+        Some(format!("{first}; `--allow {}` judges the job without {accepted}", names.join(",")))
+    }
+
+    /// Returns the words that limit a verdict: the allowed inputs, and functions without code.
+    pub fn input_caveat(&self) -> Option<String> {
+        let inputs = self.unsimulated();
+        let mut names = BTreeSet::from_iter(inputs.iter().map(|input| input.name.as_str()));
+        if let Some(parsed) = self.origin.script() {
+            names.extend(parsed.script().functions_without_code());
+        }
+        (!names.is_empty()).then(|| format!("not simulated: {}", Vec::from_iter(names).join(", ")))
+    }
+
+    pub fn describe_input(&self, input: &UnsimulatedInput) -> String {
+        let place = self.origin.script().zip(input.location.as_ref());
+        let line = place.map(|(parsed, location)| format!(" in line {}", parsed.line(location)));
+        let UnsimulatedInput { name, difference, .. } = input;
+        format!("`{name}`{} has no effect here: {difference}", line.unwrap_or_default())
+    }
+}
