@@ -67,3 +67,11 @@ fn a_panic_of_the_program_is_no_verdict() {
     let exit = with_arguments(&registry, arguments(&folder, "unbuildable").into_iter());
     assert_eq!(exit, ExitStatus::Internal);
 }
+
+#[test]
+fn reaching_a_limit_prints_no_panic() {
+    let command = "RUST_BACKTRACE=1 stormglass run word-count --set limits.events=5000";
+    let output = Folder::new("panics-limit").shell(command);
+    assert!(output.out.starts_with("not judged: the run reached its limit"), "{}", output.out);
+    assert_eq!((output.code, output.err.as_str()), (Some(2), ""));
+}

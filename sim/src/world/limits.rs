@@ -47,10 +47,8 @@ impl<P: Process> Kernel<P> {
         let is_memory = work.bytes > limit.bytes;
         if is_memory || work.events > limit.events {
             self.meter.exceeded = Some(ExceededLimit { is_memory, part });
-            panic!(
-                "the run has reached its limit on {}",
-                if is_memory { "memory" } else { "events" }
-            );
+            // Unlike `panic!`, this calls no hook, so it prints nothing.
+            std::panic::resume_unwind(Box::new("the run has reached a limit on its work"));
         }
     }
 }
