@@ -5,6 +5,9 @@
 //! * [`changes`]: tables as streams of changes.
 //! * [`event_sourcing`]: state that follows from the events of a key.
 //!
+//! Each bolt is its own [`definition`](crate::component::Bolt::definition): its specification in
+//! the crate `stormglass-audit` reads the public settings, and calls only the user's functions.
+//!
 //! The operators of SQL are in the crate `stormglass-sql-operators`.
 
 pub mod basic;

@@ -54,4 +54,7 @@ mod single;
 mod tests;
 
 pub use collections::{BroadcastState, ListState, MapState, OperatorListState};
-pub use single::{Aggregate, AggregatingState, ReducingState, StateFactory, UserState, ValueState};
+pub use single::{
+    Aggregate, AggregatingState, BuiltInAggregate, ReducingState, StateFactory, UserState,
+    ValueState,
+};

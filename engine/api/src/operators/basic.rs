@@ -25,11 +25,13 @@
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
+use core::any::Any;
 use core::fmt;
 
 use smol_str::SmolStr;
 
 use crate::component::{Bolt, BoltContext, ComponentError, Outcome};
+use crate::operators::bugs;
 use crate::operators::window::{check_aggregate_input, field_position};
 use crate::state::cell::{Cell, CellKind, Ttl};
 use crate::state::{Aggregate, BroadcastState, ValueState};
@@ -56,15 +58,26 @@ pub(crate) fn project(tuple: &Tuple<'_>, fields: &[SmolStr]) -> Result<Vec<Value
     fields.iter().map(value).collect()
 }
 
-type FlatMapFn = dyn Fn(&Tuple<'_>) -> Result<Vec<Vec<Value>>, ComponentError> + Send + Sync;
+/// Whether the fields of a row, without its key, stand for a deletion. A table that has only a key
+/// has no deletions.
+pub(crate) fn is_tombstone(fields: &[Value]) -> bool {
+    !fields.is_empty() && fields.iter().all(|value| *value == Value::Null)
+}
+
+type TupleFn<T> = Arc<dyn Fn(&Tuple<'_>) -> T + Send + Sync>;
+
+/// The user's function in a [`Transform`].
+#[derive(Clone)]
+pub enum TransformFn {
+    Filter(TupleFn<bool>),
+    FlatMap(TupleFn<Vec<Vec<Value>>>),
+}
 
 /// Stateless filter, map or flat-map bolt. The input can have any grouping.
 #[derive(Clone)]
 pub struct Transform {
-    fields: Vec<SmolStr>,
-    /// Whether `fields` are copied from the input, which must then have them.
-    copies_input: bool,
-    function: Arc<FlatMapFn>,
+    pub fields: Vec<SmolStr>,
+    pub function: TransformFn,
 }
 
 impl fmt::Debug for Transform {
@@ -79,12 +92,7 @@ impl Transform {
         fields: &[&str],
         keep: impl Fn(&Tuple<'_>) -> bool + Send + Sync + 'static,
     ) -> Transform {
-        let projected = owned_names(fields);
-        let rows = move |tuple: &Tuple<'_>| match keep(tuple) {
-            true => Ok(vec![project(tuple, &projected)?]),
-            false => Ok(vec![]),
-        };
-        Transform { fields: owned_names(fields), copies_input: true, function: Arc::new(rows) }
+        Transform { fields: owned_names(fields), function: TransformFn::Filter(Arc::new(keep)) }
     }
     /// Emits one tuple per input tuple. `row` returns a value for each of `fields`.
     pub fn map(
@@ -98,20 +106,26 @@ impl Transform {
         fields: &[&str],
         rows: impl Fn(&Tuple<'_>) -> Vec<Vec<Value>> + Send + Sync + 'static,
     ) -> Transform {
-        let rows = Arc::new(move |tuple: &Tuple<'_>| Ok(rows(tuple)));
-        Transform { fields: owned_names(fields), copies_input: false, function: rows }
+        Transform { fields: owned_names(fields), function: TransformFn::FlatMap(Arc::new(rows)) }
     }
 }
 
 impl Bolt for Transform {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
     fn declare(&self, declarer: &mut Declarer) {
         declare_stream(declarer, &[&self.fields]);
-        if self.copies_input {
+        if let TransformFn::Filter(_) = self.function {
             declarer.input_fields(.., &self.fields);
         }
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        (self.function)(tuple)?.iter().for_each(|row| cx.emit(row));
+        match &self.function {
+            TransformFn::Filter(keep) if keep(tuple) => cx.emit(&project(tuple, &self.fields)?),
+            TransformFn::Filter(_) => {}
+            TransformFn::FlatMap(rows) => rows(tuple).iter().for_each(|row| cx.emit(row)),
+        }
         Ok(())
     }
 }
@@ -119,9 +133,9 @@ impl Bolt for Transform {
 /// Emits the first tuple of each key, and drops the later ones.
 #[derive(Clone, Debug)]
 pub struct Deduplicate {
-    keys: Vec<SmolStr>,
-    fields: Vec<SmolStr>,
-    seen: ValueState,
+    pub keys: Vec<SmolStr>,
+    pub fields: Vec<SmolStr>,
+    pub seen: ValueState,
 }
 
 impl Deduplicate {
@@ -142,6 +156,9 @@ impl Deduplicate {
 }
 
 impl Bolt for Deduplicate {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
     fn declare(&self, declarer: &mut Declarer) {
         declare_stream(declarer, &[&self.keys, &self.fields]);
         declarer.state(self.seen).input_key(.., &self.keys).input_fields(.., &self.fields);
@@ -159,11 +176,11 @@ impl Bolt for Deduplicate {
 /// request, see [`RunningAggregate::on_request`].
 #[derive(Clone, Debug)]
 pub struct RunningAggregate {
-    keys: Vec<SmolStr>,
-    field: SmolStr,
-    aggregate: &'static dyn Aggregate,
+    pub keys: Vec<SmolStr>,
+    pub field: SmolStr,
+    pub aggregate: &'static dyn Aggregate,
     /// Field that identifies a request; `None` if every tuple emits a result.
-    request_field: Option<SmolStr>,
+    pub request_field: Option<SmolStr>,
 }
 
 /// Accumulator of a key.
@@ -190,6 +207,9 @@ impl RunningAggregate {
 }
 
 impl Bolt for RunningAggregate {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
     fn declare(&self, declarer: &mut Declarer) {
         let request = self.request_field.as_slice();
         declare_stream(declarer, &[request, &self.keys, core::slice::from_ref(&self.field)]);
@@ -235,9 +255,9 @@ impl Bolt for RunningAggregate {
 /// the rows over all tasks.
 #[derive(Clone, Debug)]
 pub struct Enrich {
-    fields: Vec<SmolStr>,
-    key: SmolStr,
-    columns: Vec<SmolStr>,
+    pub fields: Vec<SmolStr>,
+    pub key: SmolStr,
+    pub columns: Vec<SmolStr>,
 }
 
 /// Columns of each table row, by key.
@@ -252,6 +272,9 @@ impl Enrich {
 }
 
 impl Bolt for Enrich {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
     fn declare(&self, declarer: &mut Declarer) {
         declare_stream(declarer, &[&self.fields, &self.columns]);
         declarer.state(TABLE).input_fields(.., &[&self.key]);
@@ -263,8 +286,10 @@ impl Bolt for Enrich {
         let key = &tuple.values[field_position(tuple.fields, &self.key)?];
         if tuple.input > 0 {
             let row = project(tuple, &self.columns)?;
-            match row.iter().all(|value| *value == Value::Null) {
+            match is_tombstone(&row) {
                 true => TABLE.remove(cx, key),
+                false if TABLE.get(cx, key).is_some() && cx.bug(bugs::BROADCAST_UPDATE_IGNORED) => {
+                }
                 false => TABLE.put(cx, key.clone(), Value::List(Arc::new(row))),
             }
             return Ok(());

@@ -16,4 +16,18 @@ crate::planted_bugs! {
     EVENTS_APPLIED_TWICE = "events-applied-twice"
         from "a snapshot without its place in the journal":
         "with event sourcing, the events of a snapshot are applied again after it",
+    WINDOW_END_INCLUSIVE = "window-end-inclusive" from "an interval closed at the wrong end":
+        "a tuple on the border of two windows goes into the earlier one",
+    CLOSED_WINDOW_REOPENED = "closed-window-reopened" from "a window without a test for lateness":
+        "a late tuple opens its window again, which then emits a second, partial result",
+    LATE_FIRING_SKIPPED = "late-firing-skipped" from "a trigger by timers alone":
+        "a tuple within the allowed lateness does not update the result of its window",
+    UNMATCHED_RIGHT_DROPPED = "unmatched-right-dropped" from "a loop over the left input alone":
+        "an outer window join emits nothing for a window without left tuples",
+    RIGHT_CHANGE_NOT_JOINED = "right-change-not-joined" from "a look-up in the place of a join":
+        "a join of two tables does not update its row when the right table changes",
+    BROADCAST_UPDATE_IGNORED = "broadcast-update-ignored" from "`putIfAbsent` for `put`":
+        "a broadcast join keeps the first row of each key of its table",
+    TOMBSTONE_NOT_EMITTED = "tombstone-not-emitted" from "an early return on an empty list":
+        "an upsert stream does not delete a key whose last row is retracted",
 }

@@ -6,6 +6,8 @@
 //! | retract | a [`RowKind`] as `change`, then a row | the old row and the new one | the old row |
 //! | upsert | the latest row of a key | the new row | the key; all other fields are null |
 //!
+//! An upsert stream that has only a key cannot delete: each of its tuples is a row.
+//!
 //! [`ToRetract`] keeps the latest row of each key: it is a materialised view of an upsert stream.
 //! Queries in SQL publish retract streams; [`ToUpsert`] turns them into records for a compacted
 //! topic.
@@ -33,12 +35,13 @@
 use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 
 use smol_str::SmolStr;
 use stormglass_sim::units::Names;
 
 use crate::component::{Bolt, BoltContext, ComponentError, Outcome};
-use crate::operators::basic::{declare_stream, owned_names, project};
+use crate::operators::basic::{declare_stream, is_tombstone, owned_names, project};
 use crate::operators::bugs;
 use crate::state::{ListState, ValueState};
 use crate::topology::stream::{CHANGE_FIELD, Declarer};
@@ -92,8 +95,8 @@ impl RowKind {
 /// emits nothing.
 #[derive(Clone, Debug)]
 pub struct ToRetract {
-    keys: Vec<SmolStr>,
-    fields: Vec<SmolStr>,
+    pub keys: Vec<SmolStr>,
+    pub fields: Vec<SmolStr>,
 }
 
 /// The fields of the latest row, without the key.
@@ -107,13 +110,16 @@ impl ToRetract {
 }
 
 impl Bolt for ToRetract {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
     fn declare(&self, declarer: &mut Declarer) {
         declare_stream(declarer, &[&owned_names(&[RowKind::FIELD]), &self.keys, &self.fields]);
         declarer.state(ROW).input_key(.., &self.keys).input_fields(.., &self.fields);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (key, row) = (project(tuple, &self.keys)?, project(tuple, &self.fields)?);
-        let is_tombstone = row.iter().all(|value| *value == Value::Null);
+        let is_tombstone = is_tombstone(&row);
         if is_tombstone && cx.bug(bugs::TOMBSTONE_IGNORED) {
             return Ok(());
         }
@@ -143,8 +149,8 @@ impl Bolt for ToRetract {
 /// deletion followed by the new row.
 #[derive(Clone, Debug)]
 pub struct ToUpsert {
-    keys: Vec<SmolStr>,
-    fields: Vec<SmolStr>,
+    pub keys: Vec<SmolStr>,
+    pub fields: Vec<SmolStr>,
 }
 
 /// The rows of a key, without the key, in the order in which they were added.
@@ -158,10 +164,18 @@ impl ToUpsert {
 }
 
 impl Bolt for ToUpsert {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
     fn declare(&self, declarer: &mut Declarer) {
         declare_stream(declarer, &[&self.keys, &self.fields]);
         declarer.state(ROWS).input_key(.., &self.keys);
         declarer.input_fields(.., &[RowKind::FIELD]).input_fields(.., &self.fields);
+        if self.fields.is_empty() {
+            declarer.refuse(
+                "its rows have only a key, so a deletion would look like a row: name a field",
+            );
+        }
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let change = &project(tuple, &owned_names(&[RowKind::FIELD]))?[0];
@@ -182,6 +196,7 @@ impl Bolt for ToUpsert {
             let mut latest = project(tuple, &self.keys)?;
             match rows.last() {
                 Some(Value::List(row)) => latest.extend_from_slice(row),
+                _ if cx.bug(bugs::TOMBSTONE_NOT_EMITTED) => return Ok(()),
                 _ => latest.resize(latest.len() + self.fields.len(), Value::Null),
             }
             cx.emit(&latest);

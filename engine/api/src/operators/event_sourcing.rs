@@ -31,6 +31,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 
 use smol_str::SmolStr;
 
@@ -61,10 +62,10 @@ pub type Apply = fn(&Value, &Value) -> Value;
 /// row, see [`changes`](crate::operators::changes).
 #[derive(Clone, Debug)]
 pub struct EventSourced {
-    keys: Vec<SmolStr>,
-    field: SmolStr,
-    decide: Decide,
-    apply: Apply,
+    pub keys: Vec<SmolStr>,
+    pub field: SmolStr,
+    pub decide: Decide,
+    pub apply: Apply,
     snapshot_every: usize,
 }
 
@@ -87,6 +88,9 @@ impl EventSourced {
 }
 
 impl Bolt for EventSourced {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
     fn declare(&self, declarer: &mut Declarer) {
         declare_stream(declarer, &[&self.keys, core::slice::from_ref(&self.field)]);
         let key_fields: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();

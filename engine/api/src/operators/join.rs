@@ -28,7 +28,7 @@
 //! The left input is the component's first subscription. An output row consists of the key, the
 //! time, and the fields of both inputs; the fields of an unmatched side are null. A field of the
 //! right input whose name is taken is renamed to `right_NAME`. Late tuples go to the stream `late`,
-//! unjoined.
+//! unjoined. A table without fields has no deletions: each of its tuples is a row.
 
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -58,9 +58,9 @@ pub use window::WindowJoin;
 /// Fields that a join reads from one input.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JoinInput {
-    keys: Vec<SmolStr>,
-    time: SmolStr,
-    fields: Vec<SmolStr>,
+    pub keys: Vec<SmolStr>,
+    pub time: SmolStr,
+    pub fields: Vec<SmolStr>,
 }
 
 impl JoinInput {
@@ -95,9 +95,9 @@ impl JoinKind {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Join {
-    inputs: [JoinInput; 2],
-    kind: JoinKind,
-    is_self_join: bool,
+    pub inputs: [JoinInput; 2],
+    pub kind: JoinKind,
+    pub is_self_join: bool,
 }
 
 impl Join {

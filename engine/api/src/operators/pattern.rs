@@ -51,14 +51,13 @@ mod tests;
 
 use automaton::Automaton;
 pub use bolt::PatternBolt;
-use matcher::BufferedEvent;
 
 /// Name of the stream of partial matches that timed out.
 pub const TIMED_OUT: &str = "timed-out";
 
 /// Contiguity between a stage and the preceding event of a match (Flink's `ConsumingStrategy`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Contiguity {
+pub enum Contiguity {
     /// Strict: no event in between.
     Next,
     /// Relaxed: events that do not match the stage are skipped.
@@ -87,8 +86,15 @@ pub enum Skip {
     ToLast(SmolStr),
 }
 
+/// The user's test of an event.
 #[derive(Clone)]
-struct Condition(Arc<dyn Fn(&Candidate<'_>) -> bool + Send + Sync>);
+pub struct Condition(Arc<dyn Fn(&Candidate<'_>) -> bool + Send + Sync>);
+
+impl Condition {
+    pub fn holds(&self, candidate: &Candidate<'_>) -> bool {
+        (self.0)(candidate)
+    }
+}
 
 impl fmt::Debug for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -97,19 +103,25 @@ impl fmt::Debug for Condition {
 }
 
 #[derive(Clone, Debug)]
-struct Stage {
-    name: SmolStr,
-    contiguity: Contiguity,
-    condition: Condition,
+pub struct PatternStage {
+    pub name: SmolStr,
+    pub contiguity: Contiguity,
+    pub condition: Condition,
     /// Minimum and optional maximum number of events. `None` for a stage that takes a single event.
-    times: Option<(usize, Option<usize>)>,
-    optional: bool,
-    greedy: bool,
+    pub times: Option<(usize, Option<usize>)>,
+    pub optional: bool,
+    pub greedy: bool,
     /// Contiguity between the events of a repeated stage.
-    inner_contiguity: Contiguity,
-    until: Option<Condition>,
-    within: Option<i64>,
-    within_step: Option<i64>,
+    pub inner_contiguity: Contiguity,
+    pub until: Option<Condition>,
+    pub within: Option<i64>,
+    pub within_step: Option<i64>,
+}
+
+/// The events of a partial match, as conditions read them.
+pub trait TakenEvents: fmt::Debug {
+    /// Returns the fields of each event that the stage with this index has taken, in order.
+    fn rows(&self, stage: usize) -> Vec<&[Value]>;
 }
 
 /// An event, and the partial match that may take it.
@@ -118,14 +130,22 @@ pub struct Candidate<'a> {
     plan: &'a CompiledPattern,
     time: i64,
     row: &'a [Value],
-    /// Stage index and event number of each event in the partial match.
-    path: &'a [matcher::Taken],
-    events: &'a [BufferedEvent],
+    taken: &'a dyn TakenEvents,
     /// First error raised by a condition; the bolt returns it.
     error: &'a OnceCell<ComponentError>,
 }
 
-impl Candidate<'_> {
+impl<'a> Candidate<'a> {
+    #[doc(hidden)]
+    pub fn new(
+        plan: &'a CompiledPattern,
+        time: i64,
+        row: &'a [Value],
+        taken: &'a dyn TakenEvents,
+        error: &'a OnceCell<ComponentError>,
+    ) -> Self {
+        Candidate { plan, time, row, taken, error }
+    }
     /// A field of the event. The bolt fails if [`Pattern::detect`] does not name it.
     pub fn get(&self, field: &str) -> &Value {
         self.value(self.row, field)
@@ -147,14 +167,13 @@ impl Candidate<'_> {
     /// if the pattern has no such stage.
     pub fn taken(&self, stage: &str, field: &str) -> impl Iterator<Item = &Value> {
         let stages = || self.plan.stages.iter().map(|stage| stage.name.as_str());
-        if stages().all(|name| name != stage) {
+        let index = stages().position(|name| name == stage);
+        if index.is_none() {
             let help = suggest(stage, stages(), "stages");
             self.fail(format!("a condition of the pattern reads stage `{stage}`: {help}"));
         }
-        let path = self.path.iter().filter(move |step| self.plan.stages[step.stage].name == stage);
-        let buffered =
-            path.filter_map(|step| self.events.iter().find(|event| event.number == step.event));
-        buffered.map(move |buffered| self.value(buffered.row.items(), field))
+        let rows = index.map(|index| self.taken.rows(index)).unwrap_or_default();
+        rows.into_iter().map(move |row| self.value(row, field))
     }
 
     fn value<'v>(&self, row: &'v [Value], field: &str) -> &'v Value {
@@ -186,20 +205,20 @@ impl Candidate<'_> {
 }
 
 #[derive(Clone, Debug)]
-struct CompiledPattern {
-    stages: Vec<Stage>,
-    skip: Skip,
+pub struct CompiledPattern {
+    pub stages: Vec<PatternStage>,
+    pub skip: Skip,
     automaton: Automaton,
     /// Fields that are stored for each event.
-    fields: Vec<SmolStr>,
+    pub fields: Vec<SmolStr>,
     /// Whether events with the same time are ordered by their values.
-    sorted: bool,
+    pub sorted: bool,
 }
 
 /// A sequence of stages that the events of a key must match in order.
 #[derive(Clone, Debug)]
 pub struct Pattern {
-    stages: Vec<Stage>,
+    stages: Vec<PatternStage>,
     skip: Skip,
     sorted: bool,
 }
@@ -266,7 +285,7 @@ impl Pattern {
         contiguity: Contiguity,
         test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.stages.push(Stage {
+        self.stages.push(PatternStage {
             name: SmolStr::new(name),
             contiguity,
             condition: Condition(Arc::new(test)),
@@ -281,7 +300,7 @@ impl Pattern {
         self
     }
 
-    fn modify_last(mut self, change: impl FnOnce(&mut Stage)) -> Pattern {
+    fn modify_last(mut self, change: impl FnOnce(&mut PatternStage)) -> Pattern {
         if let Some(stage) = self.stages.last_mut() {
             change(stage);
         }
@@ -372,11 +391,11 @@ impl Pattern {
 
     /// Returns the reason why the pattern is invalid, if it is.
     fn validation_error(&self) -> Option<String> {
-        let is_negation = |stage: &Stage| {
+        let is_negation = |stage: &PatternStage| {
             matches!(stage.contiguity, Contiguity::NotNext | Contiguity::NotFollowedBy)
         };
-        let has_time_limit = |stage: &Stage| stage.within.or(stage.within_step).is_some();
-        let mut previous: Option<&Stage> = None;
+        let has_time_limit = self.stages.iter().any(|stage| stage.within.is_some());
+        let mut previous: Option<&PatternStage> = None;
         for (at, stage) in self.stages.iter().enumerate() {
             let (name, is_unbounded) = (&stage.name, matches!(stage.times, Some((_, None))));
             let stage_error =
@@ -407,7 +426,7 @@ impl Pattern {
             previous = Some(stage);
         }
         let last = previous.filter(|stage| stage.contiguity == Contiguity::NotFollowedBy);
-        if let Some(last) = last.filter(|_| !self.stages.iter().any(has_time_limit)) {
+        if let Some(last) = last.filter(|last| !has_time_limit && last.within_step.is_none()) {
             return Some(format!(
                 "its pattern ends with the absence of `{}`, which has no end: add `.within(..)`",
                 last.name

@@ -36,11 +36,13 @@
 use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 
 use smol_str::SmolStr;
 use stormglass_sim::time::Span;
 
 use crate::component::{Bolt, BoltContext, ComponentError, Outcome};
+use crate::operators::bugs;
 use crate::state::Aggregate;
 use crate::state::cell::{Cell, CellKind};
 use crate::time::{BEGINNING, END, TimeDomain, Timer};
@@ -61,17 +63,17 @@ pub const LATE: &str = "late";
 /// milliseconds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Window {
-    assigner: Assigner,
-    trigger: WindowTrigger,
-    is_purging: bool,
-    evictor: Option<Evictor>,
-    lateness: i64,
-    retention: i64,
-    domain: TimeDomain,
+    pub assigner: Assigner,
+    pub trigger: WindowTrigger,
+    pub is_purging: bool,
+    pub evictor: Option<Evictor>,
+    pub lateness: i64,
+    pub retention: i64,
+    pub domain: TimeDomain,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Assigner {
+pub enum Assigner {
     /// A window begins at each multiple of `slide`, shifted by `offset`.
     Sliding { size: i64, slide: i64, offset: i64 },
     /// One window with all tuples of a key.
@@ -99,7 +101,7 @@ pub enum WindowTrigger {
     Count(i64),
     /// Fires at each multiple of this interval, and at the window's end.
     Continuous(Span),
-    /// Fires when the input has ended.
+    /// Fires when the input has ended, or at the window's end if it has one.
     EndOfStream,
 }
 
@@ -274,10 +276,10 @@ impl Window {
 /// A bolt that aggregates tuples in windows, see [`Window::aggregate`].
 #[derive(Clone, Debug)]
 pub struct WindowBolt {
-    windows: WindowOperator,
-    keys: Vec<SmolStr>,
-    time: SmolStr,
-    field: SmolStr,
+    pub windows: WindowOperator,
+    pub keys: Vec<SmolStr>,
+    pub time: SmolStr,
+    pub field: SmolStr,
     /// Field positions per input; resolved at the input's first tuple.
     positions: Vec<Option<Arc<FieldPositions>>>,
 }
@@ -301,9 +303,9 @@ const SESSION_TRIGGER: usize = 3;
 
 /// Window logic for the current key, shared by the window bolt and the window join.
 #[derive(Clone, Debug)]
-pub(crate) struct WindowOperator {
-    pub(crate) window: Window,
-    pub(crate) aggregate: &'static dyn Aggregate,
+pub struct WindowOperator {
+    pub window: Window,
+    pub aggregate: &'static dyn Aggregate,
 }
 
 /// Results to emit and timers to change after the windows were updated.
@@ -523,16 +525,28 @@ impl WindowOperator {
                 (_, contents, more) => self.aggregate.merge(contents, more),
             }
         }
+        let next_firing = self.next_early_firing(&merged);
         let untouched = open.chunks(stride).filter(|window| !touches(window)).flatten().cloned();
         *open = untouched.chain(merged).collect();
         let timers = |end: i64| [Window::max_timestamp(end), self.window.close_time(end)];
-        let is_needed =
-            |at: &i64| open.chunks(stride).any(|window| timers(bounds(window).1).contains(at));
+        let is_needed = |at: &i64| {
+            open.chunks(stride).any(|window| {
+                timers(bounds(window).1).contains(at) || self.next_early_firing(window) == Some(*at)
+            })
+        };
         effects.timers_to_delete.extend(
             old.iter().flat_map(|window| timers(bounds(window).1)).filter(|at| !is_needed(at)),
         );
         effects.timers_to_set.extend(timers(end).into_iter().filter(|at| *at > now));
+        effects.timers_to_set.extend(next_firing);
         (start, end)
+    }
+
+    /// Returns the time at which a continuous trigger fires next, if that is before the end.
+    fn next_early_firing(&self, window: &[Value]) -> Option<i64> {
+        let WindowTrigger::Continuous(_) = self.window.trigger else { return None };
+        let (_, end) = self.bounds(window);
+        window.last()?.as_int().filter(|at| *at < Window::max_timestamp(end))
     }
 
     pub(crate) fn declare(&self, declarer: &mut Declarer) {
@@ -736,6 +750,10 @@ fn evict(evictor: Evictor, elements: &mut Vec<Value>) {
 }
 
 impl Bolt for WindowBolt {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
+
     fn declare(&self, declarer: &mut Declarer) {
         let mut fields: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();
         let late_fields = [&fields[..], &["time", &self.field]].concat();
@@ -758,7 +776,12 @@ impl Bolt for WindowBolt {
         let item = field.map_or(&Value::Null, |at| &tuple.values[at]);
         check_aggregate_input(item, &self.field, self.windows.aggregate)?;
         let gap = self.windows.window.gap(tuple)?;
-        let (accepted, effects) = self.windows.insert(time, item, gap, now, cx);
+        let time = time.saturating_sub(cx.bug(bugs::WINDOW_END_INCLUSIVE).into());
+        let now = if time <= now && cx.bug(bugs::CLOSED_WINDOW_REOPENED) { BEGINNING } else { now };
+        let (accepted, mut effects) = self.windows.insert(time, item, gap, now, cx);
+        if time <= now && !effects.results.is_empty() && cx.bug(bugs::LATE_FIRING_SKIPPED) {
+            effects.results.clear();
+        }
         if accepted && effects.is_empty() {
             return Ok(());
         }

@@ -51,6 +51,20 @@ pub trait Aggregate: fmt::Debug + Sync {
     fn check(&self, _item: &Value) -> Result<(), &'static str> {
         Ok(())
     }
+    /// Identifies a built-in aggregate, whose results the audit computes with code of its own.
+    fn built_in(&self) -> Option<BuiltInAggregate> {
+        None
+    }
+}
+
+/// The aggregates of [`window`](crate::operators::window).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BuiltInAggregate {
+    Count,
+    Sum,
+    Average,
+    Collect,
+    Distinct,
 }
 
 /// Implements a user-defined state.

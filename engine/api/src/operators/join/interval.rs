@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 
 use stormglass_sim::time::Span;
 
@@ -19,10 +20,11 @@ use crate::value::Value;
 #[derive(Clone, Debug)]
 pub struct IntervalJoin {
     reader: InputReader,
-    /// Minimum and maximum of a matching tuple's time minus the tuple's own, in milliseconds, per
-    /// side.
-    bounds: [(i64, i64); 2],
-    retention: i64,
+    /// Minimum of the right tuple's time minus the left one's, in milliseconds.
+    pub from: i64,
+    /// Maximum of that difference.
+    pub to: i64,
+    pub retention: i64,
 }
 
 /// Buffered tuples of a key that can still match, per side: time, fields and a "matched" flag,
@@ -32,8 +34,11 @@ const BUFFERS: [Cell; 2] =
 
 impl IntervalJoin {
     pub(super) fn new(join: Join, from: i64, to: i64) -> IntervalJoin {
-        let bounds = [(from, to), (to.saturating_neg(), from.saturating_neg())];
-        IntervalJoin { reader: InputReader::new(join), bounds, retention: 0 }
+        IntervalJoin { reader: InputReader::new(join), from, to, retention: 0 }
+    }
+
+    pub fn join(&self) -> &Join {
+        &self.reader.join
     }
 
     /// Extends the time for which tuples are buffered. By default, as in Flink, a tuple is dropped
@@ -46,21 +51,30 @@ impl IntervalJoin {
         self
     }
 
+    /// Returns minimum and maximum of a partner's time minus that of a tuple on `side`.
+    fn bounds(&self, side: usize) -> (i64, i64) {
+        let IntervalJoin { from, to, .. } = *self;
+        if side == 0 { (from, to) } else { (to.saturating_neg(), from.saturating_neg()) }
+    }
+
     /// Returns the event time at which a buffered tuple is dropped.
     fn cleanup_time(&self, side: usize, time: i64) -> i64 {
-        let (_, upper_bound) = self.bounds[side];
+        let (_, upper_bound) = self.bounds(side);
         time.saturating_add(upper_bound.max(0)).saturating_add(self.retention)
     }
 }
 
 impl Bolt for IntervalJoin {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
+
     fn declare(&self, declarer: &mut Declarer) {
         self.reader.declare(declarer);
         BUFFERS.into_iter().for_each(|cell| _ = declarer.cell(cell));
         declarer.timers().clears_by_timer();
-        if let [(from, to), _] = self.bounds
-            && from > to
-        {
+        let IntervalJoin { from, to, .. } = self;
+        if from > to {
             declarer.refuse(alloc::format!(
                 "no tuple has a partner in `between({from}, {to})`: name the lower bound first"
             ));
@@ -68,14 +82,14 @@ impl Bolt for IntervalJoin {
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        for side in self.reader.join.sides(tuple) {
+        for side in self.join().sides(tuple) {
             let input = self.reader.read(tuple, side)?;
             if input.time < cx.watermark() {
                 let sides = input.unmatched(side);
-                cx.emit_to(LATE, &self.reader.join.output_row(&input.key, &[input.time], sides));
+                cx.emit_to(LATE, &self.join().output_row(&input.key, &[input.time], sides));
                 continue;
             }
-            let (from, to) = self.bounds[side];
+            let (from, to) = self.bounds(side);
             let interval = input.time.saturating_add(from)..=input.time.saturating_add(to);
             let in_interval =
                 |time: &Value| time.as_int().is_some_and(|time| interval.contains(&time));
@@ -103,7 +117,7 @@ impl Bolt for IntervalJoin {
             for [time, other] in &partners {
                 let sides = if side == 0 { [&input.fields, other] } else { [other, &input.fields] };
                 let time = input.time.max(time.as_int().unwrap_or(input.time));
-                let row = self.reader.join.output_row(&input.key, &[time], sides.map(Some));
+                let row = self.join().output_row(&input.key, &[time], sides.map(Some));
                 cx.emit(&row);
             }
         }
@@ -120,9 +134,9 @@ impl Bolt for IntervalJoin {
             let mut expired = Vec::new();
             cx.update(tuples, &mut |cell| expired = drain_while::<3>(cell, is_expired));
             for [_, fields, matched] in expired.as_chunks::<3>().0 {
-                if *matched == Value::Bool(false) && self.reader.join.kind.is_outer(side) {
+                if *matched == Value::Bool(false) && self.join().kind.is_outer(side) {
                     let sides = if side == 0 { [Some(fields), None] } else { [None, Some(fields)] };
-                    cx.emit(&self.reader.join.output_row(timer.key, &[timer.at], sides));
+                    cx.emit(&self.join().output_row(timer.key, &[timer.at], sides));
                 }
             }
         }

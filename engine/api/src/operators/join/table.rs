@@ -3,9 +3,12 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 
 use super::{InputReader, Join, JoinKind};
 use crate::component::{Bolt, BoltContext, Outcome};
+use crate::operators::basic::is_tombstone;
+use crate::operators::bugs;
 use crate::state::ValueState;
 use crate::topology::stream::Declarer;
 use crate::tuple::Tuple;
@@ -16,7 +19,7 @@ use crate::value::Value;
 pub struct TableJoin {
     reader: InputReader,
     /// Whether the left input is a table too.
-    is_table_table: bool,
+    pub is_table_table: bool,
 }
 
 /// The latest row of a key, by side: its time and its fields.
@@ -27,11 +30,15 @@ impl TableJoin {
         TableJoin { reader: InputReader::new(join), is_table_table }
     }
 
+    pub fn join(&self) -> &Join {
+        &self.reader.join
+    }
+
     /// Whether this left and right row produce an output row, given the join type.
     fn is_joined(&self, rows: &[Option<Value>; 2]) -> bool {
         match rows.each_ref().map(Option::is_some) {
-            [true, false] => self.reader.join.kind.is_outer(0),
-            [false, true] => self.reader.join.kind.is_outer(1),
+            [true, false] => self.join().kind.is_outer(0),
+            [false, true] => self.join().kind.is_outer(1),
             [true, true] => true,
             [false, false] => false,
         }
@@ -39,36 +46,43 @@ impl TableJoin {
 }
 
 impl Bolt for TableJoin {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
+
     fn declare(&self, declarer: &mut Declarer) {
-        let names = self.reader.join.output_fields(&["time"]);
+        let names = self.join().output_fields(&["time"]);
         declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
-        self.reader.join.declare_inputs(declarer);
+        self.join().declare_inputs(declarer);
         declarer.state(ROWS[0]).state(ROWS[1]);
-        if !self.is_table_table && self.reader.join.kind.is_outer(1) {
-            reject_join_kind(self.reader.join.kind, declarer);
+        if !self.is_table_table && self.join().kind.is_outer(1) {
+            reject_join_kind(self.join().kind, declarer);
         }
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        for side in self.reader.join.sides(tuple) {
+        for side in self.join().sides(tuple) {
             let input = self.reader.read(tuple, side)?;
             let mut rows = ROWS.map(|cell| cx.get(cell).cloned());
             let was_joined = self.is_joined(&rows);
-            let has_values = input.fields.items().iter().any(|field| *field != Value::Null);
+            let has_values = !is_tombstone(input.fields.items());
             let is_table = self.is_table_table || side == 1;
             let row = Value::List(Arc::new([Value::Int(input.time), input.fields].into()));
             rows[side] = Some(row).filter(|_| has_values || !is_table);
             if is_table {
                 cx.put(ROWS[side], rows[side].clone().unwrap_or(Value::Null));
             }
+            if self.is_table_table && side == 1 && cx.bug(bugs::RIGHT_CHANGE_NOT_JOINED) {
+                continue;
+            }
             let times = rows.iter().flatten().filter_map(|row| row.items()[0].as_int());
             let time =
                 if self.is_table_table { times.fold(input.time, i64::max) } else { input.time };
             if self.is_joined(&rows) && (self.is_table_table || side == 0) {
                 let sides = rows.each_ref().map(|row| row.as_ref().map(|row| &row.items()[1]));
-                cx.emit(&self.reader.join.output_row(&input.key, &[time], sides));
+                cx.emit(&self.join().output_row(&input.key, &[time], sides));
             } else if was_joined && self.is_table_table {
-                cx.emit(&self.reader.join.output_row(&input.key, &[time], [None, None]));
+                cx.emit(&self.join().output_row(&input.key, &[time], [None, None]));
             }
         }
         Ok(())

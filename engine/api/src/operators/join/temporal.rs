@@ -2,10 +2,12 @@
 //! joins, except that a late change of the table is reported as late.
 
 use alloc::vec::Vec;
+use core::any::Any;
 
 use super::table::reject_join_kind;
 use super::{InputReader, Join, drain_while, insert_sorted};
 use crate::component::{Bolt, BoltContext, Outcome};
+use crate::operators::basic::is_tombstone;
 use crate::operators::bugs;
 use crate::operators::window::LATE;
 use crate::state::cell::{Cell, CellKind};
@@ -29,24 +31,32 @@ impl VersionJoin {
     pub(super) fn new(join: Join) -> VersionJoin {
         VersionJoin { reader: InputReader::new(join) }
     }
+
+    pub fn join(&self) -> &Join {
+        &self.reader.join
+    }
 }
 
 impl Bolt for VersionJoin {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
+
     fn declare(&self, declarer: &mut Declarer) {
         self.reader.declare(declarer);
         BUFFERS.into_iter().for_each(|cell| _ = declarer.cell(cell));
         declarer.timers();
-        if self.reader.join.kind.is_outer(1) {
-            reject_join_kind(self.reader.join.kind, declarer);
+        if self.join().kind.is_outer(1) {
+            reject_join_kind(self.join().kind, declarer);
         }
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        for side in self.reader.join.sides(tuple) {
+        for side in self.join().sides(tuple) {
             let input = self.reader.read(tuple, side)?;
             if input.time <= cx.watermark() {
                 let sides = input.unmatched(side);
-                cx.emit_to(LATE, &self.reader.join.output_row(&input.key, &[input.time], sides));
+                cx.emit_to(LATE, &self.join().output_row(&input.key, &[input.time], sides));
                 continue;
             }
             let entry = [Value::Int(input.time), input.fields];
@@ -66,15 +76,15 @@ impl Bolt for VersionJoin {
             let last = cell.items().chunks(2).rfind(|entry| use_newest || is_due(entry));
             let Some(last) = last.map(<[Value]>::to_vec) else { return };
             // A deleted row needs no version.
-            let has_values = last[1].items().iter().any(|field| *field != Value::Null);
+            let has_values = !is_tombstone(last[1].items());
             drain_while::<2>(cell, |entry| is_due(entry) && (entry[..] != last[..] || !has_values));
             version = Some(last).filter(|_| has_values);
         });
         for [_time, fields] in due.as_chunks::<2>().0 {
             let version = version.as_ref().map(|version| &version[1]);
-            if version.is_some() || self.reader.join.kind.is_outer(0) {
+            if version.is_some() || self.join().kind.is_outer(0) {
                 let sides = [Some(fields), version];
-                cx.emit(&self.reader.join.output_row(timer.key, &[timer.at], sides));
+                cx.emit(&self.join().output_row(timer.key, &[timer.at], sides));
             }
         }
         Ok(())

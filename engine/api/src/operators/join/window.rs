@@ -3,9 +3,11 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 
 use super::{InputReader, Join};
 use crate::component::{Bolt, BoltContext, Outcome};
+use crate::operators::bugs;
 use crate::operators::window::{COLLECT, Window, WindowOperator};
 use crate::time::{LateKind, Timer};
 use crate::topology::stream::Declarer;
@@ -17,8 +19,8 @@ use crate::value::Value;
 pub struct WindowJoin {
     reader: InputReader,
     /// Windows that collect `(side, fields)` pairs.
-    windows: WindowOperator,
-    is_co_group: bool,
+    pub windows: WindowOperator,
+    pub is_co_group: bool,
 }
 
 const TIME_FIELDS: [&str; 3] = ["window_start", "window_end", "window_time"];
@@ -29,9 +31,13 @@ impl WindowJoin {
         WindowJoin { reader: InputReader::new(join), windows, is_co_group }
     }
 
+    pub fn join(&self) -> &Join {
+        &self.reader.join
+    }
+
     /// Emits the rows of a window. `prefix` holds the window's key and bounds.
     fn emit(&self, prefix: &[Value], tuples: &Value, cx: &mut dyn BoltContext) {
-        let join = &self.reader.join;
+        let join = self.join();
         let tuples_on = |wanted: i64| {
             let on_side = tuples.items().iter().filter_map(|entry| match entry.items() {
                 [side, fields] if *side == Value::Int(wanted) => Some(fields),
@@ -50,6 +56,9 @@ impl WindowJoin {
             };
             return cx.emit(&[prefix, &[to_list(&left), to_list(&right)]].concat());
         }
+        if left.is_empty() && join.kind.is_outer(1) && cx.bug(bugs::UNMATCHED_RIGHT_DROPPED) {
+            return;
+        }
         let mut emit = |both| cx.emit(&join.output_row(prefix, &[], both));
         for tuple in &left {
             right.iter().for_each(|other| emit([Some(*tuple), Some(*other)]));
@@ -64,21 +73,25 @@ impl WindowJoin {
 }
 
 impl Bolt for WindowJoin {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
+
     fn declare(&self, declarer: &mut Declarer) {
-        let mut names = self.reader.join.output_fields(&TIME_FIELDS);
+        let mut names = self.join().output_fields(&TIME_FIELDS);
         if self.is_co_group {
-            names.truncate(self.reader.join.inputs[0].keys.len() + TIME_FIELDS.len());
+            names.truncate(self.join().inputs[0].keys.len() + TIME_FIELDS.len());
             names.extend(["left".into(), "right".into()]);
         }
         declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
-        self.reader.join.declare_inputs(declarer);
+        self.join().declare_inputs(declarer);
         self.windows.declare(declarer);
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        for side in self.reader.join.sides(tuple) {
+        for side in self.join().sides(tuple) {
             let input = self.reader.read(tuple, side)?;
-            let time_field = &self.reader.join.inputs[side].time;
+            let time_field = &self.join().inputs[side].time;
             let (time, now) =
                 self.windows.time_and_watermark(&Value::Int(input.time), time_field, cx)?;
             let item = Value::List(Arc::new([Value::Int(side as i64), input.fields].into()));

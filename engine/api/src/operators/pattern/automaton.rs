@@ -9,7 +9,7 @@ use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::{Contiguity, Stage};
+use super::{Contiguity, PatternStage};
 
 /// Kind of an automaton state (Flink's `State.StateType`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,21 +93,17 @@ pub(super) struct Automaton {
 }
 
 impl Automaton {
-    pub(super) fn new(stages: &[Stage]) -> Automaton {
+    pub(super) fn new(stages: &[PatternStage]) -> Automaton {
         let stop_states = vec![None; stages.len()];
         let mut builder = Builder { stages, states: Vec::new(), stop_states, until_copy: None };
         let last = stages.len() - 1;
         let mut next = builder.add_state(StateKind::Final, last, false);
-        let mut within = stages[last].within;
+        let within = stages.iter().filter_map(|stage| stage.within).min();
         for at in (0..=last).rev() {
-            within = within.into_iter().chain(stages[at].within).min();
             next = match stages[at].contiguity {
                 Contiguity::NotNext => builder.add_not_next(at, next),
-                Contiguity::NotFollowedBy => {
-                    let is_last = builder.states[next].kind == StateKind::Final;
-                    let has_time_limit = within.is_some() || stages[at].within_step.is_some();
-                    if is_last && has_time_limit { builder.add_not_followed_by(at) } else { next }
-                }
+                Contiguity::NotFollowedBy if at == last => builder.add_not_followed_by(at),
+                Contiguity::NotFollowedBy => next,
                 _ => builder.add_positive_stage(at, next),
             };
         }
@@ -171,7 +167,7 @@ impl Automaton {
 
 /// Builds the states. In its methods `at` is the index of a stage, and `next` the state after it.
 struct Builder<'a> {
-    stages: &'a [Stage],
+    stages: &'a [PatternStage],
     states: Vec<State>,
     /// Stop state of each negated stage, created on first use.
     stop_states: Vec<Option<usize>>,
@@ -210,7 +206,7 @@ impl Builder<'_> {
 
     /// Returns the `not_followed_by` stages between stage `at` and the previous mandatory stage.
     fn negations_before(&self, at: usize) -> Vec<usize> {
-        let is_negation = |stage: &Stage| stage.contiguity == Contiguity::NotFollowedBy;
+        let is_negation = |stage: &PatternStage| stage.contiguity == Contiguity::NotFollowedBy;
         let is_skippable = |at: &usize| self.stages[*at].optional || is_negation(&self.stages[*at]);
         let preceding = (0..at).rev().take_while(is_skippable);
         preceding.filter(|at| is_negation(&self.stages[*at])).collect()

@@ -3,6 +3,7 @@
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 
 use smol_str::SmolStr;
 
@@ -20,11 +21,11 @@ use crate::value::Value;
 /// A bolt that detects a pattern, see [`Pattern::detect`](super::Pattern::detect).
 #[derive(Clone, Debug)]
 pub struct PatternBolt {
-    domain: TimeDomain,
-    plan: Arc<CompiledPattern>,
+    pub domain: TimeDomain,
+    pub plan: Arc<CompiledPattern>,
     error: Option<String>,
-    keys: Vec<SmolStr>,
-    time: SmolStr,
+    pub keys: Vec<SmolStr>,
+    pub time: SmolStr,
     /// Positions of key, time and fields, per input; resolved at the input's first tuple.
     positions: Vec<Vec<usize>>,
 }
@@ -88,6 +89,10 @@ impl PatternBolt {
 }
 
 impl Bolt for PatternBolt {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
+
     fn declare(&self, declarer: &mut Declarer) {
         self.error.iter().for_each(|mistake| _ = declarer.refuse(mistake.as_str()));
         let keys: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();

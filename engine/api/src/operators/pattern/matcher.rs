@@ -5,24 +5,24 @@ use alloc::vec::Vec;
 use core::cell::OnceCell;
 
 use super::automaton::{Automaton, StateKind};
-use super::{Candidate, CompiledPattern, Skip};
+use super::{Candidate, CompiledPattern, Skip, TakenEvents};
 use crate::component::ComponentError;
 use crate::value::Value;
 
 /// An event that a partial match refers to.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct BufferedEvent {
+struct BufferedEvent {
     /// Ascending in the order in which the events were taken.
-    pub(super) number: i64,
-    pub(super) time: i64,
-    pub(super) row: Value,
+    number: i64,
+    time: i64,
+    row: Value,
 }
 
 /// An event that a match has taken: its number, and the stage that took it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Taken {
-    pub(super) stage: usize,
-    pub(super) event: i64,
+struct Taken {
+    stage: usize,
+    event: i64,
 }
 
 /// A partial or complete match, with the automaton state that it has reached.
@@ -116,6 +116,19 @@ pub(super) struct Matcher {
     events: Vec<BufferedEvent>,
 }
 
+#[derive(Debug)]
+struct MatchEvents<'a> {
+    matcher: &'a Matcher,
+    path: &'a [Taken],
+}
+
+impl TakenEvents for MatchEvents<'_> {
+    fn rows(&self, stage: usize) -> Vec<&[Value]> {
+        let taken = self.path.iter().filter(|taken| taken.stage == stage);
+        taken.map(|taken| self.matcher.event(taken.event).row.items()).collect()
+    }
+}
+
 impl Matcher {
     /// Creates a matcher without any events.
     pub(super) fn new(automaton: &Automaton) -> Matcher {
@@ -176,16 +189,16 @@ impl Matcher {
         let (mut partial, mut complete, mut started) =
             (MatchHeap::default(), MatchHeap::default(), false);
         for current in &self.partial.0 {
-            let (path, events, row) = (&current.path[..], &self.events[..], row.items());
-            let candidate = Candidate { plan, time, row, path, events, error: &error };
+            let taken = MatchEvents { matcher: self, path: &current.path };
+            let candidate = Candidate::new(plan, time, row.items(), &taken, &error);
             let holds = |stage: usize, is_until: bool| {
                 let stage = &plan.stages[stage];
                 let test = if is_until { stage.until.as_ref() } else { Some(&stage.condition) };
-                test.is_some_and(|test| (test.0)(&candidate))
+                test.is_some_and(|test| test.holds(&candidate))
             };
             let (mut waiting, mut stopped) = (Vec::new(), false);
             for (state, stage) in plan.automaton.transitions(current.state, &holds) {
-                let mut path = path.to_vec();
+                let mut path = current.path.clone();
                 path.extend(stage.map(|stage| Taken { stage, event: number }));
                 // As in Flink, a match that starts at time 0 or earlier sets no timeout timer.
                 started |= current.path.is_empty() && time > 0;

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 
 use super::sum;
-use crate::state::Aggregate;
+use crate::state::{Aggregate, BuiltInAggregate};
 use crate::value::Value;
 
 /// The number of tuples.
@@ -14,7 +14,7 @@ pub const COUNT: &dyn Aggregate = &Count;
 pub const SUM: &dyn Aggregate = &Sum;
 /// The mean of numbers as a float, ignoring nulls. Null if there are no numbers.
 pub const AVERAGE: &dyn Aggregate = &Average;
-/// All values, in order of arrival.
+/// All values, in order of arrival. Sessions that merge are concatenated, the earliest first.
 pub const COLLECT: &dyn Aggregate = &Collect;
 /// The number of distinct values. Null counts as a value.
 pub const DISTINCT: &dyn Aggregate = &Distinct;
@@ -27,6 +27,9 @@ fn is_number(item: &Value) -> bool {
 struct Count;
 
 impl Aggregate for Count {
+    fn built_in(&self) -> Option<BuiltInAggregate> {
+        Some(BuiltInAggregate::Count)
+    }
     fn create(&self) -> Value {
         Value::Int(0)
     }
@@ -48,6 +51,9 @@ impl Aggregate for Count {
 struct Sum;
 
 impl Aggregate for Sum {
+    fn built_in(&self) -> Option<BuiltInAggregate> {
+        Some(BuiltInAggregate::Sum)
+    }
     fn create(&self) -> Value {
         Value::Int(0)
     }
@@ -70,6 +76,9 @@ impl Aggregate for Sum {
 struct Average;
 
 impl Aggregate for Average {
+    fn built_in(&self) -> Option<BuiltInAggregate> {
+        Some(BuiltInAggregate::Average)
+    }
     fn create(&self) -> Value {
         Value::List(Arc::new([SUM.create(), COUNT.create()].into()))
     }
@@ -108,6 +117,9 @@ impl Aggregate for Average {
 struct Collect;
 
 impl Aggregate for Collect {
+    fn built_in(&self) -> Option<BuiltInAggregate> {
+        Some(BuiltInAggregate::Collect)
+    }
     fn create(&self) -> Value {
         Value::List(Arc::default())
     }
@@ -131,6 +143,9 @@ impl Aggregate for Collect {
 struct Distinct;
 
 impl Aggregate for Distinct {
+    fn built_in(&self) -> Option<BuiltInAggregate> {
+        Some(BuiltInAggregate::Distinct)
+    }
     fn create(&self) -> Value {
         Value::List(Arc::default())
     }
