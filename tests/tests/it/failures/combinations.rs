@@ -94,6 +94,11 @@ fn a_row_that_was_rolled_back_is_a_duplicate() {
 }
 
 #[test]
+fn a_tuple_that_was_late_only_before_a_crash_is_counted() {
+    assert_eq!(case("patterns-into-a-table.toml", &[]).run().duplicates.outputs, 1);
+}
+
+#[test]
 fn a_new_copy_of_a_spout_stays_inactive() {
     let settings = [
         "recovery=active-replication",

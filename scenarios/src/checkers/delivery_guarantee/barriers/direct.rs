@@ -9,7 +9,8 @@
 //!
 //! A write that a restart rolled back stays in the table unless its key is written again. This
 //! breaks exactly-once, unless the write can depend on a record that a queue has removed since.
-//! Under at-least-once it counts as a duplicate.
+//! Under at-least-once it counts as a duplicate. So it does in a sink of late tuples: the tuple was
+//! late in the attempt that wrote it, and watermarks can arrive at other times in a replay.
 //!
 //! Does not verify: the values of outputs that are written again after a restore, or that a
 //! service keeps the records of a plain sink.
@@ -17,6 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Root, TaskId};
+use stormglass_api::operators::window::LATE;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
@@ -100,6 +102,14 @@ fn direct_sink(dataflow: &Dataflow, task: TaskId) -> Option<(u16, Delivery)> {
         }
         _ => None,
     }
+}
+
+/// Whether a sink gets only the tuples that bolts have found to be late.
+fn lists_late_tuples(dataflow: &Dataflow, sink: ComponentId) -> bool {
+    dataflow.topology.component(sink).inputs.iter().all(|input| {
+        let bolt = dataflow.topology.component(input.from);
+        bolt.timing.timer_slot.is_some() && bolt.stream_id(LATE) == Some(input.stream)
+    })
 }
 
 impl DirectSinkChecker {
@@ -445,8 +455,9 @@ impl DirectSinkChecker {
                 || self.is_rightly_absent(key, row)
                 || uncovered.contains(&(key, row.fingerprint))
         };
-        let stale = self.stale_rows().find(|&(key, row)| {
+        let stale = self.stale_rows().find(|&(key @ &(sink, _), row)| {
             self.exactly_once
+                && !lists_late_tuples(dataflow, ComponentId(sink))
                 && !uncovered.contains(&(*key, row.fingerprint))
                 && !self.depends_on_removed(dataflow, key, row, removed)
         });
