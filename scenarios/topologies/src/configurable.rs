@@ -1,8 +1,6 @@
 //! Random topologies built with the Rust API. The scenario lists their components under
 //! `topology.settings`, so that a failure can be read, reduced by hand, and kept as a test.
 
-use std::sync::Arc;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use stormglass_api::operators::basic::{Deduplicate, Enrich, RunningAggregate, Transform};
@@ -20,17 +18,17 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::time::Span;
 
-pub use self::bolts::ODD;
-use self::bolts::{CustomBolt, Events, FIELDS, Neighbours, RemoteCounter, event};
+use self::bolts::{CustomBolt, Events, Neighbours, RemoteCounter};
 use self::collections::CheckedCollections;
 use self::patterns::PatternStage;
-pub use self::records::DISORDER;
+pub use self::records::{DISORDER, ODD};
+use self::records::{FIELDS, event};
 
 mod bolts;
 mod collections;
-mod definitions;
 mod patterns;
 pub(crate) mod records;
+mod specifications;
 
 /// A generated topology.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -380,7 +378,6 @@ pub(crate) fn build(graph: &Graph) -> TopologyBuilder {
             }
         }
     }
-    builder.whole_input(Arc::new(graph.clone()));
     if graph.commutative_outputs {
         builder.commutative_outputs();
     }

@@ -95,6 +95,8 @@ const CONSUMER_GROUP: &[&str] = &[
     "input.service=events",
     "services.events={ kind='kafka', group={ protocol='consumer' } }",
 ];
+/// Some events are behind the watermark, and some also behind the allowed lateness.
+const LATE_EVENTS: &[&str] = &["input.generator.name=late"];
 /// Records are read in micro-batches.
 const BATCHES: &[&str] = &["draw=[]", "recovery=micro-batches"];
 /// Offsets are committed before their records are emitted.
@@ -366,11 +368,12 @@ pub(super) const ROWS: &[Bug] = &[
             ]"#,
         ],
         breaks Progress | OutputEqualsOracle | NoDuplicate | NoLoss | LegalOrder),
-    bug!(operators::bugs::PARTNER_NOT_NOTED in "operators" breaks OutputEqualsOracle),
-    bug!(operators::bugs::PARTNER_DROPPED_EARLY in "operators" breaks OutputEqualsOracle),
-    bug!(operators::bugs::NEWEST_VERSION_JOINED in "operators" breaks OutputEqualsOracle),
-    bug!(operators::bugs::PATTERN_BY_ARRIVAL in "operators" breaks OutputEqualsOracle),
-    bug!(operators::bugs::PATTERN_OUTLIVES_ITS_TIME in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::PARTNER_NOT_NOTED in "operators" breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::PARTNER_DROPPED_EARLY in "operators" breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::NEWEST_VERSION_JOINED in "operators" breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::PATTERN_BY_ARRIVAL in "operators" breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::PATTERN_OUTLIVES_ITS_TIME in "operators"
+        breaks OperatorEqualsSpecification),
     bug!(sql::bugs::RETRACTION_IGNORED in "swarm-sql" breaks OperatorEqualsSpecification),
     bug!(sql::bugs::LONELY_ROW_KEPT in "swarm-sql" breaks OperatorEqualsSpecification),
     bug!(sql::bugs::RANK_FORGETS_OTHERS in "swarm-sql" breaks OperatorEqualsSpecification),
@@ -412,8 +415,20 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(kafka::bugs::ASSIGNED_BEFORE_REVOKED in "word-count" with CONSUMER_GROUP,
         breaks ServiceRules),
     bug!(kafka::bugs::NEWEST_RECORD_COMPACTED in "accounts" breaks OutputEqualsOracle),
-    bug!(operators::bugs::TOMBSTONE_IGNORED in "accounts" breaks OutputEqualsOracle),
-    bug!(operators::bugs::EVENTS_APPLIED_TWICE in "operators" breaks OutputEqualsOracle),
+    bug!(operators::bugs::TOMBSTONE_IGNORED in "accounts" breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::EVENTS_APPLIED_TWICE in "operators" breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::WINDOW_END_INCLUSIVE in "operators" breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::CLOSED_WINDOW_REOPENED in "operators" with LATE_EVENTS,
+        breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::LATE_FIRING_SKIPPED in "operators" with LATE_EVENTS,
+        breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::UNMATCHED_RIGHT_DROPPED in "operators"
+        breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::RIGHT_CHANGE_NOT_JOINED in "operators"
+        breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::BROADCAST_UPDATE_IGNORED in "operators"
+        breaks OperatorEqualsSpecification),
+    bug!(operators::bugs::TOMBSTONE_NOT_EMITTED in "operators" breaks OperatorEqualsSpecification),
     bug!(task::bugs::OLD_OWNER_ANSWERS in "swarm-remote" with FOREIGN_STATE, breaks CurrentAnswers),
     bug!(task::bugs::WRITES_PASS_BARRIERS in "swarm-remote" with FOREIGN_STATE,
         breaks ConsistentCut | LegalOrder | StateEqualsOracle),

@@ -1,5 +1,7 @@
 //! Custom spout and bolts of generated topologies. All emit [`FIELDS`].
 
+use std::any::Any;
+
 use stormglass_api::component::{
     Bolt, BoltContext, ComponentError, CustomStreamGrouping, GroupingContext, LookupRequest,
     Outcome, Record, Spout, SpoutContext, TableUpdate,
@@ -13,17 +15,8 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use super::records;
-
-/// The fields of an event, all of them integers.
-pub(super) const FIELDS: [&str; 3] = ["key", "value", "time"];
-/// The second stream of the bolt `split`.
-pub const ODD: &str = "odd";
-
-/// Returns the key, value and time of an event.
-pub(super) fn event(tuple: &Tuple<'_>) -> [i64; 3] {
-    FIELDS.map(|field| tuple.get(field).and_then(Value::as_int).unwrap_or(0))
-}
+use super::records::{self, FIELDS, ODD, event};
+use super::specifications::{self, definition};
 
 #[derive(Clone, Debug)]
 pub(super) enum Events {
@@ -64,6 +57,9 @@ const LAST: ValueState = ValueState::new(0, "last");
 pub(super) struct RemoteCounter(pub(super) String);
 
 impl Bolt for RemoteCounter {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(definition::<specifications::RemoteSum>())
+    }
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&FIELDS).table(TableAccess::Updates).lookup_capacity(8);
     }
@@ -103,6 +99,21 @@ pub(super) enum CustomBolt {
 }
 
 impl Bolt for CustomBolt {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(match self {
+            CustomBolt::Split => definition::<specifications::Split>(),
+            CustomBolt::Route => definition::<specifications::Forward>(),
+            CustomBolt::Sample => definition::<specifications::Sample>(),
+            CustomBolt::Deduplicate => definition::<specifications::Deduplicate>(),
+            CustomBolt::Throttle => definition::<specifications::Throttle>(),
+            CustomBolt::Rank => definition::<specifications::Rank>(),
+            CustomBolt::Silence => definition::<specifications::Silence>(),
+            CustomBolt::Reminder => definition::<specifications::Reminder>(),
+            // A rescale deals its list out to other tasks, which the audit cannot follow.
+            CustomBolt::Buffer => return None,
+        })
+    }
+
     fn declare(&self, declarer: &mut Declarer) {
         match self {
             CustomBolt::Route => declarer.direct_stream(DEFAULT_STREAM, &FIELDS),

@@ -1,5 +1,7 @@
 //! A bolt that compares each kind of keyed state with a model, which it keeps in one plain value.
 
+use std::any::Any;
+
 use stormglass_api::component::{Bolt, BoltContext, Outcome};
 use stormglass_api::operators::window::COUNT;
 use stormglass_api::state::cell::Ttl;
@@ -9,7 +11,8 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use super::bolts::{FIELDS, event};
+use super::records::{FIELDS, event};
+use super::specifications::{Forward, definition};
 
 const TTL: Span = Span::millis(900);
 /// The time and the value of each event since the states were cleared. An expired one has no time.
@@ -26,6 +29,10 @@ const NUMBER: AggregatingState = AggregatingState::new(6, "number", COUNT);
 pub(super) struct CheckedCollections;
 
 impl Bolt for CheckedCollections {
+    fn definition(&self) -> Option<&dyn Any> {
+        Some(definition::<Forward>())
+    }
+
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&FIELDS).state(MODEL).state(LIST).state(MAP).state(RENEWED);
         declarer.state(LATEST).state(HIGHEST).state(NUMBER);

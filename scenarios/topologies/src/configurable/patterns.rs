@@ -1,14 +1,12 @@
-//! Patterns that a scenario lists stage by stage, and their matches by enumeration.
+//! Patterns that a scenario lists stage by stage.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass_api::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
 use stormglass_sim::time::Span;
 
-use super::definitions::Event;
-
-/// A match takes less than this time, in milliseconds.
-const WITHIN: i64 = 700;
+/// A match takes less than this time.
+const WITHIN: Span = Span::millis(700);
 const UNLIMITED_REPEATS: u8 = 9;
 
 /// A stage of a pattern.
@@ -77,95 +75,6 @@ pub(super) fn build(stages: &[PatternStage], skip: Skip) -> PatternBolt {
         Some(if stage.optional { pattern.optional() } else { pattern })
     };
     let pattern = stages.iter().enumerate().fold(None, add).expect("it was checked");
-    let pattern = pattern.within(Span::millis(WITHIN as u64)).skip(skip).sorted();
+    let pattern = pattern.within(WITHIN).skip(skip).sorted();
     pattern.detect(&["key"], "time", &["value"])
-}
-
-/// A match, or the beginning of one.
-pub(super) struct FoundMatch {
-    /// Time of the last event.
-    pub(super) time: i64,
-    /// The values that each stage has taken.
-    pub(super) stages: Vec<Vec<i64>>,
-}
-
-/// Returns all matches among the sorted events of one key. `None` for the options whose
-/// meaning only Flink's automaton defines.
-pub(super) fn matches(stages: &[PatternStage], events: &[Event]) -> Option<Vec<FoundMatch>> {
-    let is_single = |at: usize| {
-        stages
-            .get(at)
-            .is_some_and(|stage| !stage.optional && stage.repeats == 0 && !stage.is_negation())
-    };
-    let is_defined = |(at, stage): (usize, &PatternStage)| {
-        !stage.greedy && (!stage.is_negation() || at > 0 && is_single(at - 1) && is_single(at + 1))
-    };
-    if stages[0].optional || !stages.iter().enumerate().all(is_defined) {
-        return None;
-    }
-    let mut found = Vec::new();
-    for (at, first) in events.iter().enumerate().filter(|(_, event)| stages[0].takes(event.value)) {
-        let end = events.partition_point(|event| event.time < first.time + WITHIN);
-        let path = FoundMatch { time: first.time, stages: vec![vec![first.value]] };
-        repeat(stages, &events[at + 1..end], path, &mut found);
-    }
-    Some(found)
-}
-
-/// Continues a match in which the first of the stages has just taken an event.
-fn repeat(
-    stages: &[PatternStage],
-    events: &[Event],
-    path: FoundMatch,
-    found: &mut Vec<FoundMatch>,
-) {
-    let PatternStage { repeats, between, .. } = stages[0];
-    if repeats >= UNLIMITED_REPEATS || path.stages[path.stages.len() - 1].len() <= repeats.into() {
-        take(stages, between, events.len(), events, &path, found);
-    }
-    advance(&stages[1..], events.len(), events, path, found);
-}
-
-/// Continues a match with the first of the stages, whose first event comes before `end`.
-fn advance(
-    stages: &[PatternStage],
-    end: usize,
-    events: &[Event],
-    mut path: FoundMatch,
-    found: &mut Vec<FoundMatch>,
-) {
-    let Some(stage) = stages.first() else { return found.push(path) };
-    if stage.is_negation() {
-        let forbidden = events.iter().position(|event| stage.takes(event.value));
-        let end = match (forbidden, stage.after) {
-            (Some(0), Succession::NotNext) => 0,
-            // As in Flink, a forbidden event can itself complete a match, in the last stage.
-            (Some(index), Succession::NotBetween) => index + usize::from(stages.len() == 2),
-            _ => end,
-        };
-        return advance(&stages[1..], end, events, path, found);
-    }
-    path.stages.push(Vec::new());
-    take(stages, stage.after, end, events, &path, found);
-    if stage.optional {
-        advance(&stages[1..], end, events, path, found);
-    }
-}
-
-/// Lets the first of the stages take each event that it can.
-fn take(
-    stages: &[PatternStage],
-    how: Succession,
-    end: usize,
-    events: &[Event],
-    path: &FoundMatch,
-    found: &mut Vec<FoundMatch>,
-) {
-    let fitting = (0..end)
-        .filter(|at| stages[0].takes(events[*at].value) && (*at == 0 || how != Succession::Next));
-    for at in fitting.take(if how == Succession::Any { end } else { 1 }) {
-        let mut longer = FoundMatch { time: events[at].time, stages: path.stages.clone() };
-        longer.stages[path.stages.len() - 1].push(events[at].value);
-        repeat(stages, &events[at + 1..], longer, found);
-    }
 }

@@ -1,6 +1,8 @@
 //! The input of generated topologies and queries: events with a key, a value and a time.
 
 use stormglass_api::ids::Root;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 
@@ -12,10 +14,20 @@ const STEP: u64 = 100;
 /// The disorder that watermarks allow, in milliseconds.
 pub const DISORDER: u64 = 500;
 
+/// The fields of an event, all of them integers.
+pub(super) const FIELDS: [&str; 3] = ["key", "value", "time"];
+/// The second stream of the bolt `split`.
+pub const ODD: &str = "odd";
+
+/// Returns the key, value and time of an event.
+pub(super) fn event(tuple: &Tuple<'_>) -> [i64; 3] {
+    FIELDS.map(|field| tuple.get(field).and_then(Value::as_int).unwrap_or(0))
+}
+
 pub(crate) const GENERATORS: &[(&str, Generator)] = &[
-    ("ordered", |seed, at| Some(event(seed, at, 0))),
-    ("disordered", |seed, at| Some(event(seed, at, DISORDER))),
-    ("late", |seed, at| Some(event(seed, at, 5 * DISORDER))),
+    ("ordered", |seed, at| Some(delayed_event(seed, at, 0))),
+    ("disordered", |seed, at| Some(delayed_event(seed, at, DISORDER))),
+    ("late", |seed, at| Some(delayed_event(seed, at, 5 * DISORDER))),
     ("edges", |seed, at| Some(edge_event(seed, at))),
     ("many-keys", |seed, at| Some(spread_event(seed, at))),
     ("json", |seed, at| Some(json_event(seed, at))),
@@ -28,7 +40,7 @@ pub(crate) const GENERATORS: &[(&str, Generator)] = &[
     ("labels", |_, at| Some(format!(r#"{{"k":{},"name":"{}"}}"#, at.offset() % 5, at.offset()))),
     ("two-tables", |seed, at| {
         let table = ["a", "b", "a"][(at.offset() % 3) as usize];
-        Some(format!("{table},{}", event(seed, at, DISORDER)))
+        Some(format!("{table},{}", delayed_event(seed, at, DISORDER)))
     }),
 ];
 
@@ -38,7 +50,7 @@ fn line(text: &str, at: Root) -> Option<String> {
 
 /// Returns a record `key,value,time`. A quarter of the records are delayed by less than `delay`
 /// milliseconds.
-fn event(seed: u64, at: Root, delay: u64) -> String {
+fn delayed_event(seed: u64, at: Root, delay: u64) -> String {
     let mut random = RandomStream::new(seed, &[fingerprint(b"event"), at.0, delay]);
     let delayed = if random.below(4) == 0 { random.below(delay.max(1)) } else { 0 };
     let ms = 10_000 + at.offset() * STEP - delayed;
@@ -85,7 +97,7 @@ fn sparse_event(seed: u64, at: Root) -> String {
 
 /// Returns an event as an object. Some have a number in a string, or a field that no table has.
 fn json_event(seed: u64, at: Root) -> String {
-    let event = event(seed, at, DISORDER);
+    let event = delayed_event(seed, at, DISORDER);
     let [k, v, ts] = event.split(',').collect::<Vec<_>>()[..] else { unreachable!() };
     match at.offset() % 3 {
         0 => format!(r#"{{"ts": "{ts}", "more": [{{"k": 1}}], "k": "{k}", "v": {v}}}"#),
@@ -107,7 +119,7 @@ fn change_event(seed: u64, at: Root) -> String {
 /// Returns a statement for a table with a key and an event. A row is inserted, updated and given
 /// another key, and every second is deleted.
 fn statement(seed: u64, at: Root) -> String {
-    let (offset, row) = (at.offset(), event(seed, at, DISORDER));
+    let (offset, row) = (at.offset(), delayed_event(seed, at, DISORDER));
     let (transaction, id) = (offset / 3, offset / 4 * 2);
     match offset % 8 {
         0 | 4 => format!("{transaction},insert,,{id},{row}"),

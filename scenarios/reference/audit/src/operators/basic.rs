@@ -1,0 +1,164 @@
+//! The bolts without timers, except joins.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::operators::basic::{
+    Deduplicate, Enrich, RunningAggregate, Transform, TransformFn,
+};
+use stormglass_api::operators::changes::{RowKind, ToRetract, ToUpsert};
+use stormglass_api::operators::event_sourcing::{EVENTS, EventSourced};
+use stormglass_api::state::cell::UpdateType;
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
+
+use super::aggregates::Totals;
+use super::model::{BoltModel, ExpectedStep, Row, field, fields, upserted};
+use crate::specification::Rule;
+
+impl BoltModel for Transform {
+    type Inputs = ();
+
+    fn on_tuple(&self, (): &mut (), tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
+        let rows = match &self.function {
+            TransformFn::Filter(keep) => {
+                Vec::from_iter(keep(tuple).then(|| fields(tuple, &self.fields)))
+            }
+            TransformFn::FlatMap(rows) => rows(tuple),
+        };
+        rows.into_iter().for_each(|row| out.emit(row));
+    }
+}
+
+impl BoltModel for Deduplicate {
+    /// The wall clock at which the key's time to live began.
+    type Inputs = Option<i64>;
+
+    fn on_tuple(&self, seen_at: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
+        let (now, ttl) = (out.step.clock, self.seen.ttl);
+        let expiry =
+            seen_at.zip(ttl).map(|(at, ttl)| at.saturating_add_unsigned(ttl.after.as_nanos()));
+        if expiry.is_some_and(|expiry| expiry <= now) {
+            out.apply(Rule::Expiry, 0);
+            *seen_at = None;
+        }
+        if seen_at.is_none() {
+            out.emit_keyed(DEFAULT_STREAM, fields(tuple, &self.fields));
+        }
+        if seen_at.is_none() || ttl.is_some_and(|ttl| ttl.since == UpdateType::OnReadAndWrite) {
+            *seen_at = Some(now);
+        }
+    }
+}
+
+impl BoltModel for RunningAggregate {
+    type Inputs = Totals;
+
+    fn on_tuple(&self, totals: &mut Totals, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
+        match &self.request_field {
+            None => {
+                totals.add(self.aggregate, field(tuple, &self.field));
+                out.emit_keyed(DEFAULT_STREAM, [totals.result(self.aggregate)]);
+            }
+            Some(_) if tuple.input == 0 => totals.add(self.aggregate, field(tuple, &self.field)),
+            Some(request) => {
+                let result = totals.result(self.aggregate);
+                out.emit([&[field(tuple, request)], out.step.key, &[result]].concat());
+            }
+        }
+    }
+
+    fn continues(&self, old: &Self) -> bool {
+        self.aggregate.built_in() == old.aggregate.built_in()
+    }
+}
+
+impl BoltModel for Enrich {
+    /// The latest columns of each key of the table.
+    type Inputs = BTreeMap<Value, Row>;
+
+    fn on_tuple(&self, table: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
+        let key = field(tuple, &self.key);
+        if tuple.input == 0 {
+            let columns = table.get(&key).cloned().unwrap_or(vec![Value::Null; self.columns.len()]);
+            out.emit([fields(tuple, &self.fields), columns].concat());
+        } else if let Some(columns) = upserted(fields(tuple, &self.columns)) {
+            table.insert(key, columns);
+        } else {
+            table.remove(&key);
+        }
+    }
+}
+
+impl BoltModel for ToRetract {
+    type Inputs = Option<Row>;
+
+    fn on_tuple(&self, latest: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
+        let before = std::mem::replace(latest, upserted(fields(tuple, &self.fields)));
+        let mut emit =
+            |kind: &str, row: &Row| out.emit([&[kind.into()], out.step.key, row].concat());
+        match (&before, &*latest) {
+            (None, Some(new)) => emit("+I", new),
+            (Some(old), None) => emit("-D", old),
+            (Some(old), Some(new)) if old != new => {
+                emit("-U", old);
+                emit("+U", new);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl BoltModel for ToUpsert {
+    /// The rows that were not retracted, the newest first.
+    type Inputs = Vec<Row>;
+
+    fn on_tuple(&self, rows: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
+        let (row, visible) = (fields(tuple, &self.fields), rows.first().cloned());
+        if matches!(field(tuple, RowKind::FIELD).as_str(), Some("+I" | "+U")) {
+            rows.insert(0, row);
+        } else if let Some(copy) = rows.iter().position(|other| *other == row) {
+            rows.remove(copy);
+        } else {
+            out.apply(Rule::UnknownRetraction, 0);
+        }
+        if rows.first() != visible.as_ref() {
+            let tombstone = vec![Value::Null; self.fields.len()];
+            out.emit_keyed(DEFAULT_STREAM, rows.first().cloned().unwrap_or(tombstone));
+        }
+    }
+}
+
+/// The result of applying each event of a key once, without snapshots.
+#[derive(Clone, PartialEq, Debug)]
+pub struct AppliedEvents {
+    count: i64,
+    state: Value,
+}
+
+impl Default for AppliedEvents {
+    fn default() -> Self {
+        AppliedEvents { count: 0, state: Value::Null }
+    }
+}
+
+impl BoltModel for EventSourced {
+    type Inputs = AppliedEvents;
+
+    fn on_tuple(&self, applied: &mut AppliedEvents, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
+        let events = (self.decide)(&applied.state, tuple.values);
+        for event in &events {
+            applied.count += 1;
+            applied.state = (self.apply)(&applied.state, event);
+            out.emit_keyed(EVENTS, [applied.count.into(), event.clone()]);
+        }
+        if !events.is_empty() {
+            out.emit_keyed(DEFAULT_STREAM, [applied.state.clone()]);
+        }
+    }
+
+    /// With another `apply`, the state depends on the time of the last snapshot.
+    fn continues(&self, old: &Self) -> bool {
+        std::ptr::fn_addr_eq(self.apply, old.apply)
+    }
+}

@@ -1,0 +1,169 @@
+//! Specifications that compute the tuples of each step, and their comparison with the real ones.
+
+use std::any::Any;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use stormglass_api::time::TimeDomain;
+use stormglass_api::topology::stream::DEFAULT_STREAM;
+use stormglass_api::tuple::Tuple;
+use stormglass_api::value::Value;
+
+use crate::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
+
+pub(super) type Row = Vec<Value>;
+
+/// The meaning of a bolt, for one key.
+pub trait BoltModel: Clone + Debug + Send + Sync + 'static {
+    /// The inputs that can still matter. A key with the default value is forgotten.
+    type Inputs: Clone + Debug + Default + PartialEq + Send + Sync;
+    /// A stream whose tuples have no defined order within a step.
+    const UNORDERED_STREAM: Option<&str> = None;
+
+    fn on_tuple(&self, inputs: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>);
+    /// Advances the time of [`BoltModel::domain`] to `now`, in milliseconds.
+    fn on_time(&self, _inputs: &mut Self::Inputs, _now: i64, _out: &mut ExpectedStep<'_>) {}
+    /// The earliest time at which [`BoltModel::on_time`] must be called.
+    fn due(&self, _inputs: &Self::Inputs) -> Option<i64> {
+        None
+    }
+    fn domain(&self) -> TimeDomain {
+        TimeDomain::Event
+    }
+    /// Whether the inputs that `old` has kept before an upgrade mean the same to this bolt.
+    fn continues(&self, _old: &Self) -> bool {
+        true
+    }
+}
+
+/// Collects the tuples that a step must emit, and the rules that act in it.
+pub struct ExpectedStep<'a> {
+    pub step: Step<'a>,
+    tuples: Vec<(&'static str, Row)>,
+    rules: &'a mut Vec<AppliedRule>,
+}
+
+impl ExpectedStep<'_> {
+    pub fn emit(&mut self, row: Vec<Value>) {
+        self.emit_to(DEFAULT_STREAM, row);
+    }
+
+    pub fn emit_to(&mut self, stream: &'static str, row: Vec<Value>) {
+        self.tuples.push((stream, row));
+    }
+
+    /// Emits the key, followed by `rest`.
+    pub fn emit_keyed(&mut self, stream: &'static str, rest: impl IntoIterator<Item = Value>) {
+        self.emit_to(stream, self.step.key.iter().cloned().chain(rest).collect());
+    }
+
+    pub fn apply(&mut self, rule: Rule, side: usize) {
+        self.rules.push(AppliedRule { rule, side: side as u8 });
+    }
+
+    pub fn clock_millis(&self) -> i64 {
+        self.step.clock / 1_000_000
+    }
+
+    fn compare(&self, unordered_stream: Option<&str>) -> Result<(), Mismatch> {
+        let expected = self.tuples.iter().map(|(stream, row)| (*stream, &row[..]));
+        let actual = self.step.effects.emitted();
+        if expected.clone().eq(actual.clone()) {
+            return Ok(());
+        }
+        let expected = normalized(expected.collect(), unordered_stream);
+        let actual = normalized(actual.collect(), unordered_stream);
+        if expected == actual { Ok(()) } else { Err(Mismatch { expected, actual }) }
+    }
+}
+
+/// Sorts the tuples of the unordered stream, and puts the name of a side stream before its tuples.
+fn normalized(mut tuples: Vec<(&str, &[Value])>, unordered_stream: Option<&str>) -> Vec<Row> {
+    tuples.sort_by_key(|&(stream, row)| (Some(stream) == unordered_stream).then_some(row));
+    let labeled = tuples.into_iter().map(|(stream, row)| {
+        let label = (stream != DEFAULT_STREAM).then(|| format!("stream {stream}").into());
+        label.into_iter().chain(row.iter().cloned()).collect()
+    });
+    labeled.collect()
+}
+
+/// Returns the specification of a key without inputs.
+pub fn specify<M: BoltModel>(model: M) -> Box<dyn Specification> {
+    Box::new(ModeledKey { model: Arc::new(model), inputs: M::Inputs::default() })
+}
+
+#[derive(Clone, Debug)]
+struct ModeledKey<M: BoltModel> {
+    model: Arc<M>,
+    inputs: M::Inputs,
+}
+
+impl<M: BoltModel> ModeledKey<M> {
+    fn due_in(&self, domain: TimeDomain) -> Option<i64> {
+        if self.model.domain() == domain { self.model.due(&self.inputs) } else { None }
+    }
+}
+
+impl<M: BoltModel> Specification for ModeledKey<M> {
+    fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
+        let ModeledKey { model, inputs } = self;
+        let out = &mut ExpectedStep { step: *step, tuples: Vec::new(), rules };
+        match (step.cause, model.domain()) {
+            (Cause::Tuple(tuple), _) => model.on_tuple(inputs, tuple, out),
+            (Cause::Watermark, TimeDomain::Event) => model.on_time(inputs, step.watermark, out),
+            (Cause::Clock, TimeDomain::Processing) => {
+                model.on_time(inputs, out.clock_millis(), out)
+            }
+            _ => {}
+        }
+        out.compare(M::UNORDERED_STREAM)
+    }
+
+    fn due_watermark(&self) -> Option<i64> {
+        self.due_in(TimeDomain::Event)
+    }
+
+    fn due_clock(&self) -> Option<i64> {
+        self.due_in(TimeDomain::Processing)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.inputs == M::Inputs::default()
+    }
+
+    fn adopt(&mut self, old: &dyn Any) -> bool {
+        let old = old.downcast_ref::<Self>().filter(|old| self.model.continues(&old.model));
+        old.inspect(|old| self.inputs = old.inputs.clone()).is_some()
+    }
+}
+
+/// Returns null if the tuple has no such field.
+pub(super) fn field(tuple: &Tuple<'_>, name: &str) -> Value {
+    tuple.get(name).cloned().unwrap_or(Value::Null)
+}
+
+pub(super) fn fields(tuple: &Tuple<'_>, names: &[impl AsRef<str>]) -> Row {
+    names.iter().map(|name| field(tuple, name.as_ref())).collect()
+}
+
+/// Reads a field for which the bolt has accepted only an integer.
+pub(super) fn integer(tuple: &Tuple<'_>, name: &str) -> i64 {
+    field(tuple, name).as_int().unwrap_or(0)
+}
+
+pub(super) fn list(items: impl IntoIterator<Item = Value>) -> Value {
+    Value::List(Arc::new(items.into_iter().collect()))
+}
+
+/// Represents a tuple by its single field, or by a list of its fields.
+pub(super) fn packed(row: &[Value]) -> Value {
+    match row {
+        [single] => single.clone(),
+        _ => list(row.to_vec()),
+    }
+}
+
+/// Returns the row that a table has after an upsert of these fields.
+pub(super) fn upserted(row: Row) -> Option<Row> {
+    (row.is_empty() || row.iter().any(|value| *value != Value::Null)).then_some(row)
+}
