@@ -11,13 +11,12 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::child::{ChildProgram, Dialogue, Programs, Turn};
 use crate::function::PythonFile;
-use crate::protocol::{Answer, ERROR_PREFIX, Emit, Request, last_lines};
-use crate::values::list_to_json;
+use crate::protocol::{Answer, ERROR_PREFIX, Request, last_lines};
 
 /// Number of turns that a second child repeats, unless it repeats all.
 const BRIEF_TURNS: usize = 2_000;
 /// Number of turns up to the first tuple.
-const FIRST_TURNS: usize = 3;
+pub(crate) const FIRST_TURNS: usize = 3;
 /// Real time for which a suspected child is watched. The timer of pystorm takes 2 s.
 const PATIENCE: Span = Span::millis(2_500);
 
@@ -34,7 +33,7 @@ pub(crate) enum Fact {
     Turn(Arc<Turn>),
     /// A real Storm would have ended the worker.
     Defect(String),
-    Unanchored,
+    Unanchored(Arc<Vec<Value>>),
     /// A spout has read a record, and taken a new tuple or not. `unreplayed` has failed earlier.
     Read {
         is_new: bool,
@@ -54,41 +53,23 @@ pub enum SecondRun {
 
 /// One child, from its start until its worker ends or the task moves.
 #[derive(Clone, Debug)]
-struct Life {
-    task: TaskId,
+pub(crate) struct Life {
+    pub(crate) task: TaskId,
     node: NodeId,
-    dialogue: Dialogue,
+    pub(crate) dialogue: Dialogue,
     /// Virtual time of each turn.
     times: Vec<Instant>,
     defects: BTreeSet<String>,
-    has_unanchored: bool,
+    /// The tuples that a bolt has emitted without an anchor.
+    pub(crate) unanchored: Vec<Arc<Vec<Value>>>,
     /// Number of new tuples of a spout, and the time of the last one.
     taken: (u64, Instant),
-    unreplayed: Option<Arc<Vec<Value>>>,
-}
-
-fn emits(turn: &Turn) -> impl Iterator<Item = &Emit> {
-    turn.answers
-        .iter()
-        .filter_map(|answer| if let Answer::Emit(emit) = answer { Some(emit) } else { None })
+    pub(crate) unreplayed: Option<Arc<Vec<Value>>>,
 }
 
 impl Life {
-    fn turns(&self) -> impl Iterator<Item = &Turn> {
+    pub(crate) fn turns(&self) -> impl Iterator<Item = &Turn> {
         self.dialogue.turns.iter().map(|turn| &**turn)
-    }
-
-    /// Returns each input of a bolt with its emissions.
-    fn executions(&self) -> impl Iterator<Item = (&str, Vec<&str>)> {
-        let groups =
-            self.dialogue.turns.chunk_by(|_, next| matches!(next.request, Request::Tasks(_)));
-        groups.filter_map(|turns| match &turns[0].request {
-            Request::Tuple { fields, .. } => Some((
-                &**fields,
-                turns.iter().flat_map(|turn| emits(turn)).map(|emit| &*emit.tuple).collect(),
-            )),
-            _ => None,
-        })
     }
 
     /// Returns the number of tuples that a bolt has neither acked nor failed, and of failed ones.
@@ -113,7 +94,7 @@ impl Life {
 pub struct ChildJournal {
     lives: Vec<Life>,
     /// Further dialogues that a replay needs: of functions, and of runs without faults.
-    others: Vec<Dialogue>,
+    pub(crate) others: Vec<Dialogue>,
 }
 
 impl PartialEq for ChildJournal {
@@ -138,7 +119,7 @@ impl ChildJournal {
                 dialogue: Dialogue { program: Arc::clone(program), turns: Vec::new() },
                 times: Vec::new(),
                 defects: BTreeSet::new(),
-                has_unanchored: false,
+                unanchored: Vec::new(),
                 taken: (0, at),
                 unreplayed: None,
             }),
@@ -147,7 +128,7 @@ impl ChildJournal {
                 life.times.push(at);
             }
             (Fact::Defect(text), Some(life)) => drop(life.defects.insert(text.clone())),
-            (Fact::Unanchored, Some(life)) => life.has_unanchored = true,
+            (Fact::Unanchored(tuple), Some(life)) => life.unanchored.push(Arc::clone(tuple)),
             (Fact::Read { is_new, unreplayed }, Some(life)) => {
                 let (taken, _) = life.taken;
                 life.taken = if *is_new { (taken + 1, at) } else { life.taken };
@@ -191,11 +172,11 @@ impl ChildJournal {
         logs
     }
 
-    fn lives_of(&self, component: &Component) -> impl Iterator<Item = &Life> + Clone {
+    pub(crate) fn lives_of(&self, component: &Component) -> impl Iterator<Item = &Life> + Clone {
         self.lives.iter().filter(|life| component.tasks().any(|task| task == life.task))
     }
 
-    fn last_lives(&self, component: &Component) -> impl Iterator<Item = &Life> {
+    pub(crate) fn last_lives(&self, component: &Component) -> impl Iterator<Item = &Life> {
         BTreeMap::from_iter(self.lives_of(component).map(|life| (life.task, life))).into_values()
     }
 
@@ -262,56 +243,5 @@ impl ChildJournal {
     /// Returns the number of new tuples of all spouts so far.
     pub fn progress(&self) -> u64 {
         self.lives.iter().map(|life| life.taken).map(|(count, _)| count).sum()
-    }
-
-    /// Whether a bolt has emitted different tuples for the same input, in this run or the other.
-    fn has_memory(&self, other: &ChildJournal, component: &Component) -> bool {
-        let mut seen = BTreeMap::new();
-        let lives = self.lives_of(component).chain(other.lives_of(component));
-        lives
-            .flat_map(Life::executions)
-            .any(|(input, output)| *seen.entry(input).or_insert_with(|| output.clone()) != output)
-    }
-
-    /// Returns the likely reason why a component has changed the results, compared with the run
-    /// without faults. The lowest number is the most likely among several components.
-    pub fn cause(
-        &self,
-        fault_free: &ChildJournal,
-        component: &Component,
-        has_lost_rows: bool,
-    ) -> Option<(u8, String)> {
-        let lives = || self.lives_of(component);
-        let is_replaced = |(at, old): &(usize, &Life)| {
-            old.times.len() >= FIRST_TURNS && lives().skip(at + 1).any(|new| new.task == old.task)
-        };
-        let has_restarted = lives().enumerate().any(|life| is_replaced(&life));
-        let has_memory = self.has_memory(fault_free, component);
-        let is_spout = component.inputs.is_empty();
-        let unreplayed = self.last_lives(component).find_map(|life| life.unreplayed.as_ref());
-        let (rank, text) = if has_memory && has_restarted {
-            (1, "keeps state in the memory of its child, and lost it when its worker ended")
-        } else if has_lost_rows && let Some(tuple) = unreplayed {
-            let tuple = last_lines(&list_to_json(tuple));
-            return Some((2, format!("did not emit {tuple} again after it failed")));
-        } else if has_lost_rows
-            && is_spout
-            && lives().flat_map(Life::turns).flat_map(emits).any(|emit| emit.id.is_none())
-        {
-            (2, "emits tuples without an id, so a lost one is not replayed")
-        } else if has_lost_rows && lives().any(|life| life.has_unanchored) {
-            (3, "emits tuples without an anchor, so a lost one is not replayed")
-        } else if has_memory && has_lost_rows {
-            (
-                4,
-                "keeps state in the memory of its child, which tuples change if they come twice, \
-                 late or in another order",
-            )
-        } else if is_spout && has_restarted {
-            (if has_lost_rows { 5 } else { 0 }, "began again from its start when its worker ended")
-        } else {
-            return None;
-        };
-        Some((rank, text.into()))
     }
 }

@@ -9,9 +9,10 @@
 //!   process. No other module touches the platform.
 //! * `protocol` turns a request into answers, and `child` keeps both as a dialogue.
 //! * `shell` has the spout and the bolt, with their `handshake`. [`values`] converts their tuples.
-//! * `dialogues` collects the dialogues of a run, and explains its results.
+//! * `dialogues` collects the dialogues of a run, and `causes` explains wrong rows from them.
 //! * `function` calls functions of a Python file.
 
+mod causes;
 mod child;
 mod dialogues;
 mod function;
@@ -22,6 +23,7 @@ mod reaper;
 mod shell;
 pub mod values;
 
+pub use causes::DamageCause;
 pub use child::{ChildProgram, Programs};
 pub use dialogues::{ChildEvent, ChildJournal, SecondRun};
 pub use function::PythonFile;

@@ -258,7 +258,7 @@ impl ShellBolt {
                     match anchors.iter().all(|id| *id == MessageId::default()) {
                         // The way to a hidden sink is not the user's, and should lose nothing.
                         true if is_result => anchors.push(host.current()),
-                        true => report(host, Fact::Unanchored),
+                        true => report(host, Fact::Unanchored(Arc::clone(&values))),
                         false => {}
                     }
                     host.emit_to_tasks(tasks, &anchors, &stream, &values);

@@ -267,3 +267,38 @@ fn a_new_python_project_passes_its_test() {
         assert_says(&Folder::new("programs-new").shell(&line), 0, "20 passed");
     }
 }
+
+/// Copies a job of pystorm components, with the modes of its bolts `price` and `store`.
+fn billing(price: &str, store: &str) -> Option<Folder> {
+    let name = format!("programs-billing-{price}-{store}");
+    let folder = has_python("pystorm").then(|| Folder::new(&name))?;
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/multilang/billing");
+    folder.shell(&format!("cp -r '{source}'/* ."));
+    let flux = folder.read("batching.yaml").replace("price.py, ok", &format!("price.py, {price}"));
+    folder.write("batching.yaml", &flux.replace("store.py, ok", &format!("store.py, {store}")));
+    Some(folder)
+}
+
+/// In this seed the spout moves to another worker after it has committed its last offset.
+#[test]
+#[ignore = "slow: many child processes"]
+fn a_spout_that_starts_over_at_its_end_finishes() {
+    let Some(folder) = billing("ok", "ok") else { return };
+    let line = "stormglass campaign batching.yaml --seeds 2..3 --set topics.meters.words.count=200";
+    assert_says(&folder.shell(line), 0, "holds");
+}
+
+#[test]
+#[ignore = "slow: many child processes"]
+fn the_cause_of_lost_rows_is_tried() {
+    for (price, store, cause) in [
+        ("dedup", "ok", "faults: `price` drops the replay of a tuple that it remembers"),
+        ("unanchored", "ok", "faults: `price` emits tuples without an anchor"),
+        ("ok", "buffer", "faults: `store` acks tuples before it emits their results"),
+    ] {
+        let Some(folder) = billing(price, store) else { return };
+        let line = r#"stormglass run batching.yaml --seed 3 --set topics.meters.words.count=200 \
+            --set cluster.workers=5 --set 'fault=[{at="5s",crash={who="worker-of:store"}}]'"#;
+        assert_says(&folder.shell(line), 1, cause);
+    }
+}

@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::topology::Component;
+use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::scenario::{Guarantee, Operation, RowDamage};
-use stormglass_multilang::SecondRun;
+use stormglass_multilang::{DamageCause, SecondRun};
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
@@ -28,6 +29,7 @@ struct Damage {
     lost: u64,
     changed: u64,
     repeated: u64,
+    missing_rows: Vec<Vec<Value>>,
     /// A row that is missing, and the last wrong one with the same key.
     example: [Option<UserText>; 2],
 }
@@ -66,6 +68,8 @@ impl Damage {
                 *total += tally.surplus.unsigned_abs();
             }
             damage.lost += u64::saturating_sub(missing, changed);
+            let lacking = rows.iter().filter(|(_, tally)| tally.surplus < 0);
+            damage.missing_rows.extend(lacking.map(|(row, _)| row.values.to_vec()));
             damage.changed += changed;
             damage.repeated += repeated;
             // The examples are a missing and a surplus row of the group with the most damage.
@@ -250,7 +254,7 @@ fn compare_rows(
         let (culprit, cause) = find_cause(cluster, sink, &damage, outcome, fault_free).unzip();
         all_repeated += damage.repeated;
         let is_tolerated = !damage.exceeds(tolerated);
-        let Damage { lost, changed, repeated, example: [missing, extra] } = damage;
+        let Damage { lost, changed, repeated, example: [missing, extra], .. } = damage;
         if is_tolerated {
             let sink = name(sink);
             outcome.warnings.push(Warning::RowsTolerated { sink, lost, changed, repeated, cause });
@@ -280,26 +284,20 @@ fn compare_rows(
     Ok(violations)
 }
 
-/// Returns the program that has most likely damaged the rows of a sink, and how.
+/// Returns the program that has damaged the rows of a sink, and how.
 fn find_cause<'a>(
     cluster: &'a SimulatedCluster,
     sink: &'a Component,
     damage: &Damage,
-    outcome: &RunOutcome,
+    outcome: &mut RunOutcome,
     fault_free: &RunOutcome,
 ) -> Option<(&'a Component, UserText)> {
-    let only_repeats = !damage.exceeds(&[RowDamage::Repeated]);
-    let mut causes = Vec::new();
-    for component in cluster.world.watcher().checkers.dataflow.upstream(sink) {
-        let cause = outcome.children.cause(&fault_free.children, component, !only_repeats);
-        causes.extend(
-            cause.map(|(rank, text)| (rank, component, format!("`{}` {text}", component.name))),
-        );
-    }
-    causes.cold_sort_by_key(|(rank, ..)| *rank);
-    // A spout that begins again also rebuilds the memory that was lost with it.
-    causes.truncate(if only_repeats { 2 } else { 1 });
-    let &(_, culprit, _) = causes.first()?;
-    let texts = Vec::from_iter(causes.into_iter().map(|(.., text)| text));
-    Some((culprit, UserText(texts.join("; "))))
+    let upstream = Vec::from_iter(cluster.world.watcher().checkers.dataflow.upstream(sink));
+    let children = &mut outcome.children;
+    let DamageCause { component, text } = if damage.exceeds(&[RowDamage::Repeated]) {
+        children.cause_of_loss(&fault_free.children, &upstream, &damage.missing_rows)?
+    } else {
+        children.cause_of_repeats(&upstream)?
+    };
+    Some((component, UserText(text)))
 }
