@@ -17,6 +17,7 @@ pub(crate) mod acking;
 pub(crate) mod barriers;
 mod changelog;
 pub(crate) mod mechanism;
+mod message_counts;
 pub(crate) mod record_sets;
 
 use mechanism::RecoveryChecker;

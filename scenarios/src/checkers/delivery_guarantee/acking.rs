@@ -50,6 +50,7 @@ use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::RecoveryChecker;
+use super::message_counts::MessageCounts;
 use crate::checkers::checker::{FaultEffects, RunDescription};
 use crate::checkers::delivery_guarantee::record_sets::{RecordSet, TupleSet, count_duplicates};
 use crate::outcome::DuplicateFacts;
@@ -85,6 +86,10 @@ pub(crate) struct AckingChecker {
     /// With remote state: fingerprint of each committed row, by task and key.
     committed_rows: BTreeMap<(TaskId, u64), u64>,
     committed_offsets: SortedMap<(ComponentId, Partition), u64>,
+    /// Records, by spout, that a new child process must acknowledge again, with the generation in
+    /// which it started. The broker does not report an offset that is committed again.
+    restarted_records: BTreeMap<(u16, Root), Generation>,
+    messages: MessageCounts,
     /// Records, by spout, that were read in this generation and have not failed.
     already_read: BTreeSet<(u16, Root)>,
     /// In shared queues: the number of deliveries of each record that have not been read yet.
@@ -207,6 +212,8 @@ impl AckingChecker {
             fingerprints: BTreeMap::new(),
             committed_rows: BTreeMap::new(),
             committed_offsets: SortedMap::new(),
+            restarted_records: BTreeMap::new(),
+            messages: MessageCounts::default(),
             already_read: BTreeSet::new(),
             delivered: BTreeMap::new(),
             assigned: SortedMap::new(),
@@ -247,6 +254,10 @@ impl AckingChecker {
                 if is_current {
                     self.read_times.remove(&(task, root));
                     self.release_pending(task);
+                }
+                let record = (self.component_of(task), root);
+                if self.restarted_records.get(&record).is_some_and(|since| generation >= *since) {
+                    self.restarted_records.remove(&record);
                 }
                 self.required.on_acked(self.component_of(task), root, is_current);
             }
@@ -323,16 +334,14 @@ impl AckingChecker {
             }
             // The message may not have been observed before the broker restarted.
             QueueBrokerEvent::Found { task, root, child } => {
-                let component = usize::from(self.component_of(task));
-                let effects = &mut self.effects[component];
-                if effects.applied.first_mut().is_some_and(|applied| applied.insert(root, child)) {
-                    effects.total += 1;
+                if self.messages.on_listed(self.component_of(task)) {
+                    self.on_published(task, root, child);
                 }
             }
+            QueueBrokerEvent::Recovered { .. } => self.messages.on_recovered(),
             QueueBrokerEvent::Returned { .. }
             | QueueBrokerEvent::Acknowledged { .. }
             | QueueBrokerEvent::Settled { .. }
-            | QueueBrokerEvent::Recovered { .. }
             | QueueBrokerEvent::Confirmed { .. } => {}
         }
     }
@@ -416,12 +425,17 @@ impl AckingChecker {
             self.effects[component].lost += std::mem::take(&mut updates.in_memory);
         }
         let component = self.dataflow.topology.component(ComponentId(component as u16));
-        if component.is_external && !updates.keeps_state && !self.at_most_once {
+        let is_child_spout = component.is_external && component.inputs.is_empty();
+        if is_child_spout && !updates.keeps_state && !self.at_most_once {
             // The spout starts over.
             let index = Some(task.0 - component.first_task.0);
-            self.committed_offsets.retain(|(spout, partition), _| {
-                *spout != component.id || component.reader_of(*partition) != index
-            });
+            let partitions = component.partitions.clone().map(Partition);
+            for partition in partitions.filter(|id| component.reader_of(*id) == index) {
+                for offset in 0..self.ends[usize::from(partition.0)] {
+                    let record = (component.id.0, Root::new(partition, offset));
+                    self.restarted_records.insert(record, self.generation);
+                }
+            }
         }
     }
 
@@ -661,6 +675,7 @@ impl RecoveryChecker for AckingChecker {
             // An output counts regardless of the generation that wrote it.
             Observation::Appended { task, root, child, .. }
             | Observation::Upserted { task, root, child, .. } => {
+                self.messages.on_reported(self.component_of(task));
                 self.on_published(task, root, child)
             }
             Observation::Input(InputEvent::PartitionAssigned { task, generation, partition })
@@ -711,7 +726,9 @@ impl RecoveryChecker for AckingChecker {
             }
         }
         // Rebuilt state is complete only when all replayed records are acknowledged.
-        let (_, root) = self.read_times.keys().next().filter(|_| self.replay.is_some())?;
+        let replayed = self.read_times.keys().next().filter(|_| self.replay.is_some());
+        let restarted = self.restarted_records.keys().next().map(|(_, root)| root);
+        let root = restarted.or(replayed.map(|(_, root)| root))?;
         let (partition, done) = (root.partition(), root.offset());
         let records = self.ends[usize::from(partition.0)];
         Some(Pending::Acknowledgements { partition, done, records })

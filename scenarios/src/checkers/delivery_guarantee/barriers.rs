@@ -435,7 +435,7 @@ impl RecoveryChecker for BarrierChecker {
                     event.report(self.dataflow.subject_of(component), finding, []);
                 }
             }
-            Observation::Queue(QueueBrokerEvent::Confirmed { .. })
+            Observation::Queue(_)
             | Observation::Appended { .. }
             | Observation::Upserted { .. }
             | Observation::Aggregated { .. }

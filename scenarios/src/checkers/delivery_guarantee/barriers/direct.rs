@@ -35,6 +35,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::sums::{Sum, SumChecker};
 use crate::checkers::checker::{RunDescription, ServiceAddresses};
+use crate::checkers::delivery_guarantee::message_counts::MessageCounts;
 
 /// Fingerprint of an output's key.
 type Key = u64;
@@ -91,6 +92,7 @@ pub(crate) struct DirectSinkChecker {
     confirmed: SortedMap<TaskId, u32>,
     /// Number of messages in queues, minus those that completed checkpoints cover.
     extra_messages: i64,
+    messages: MessageCounts,
 }
 
 /// Returns the component and delivery mode of a task, if it belongs to a non-transactional sink.
@@ -164,9 +166,10 @@ impl DirectSinkChecker {
 
     /// Records a visible write that no checkpoint will ever cover.
     fn roll_back(&mut self, task: TaskId, write: (Key, SinkOutput), dataflow: &Dataflow) {
-        let (key, (root, _, fingerprint)) = write;
+        let (key, (root, child, fingerprint)) = write;
         match direct_sink(dataflow, task) {
             _ if self.confirmed.contains_key(&task) => {}
+            Some((sink, Delivery::Aggregating)) => self.sums.on_rolled_back(sink, root, child),
             Some((_, delivery)) if delivery.may_duplicate() => self.duplicates += 1,
             Some((component, Delivery::Idempotent)) => {
                 self.rolled_back.insert((component, key, fingerprint), Some(root));
@@ -184,8 +187,14 @@ impl DirectSinkChecker {
     ) {
         match event.observation {
             Observation::Appended { task, .. } if self.confirmed.contains_key(&task) => {
+                self.messages.on_reported(dataflow.component_of[usize::from(task.0)]);
                 self.extra_messages += 1;
             }
+            Observation::Queue(QueueBrokerEvent::Found { task, .. }) => {
+                let sink = dataflow.component_of[usize::from(task.0)];
+                self.extra_messages += i64::from(self.messages.on_listed(sink));
+            }
+            Observation::Queue(QueueBrokerEvent::Recovered { .. }) => self.messages.on_recovered(),
             Observation::Queue(QueueBrokerEvent::Confirmed {
                 task,
                 generation,
@@ -441,7 +450,7 @@ impl DirectSinkChecker {
         removed: &[BTreeSet<Root>],
         findings: &mut Findings,
     ) {
-        self.sums.finish(dataflow, findings);
+        self.sums.finish(dataflow, removed, findings);
         // Timers keep writing after the last checkpoint, where the oracle stops.
         let mut uncovered = BTreeSet::new();
         for (task, written) in

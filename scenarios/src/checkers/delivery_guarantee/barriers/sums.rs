@@ -4,12 +4,15 @@
 //! (`no-loss`). If the run claims exactly-once, also verifies that no record counts twice
 //! (`no-duplicate`) and that the sum equals the oracle's (`output-equals-oracle`).
 //!
+//! A record can stay in a sum if a queue dead-letters it before its batch is repeated. A sink may
+//! count as many surplus records as it has written tuples of such records.
+//!
 //! Does not verify: intermediate values, or the rows of a job that has lost a checkpoint, because
 //! the table is then ahead of the job's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stormglass_api::ids::ComponentId;
+use stormglass_api::ids::{Child, ComponentId, Root};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_verdict::finding::Finding;
 use stormglass_verdict::report::Findings;
@@ -31,6 +34,8 @@ pub(crate) struct SumChecker {
     expected: BTreeMap<SumKey, Sum>,
     /// The visible sums at the last completed checkpoint, if timers can write after it.
     covered: Option<BTreeMap<SumKey, Sum>>,
+    /// The tuples, by sink, that were written in attempts that failed.
+    rolled_back: BTreeSet<(u16, Root, Child)>,
     /// Whether the receiver has restarted and is about to report all its rows again.
     expects_reload: bool,
     /// Whether the sums cannot be compared, because a checkpoint or the receiver's log was lost.
@@ -47,6 +52,10 @@ impl SumChecker {
     /// Keeps the sums at a completed checkpoint, because timers can raise them after the last one.
     pub(crate) fn keep_covered(&mut self) {
         self.covered = Some(self.visible.clone());
+    }
+
+    pub(crate) fn on_rolled_back(&mut self, sink: u16, root: Root, child: Child) {
+        self.rolled_back.insert((sink, root, child));
     }
 
     pub(crate) fn on_receiver_restarted(&mut self) {
@@ -93,13 +102,28 @@ impl SumChecker {
     }
 
     /// Compares the sums. Call this at the end, if checkpoints cover the whole input.
-    pub(crate) fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
+    /// `removed` has the records that no replay can repeat, by component.
+    pub(crate) fn finish(
+        &self,
+        dataflow: &Dataflow,
+        removed: &[BTreeSet<Root>],
+        findings: &mut Findings,
+    ) {
+        let mut dead_tuples = vec![0; dataflow.topology.components().len()];
+        for (sink, root, _) in &self.rolled_back {
+            let is_dead = removed.iter().any(|records| records.contains(root));
+            dead_tuples[usize::from(*sink)] += u64::from(is_dead);
+        }
         for ((component, key), visible, oracle_sum) in self.rows() {
+            let dead = &mut dead_tuples[usize::from(component)];
             let component = ComponentId(component);
             let (found, expected) = (visible.records, oracle_sum.records);
             let finding = if found < expected {
                 Finding::SumIncomplete { component, key, found, expected }
             } else if !self.exactly_once || visible == oracle_sum {
+                continue;
+            } else if (1..=*dead).contains(&(found - expected)) {
+                *dead -= found - expected;
                 continue;
             } else if found > expected {
                 Finding::SumCountedAgain { component, key, found, expected }
