@@ -492,8 +492,10 @@ impl Checkers {
         }
         // Progress is impossible without a checkpoint to restore, a quorum of coordinators, or
         // usable input.
-        self.input_excuse =
-            self.common.poison_input.proof(|partition| self.recovery.committed_offset(partition));
+        let input = &self.common.poison_input;
+        self.input_excuse = input
+            .proof(|partition| self.recovery.committed_offset(partition))
+            .or_else(|| input.replay_proof(self.findings.now));
         let proof = self.common.data_loss.for_unfinished_run(&standstill).cloned();
         if let Some(LossProof::Quorum { .. }) = proof {
             self.recovery.on_abandoned(self.findings.now, self.findings.now);

@@ -21,11 +21,12 @@ use stormglass_sim::watch::Stamp;
 use stormglass_verdict::pending::{Obstacle, StalledActivity};
 
 use crate::checkers::checker::RunDescription;
-use crate::outcome::{CheckpointFacts, ComponentFacts, FlowFacts, IntervalFact, Why};
+use crate::outcome::{CheckpointFacts, ComponentFacts, FlowFacts, IntervalFact};
 use crate::protocol_state::ProtocolTracker;
 use crate::protocol_state::generations::GenerationTracker;
 use crate::protocol_state::retention::Retention;
 
+mod backlog;
 mod detection;
 pub(crate) mod event_times;
 mod histogram;
@@ -39,7 +40,9 @@ pub(crate) mod series;
 mod tests;
 mod timeliness;
 mod useful_work;
+pub(crate) mod utilization;
 
+use backlog::BacklogTracker;
 use detection::DetectionMetrics;
 pub(crate) use histogram::Histogram;
 use leaders::LeaderMetrics;
@@ -50,10 +53,6 @@ pub(crate) use restarts::InjectedFault;
 use restarts::{RestartTracker, SourceOffsets};
 pub(crate) use timeliness::{Baseline, RecoveryMeasurement, Timeliness};
 use useful_work::WorkTracker;
-
-/// An input that arrives within less than this time is a burst. The job need not keep up with its
-/// rate.
-const MAX_BURST: Span = Span::secs(1);
 
 /// Time without progress after which an activity counts as stalled.
 const STALL_THRESHOLD: Span = Span::secs(10);
@@ -97,8 +96,7 @@ pub(crate) struct Metrics {
     records_read: u64,
     /// Number of tuples executed by bolts and sinks.
     hops: u64,
-    /// Arrival time of the last record.
-    input_end: Instant,
+    pub(crate) backlog: BacklogTracker,
     /// Last time at which a record was read for the first time.
     last_new_read: Instant,
     pub(crate) useful: WorkTracker,
@@ -138,6 +136,7 @@ impl Metrics {
             }
         }
         let spouts = start_offsets.len() as u64 / log.partitions.len().max(1) as u64;
+        let last_arrival = Instant::ZERO + records::duration(&log);
         Metrics {
             first_index,
             restarts: RestartTracker::new(run),
@@ -158,7 +157,7 @@ impl Metrics {
             retained: Retention::new(run.scenario.checkpoint.retained),
             records_read: 0,
             hops: 0,
-            input_end: Instant::ZERO + records::duration(&log),
+            backlog: BacklogTracker::new(topology.tasks(), first_arrival(&log), last_arrival),
             last_new_read: Instant::ZERO,
             useful: WorkTracker::new(&topology, fault_phase),
             latency: Histogram::default(),
@@ -187,7 +186,8 @@ impl Metrics {
         batch: &[Observation],
         generations: &GenerationTracker,
     ) {
-        let Some(&Observation::Executed { task, from, generation, .. }) = batch.first() else {
+        let Some(&Observation::Executed { task, from, generation, root, .. }) = batch.first()
+        else {
             return;
         };
         let inputs = batch.len() as u64;
@@ -195,12 +195,8 @@ impl Metrics {
         if is_current {
             // Executions of older generations have no effect.
             self.useful.on_executed(task, inputs);
-            let position_of =
-                |observation: Option<&Observation>| self.relative_position(root_of(observation?)?);
-            if let (Some(first), Some(last)) =
-                (position_of(batch.first()), position_of(batch.last()))
-            {
-                self.useful.extend_coverage(task, first, last);
+            if let Some(arrival) = self.arrival(root) {
+                self.backlog.on_executed(now, task, arrival);
             }
             self.restarts.on_executed(now, batch.iter().filter_map(root_of));
             if self.timeliness.is_some() {
@@ -247,15 +243,6 @@ impl Metrics {
     fn arrival(&self, root: Root) -> Option<Instant> {
         let log = self.log.partitions.get(usize::from(root.partition().0))?;
         log.arrival(root.offset())
-    }
-
-    /// Returns the relative position of a record in its partition, in units of 2^-32; `None` for a
-    /// timer.
-    #[inline]
-    fn relative_position(&self, root: Root) -> Option<u64> {
-        let partition = self.log.partitions.get(usize::from(root.partition().0))?;
-        (!root.is_timer())
-            .then(|| root.offset() * useful_work::WHOLE_INPUT / partition.len().max(1))
     }
 
     /// Records that a source task read consecutive records.
@@ -310,6 +297,9 @@ impl Metrics {
         // A separate loop lets the CPU overlap the cache misses on these old records.
         let mut arrivals = Vec::with_capacity(roots.len());
         arrivals.extend(roots.iter().filter_map(|root| self.arrival(*root)));
+        if let Some(arrival) = arrivals.first() {
+            self.backlog.on_visible(now, task, *arrival);
+        }
         arrivals.iter().for_each(|at| self.latency.add(now.since(*at).as_nanos()));
         if let Some(recorder) = &mut self.recorder {
             arrivals.iter().for_each(|at| recorder.series.on_visible(now, now.since(*at)));
@@ -521,6 +511,10 @@ impl Metrics {
         self.aborted.contains_key(&reason)
     }
 
+    pub(crate) fn has_expired_checkpoints(&self) -> bool {
+        self.checkpoints.aborted.contains_key(&AbortReason::Expired)
+    }
+
     pub(crate) fn completed_checkpoints(&self) -> u64 {
         self.checkpoints.completed
     }
@@ -534,11 +528,6 @@ impl Metrics {
     #[inline]
     fn offset_index(&self, reader: TaskId, root: Root) -> usize {
         self.first_index[usize::from(reader.0)] + usize::from(root.partition().0)
-    }
-
-    fn first_arrival(&self) -> Instant {
-        let first = self.log.partitions.iter().filter_map(|p| p.arrival(0));
-        first.min().unwrap_or(Instant::ZERO)
     }
 
     /// Sum of the offsets that sources have committed without a checkpoint.
@@ -556,7 +545,7 @@ impl Metrics {
     }
 
     pub(crate) fn component_facts(&self, load: &LoadSampler) -> Vec<ComponentFacts> {
-        load.facts(self.first_arrival(), &self.useful)
+        load.facts(first_arrival(&self.log), &self.useful)
     }
 
     /// Diagnoses why no checkpoint has completed recently. Checks, in order: an uncommitted
@@ -594,37 +583,11 @@ impl Metrics {
         checkpoints.or_else(|| stalled(StalledActivity::Tasks, load.worked_until))
     }
 
-    /// Returns the overloaded component, if one needs more time for the input than was available.
-    /// The available time is the duration of the input, or the time so far for an unfinished burst.
-    /// A slow receiver is attributed to its sink; `service` is its time per record.
-    pub(crate) fn overloaded_component(
-        &self,
-        now: Instant,
-        finished: bool,
-        service: Span,
-        scale: u64,
-    ) -> Option<Why> {
-        let records = self.log.len();
-        let input_duration = self.input_end.since(self.first_arrival());
-        let available = match (input_duration >= MAX_BURST, finished) {
-            (true, _) => input_duration,
-            (false, true) => return None,
-            (false, false) => now.since(self.first_arrival()),
-        };
-        let receiver = self.topology.sinks().next().map(|sink| (sink.id, service * records));
-        let task = self.useful.slowest(self.records_read, self.to_read, finished);
-        let (component, needed) =
-            receiver.into_iter().chain(task).max_by_key(|(_, needs)| *needs)?;
-        let [most, arrive] =
-            [needed, available].map(|time| milli_per_second(records * scale, time));
-        (needed > available).then_some(Why::Overloaded { component, most, arrive })
-    }
-
     pub(crate) fn flow_facts(&self, kernel_events: u64, late: u64) -> FlowFacts {
         let new = self.max_offsets.iter().sum::<u64>() - self.initial_offset_sum;
         // Several spouts may read the same record; count it once.
         let records = new * self.log.len() / self.to_read.max(1);
-        let reading = self.last_new_read.since(self.first_arrival().max(self.started_at));
+        let reading = self.last_new_read.since(first_arrival(&self.log).max(self.started_at));
         FlowFacts {
             read: self.records_read,
             records,
@@ -647,6 +610,11 @@ impl Metrics {
     }
 }
 
+pub(crate) fn first_arrival(log: &InputLog) -> Instant {
+    let first = log.partitions.iter().filter_map(|partition| partition.arrival(0));
+    first.min().unwrap_or(Instant::ZERO)
+}
+
 /// Returns the source record of an executed tuple.
 #[inline]
 const fn root_of(observation: &Observation) -> Option<Root> {
@@ -657,7 +625,7 @@ const fn root_of(observation: &Observation) -> Option<Root> {
 }
 
 /// Returns a rate in thousandths per second.
-fn milli_per_second(count: u64, time: Span) -> u64 {
+pub(crate) fn milli_per_second(count: u64, time: Span) -> u64 {
     let rate = u128::from(count) * 1_000_000_000_000 / u128::from(time.as_nanos().max(1));
     u64::try_from(rate).unwrap_or(u64::MAX)
 }

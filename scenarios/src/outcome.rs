@@ -15,12 +15,12 @@ use stormglass_format::scenario::{ProtocolPhases, ProtocolRole, Threshold};
 use stormglass_multilang::ChildJournal;
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_sim::hash::Digest;
-use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Names;
 use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::causality::CausalLog;
+use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::finding::{
     Finding, Invariant, Subject, UserText, Violation, Witness, named,
 };
@@ -30,6 +30,7 @@ use crate::outcome::recording::RunHistory;
 use crate::outcome::rows::SinkRows;
 use crate::trace::Trace;
 
+pub(crate) mod overload;
 pub mod recording;
 mod recovery;
 pub mod rows;
@@ -245,36 +246,15 @@ named! {
     /// Every retained checkpoint was destroyed in every store.
     AllCheckpointsDestroyed = "all-checkpoints-destroyed":
         "faults destroyed every retained checkpoint in every store",
-    /// A component is overloaded.
-    Overloaded { component: ComponentId, most: u64, arrive: u64 } = "overloaded":
-        "more work than the cluster can do: {component} can take about {most:milli} records/s, and \
-        {arrive:milli} arrive",
-    /// The disk of a machine is overloaded.
-    DiskOverloaded { machine: NodeId, bandwidth: u64, latency: Span, sync: Span }
-        = "disk-overloaded":
-        "more work than the cluster can do: the disk on the machine of {machine} is busy all the \
-        time; it can take {bandwidth:byte}/s (`disk.bandwidth`), and needs {latency:=} per \
-        operation and {sync:=} per sync",
-    /// The network card of a machine is overloaded.
-    NetworkOverloaded { machine: NodeId, bandwidth: u64 } = "network-overloaded":
-        "more work than the cluster can do: the network card on the machine of {machine} is busy \
-        all the time; it can take {bandwidth:byte}/s (`network.bandwidth`)",
-    /// The CPU of a machine is overloaded.
-    CpuOverloaded { machine: NodeId, cores: u16 } = "cpu-overloaded":
-        "more work than the cluster can do: the CPU on the machine of {machine} is busy all the \
-        time; it has {cores:core} (`cluster.cores`)",
-    /// The requests exceed the rate limit of an object store.
-    RequestsLimited { requests: u64, per: Span } = "requests-limited":
-        "more work than the cluster can do: the object store refuses requests all the time; it \
-        takes {requests:request} in {per:=} (`store.objects.requests`)",
-    /// No checkpoint completes, because writing the state takes longer than the timeout.
-    CheckpointsTooSlow { timeout: Span, rate: u64 } = "checkpoints-too-slow":
-        "no checkpoint completes: stores write {rate:byte}/s, and the state needs more time than \
-        `checkpoint.timeout`, which is {timeout:=}",
-    /// A task cannot load its snapshot before the run ends.
-    RestoreTooSlow { worker: NodeId, bandwidth: u64 } = "restore-too-slow":
-        "more work than the cluster can do: {worker} is still loading a snapshot, at \
-        {bandwidth:byte}/s (`cluster.restore-bandwidth`)",
+    /// The backlog grows even without faults. Rates are in thousandths of records per second.
+    Overloaded { most: u64, arrive: u64, bottleneck: Option<Bottleneck> } = "overloaded":
+        "more work than the cluster can do: even without faults the job manages about \
+        {most:milli} of {arrive:milli} records/s{bottleneck:; the bottleneck is *|}",
+    /// The job is stuck even without faults, and not with longer timeouts.
+    TimeoutsTooShort { bottleneck: Bottleneck } = "timeouts-too-short":
+        "more work than the cluster can do: even without faults the job advances only with longer \
+        timeouts (`checkpoint.timeout`, `acking.message-timeout`, `cluster.deploy-timeout`, \
+        `cluster.heartbeat-timeout`, `phases.lull`); the bottleneck is {bottleneck}",
     /// No checkpoint completes, because a snapshot is too large for the coordinators' memory.
     StateTooLarge { most: u64 } = "state-too-large":
         "no checkpoint completes: a task has more than {most:byte} of state, which is the maximum \
@@ -311,6 +291,10 @@ named! {
     /// A bolt fails with the same error after each restart, in a timer or on a timer's output.
     BoltFails { component: ComponentId, error: UserText } = "bolt-fails":
         "{component} fails again after each restart: {error}",
+    /// A bolt fails on records that come twice, also outside of the engine.
+    ReplayFails { component: ComponentId, error: UserText } = "replay-fails":
+        "{component} fails on records that at-least-once recovery delivers again: {error}; use \
+        exactly-once checkpoints, or remove duplicates before it",
     /// A child process has ended or broken the protocol. `output` is its last one.
     ProgramFails { component: ComponentId, error: UserText, output: UserText } = "program-fails":
         "{component} fails: {error}",

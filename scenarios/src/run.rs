@@ -11,7 +11,7 @@
 //! * During: a `topology_run` injects `faults`, does `service_restarts`, samples `termination` and
 //!   `load`, and lets `inspect` and `checkpoint_files` find what no process reports. `submitted`
 //!   has the other jobs of the world, and a `topic_sealer` ends a topic between two of them.
-//!   `limits` ends a run that takes too much.
+//!   `limits` ends a run that takes too much, and `overload` one that cannot keep up.
 //! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, `programs`,
 //!   `warnings` and the recovery time from `baseline`. `store_export` makes a [`savepoint`] for
 //!   another run.
@@ -55,6 +55,7 @@ mod faults;
 mod inspect;
 mod limits;
 mod other_jobs;
+mod overload;
 mod prepare;
 mod programs;
 pub mod savepoint;
@@ -402,7 +403,7 @@ impl Run {
         let cut_short = |run: &Run, panic: Option<Violation>| {
             let violations = [panic.as_slice(), run.observer().checkers.violations()].concat();
             let exceeded = run.limits.exceeded(&run.first.cluster);
-            conclusion::outcome(&run.first, violations, exceeded, None)
+            conclusion::outcome(&run.first, violations, exceeded)
         };
         let mut judged = match panic {
             // The world stopped in the middle of a handler, so the final checks would raise false

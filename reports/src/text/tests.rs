@@ -14,10 +14,12 @@ use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{TopicFacts, Why};
 use stormglass_sim::fault::DamageKind;
+use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
+use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{
     ClusterFinding as C, ElementKind, Finding as F, FindingTopology, Invariant, LogEntry,
@@ -507,7 +509,6 @@ fn every_reason_has_its_sentence() {
     let (component, task) = (cluster.component("count"), cluster.task("publish"));
     let (gone, restored, outputs, root) = (CHECKPOINT, OLDER, 12, root(7));
     let (outage, timeout) = (Span::secs(12), Span::secs(10));
-    let (latency, sync) = (Span::micros(100), Span::millis(5));
     let (store, worker) = (cluster.node(Role::Store, 1), cluster.node(Role::Supervisor, 1));
     let unfinished = |pending, failing| Why::Unfinished {
         what: UnfinishedRun { after: Span::secs(60), pending, crash_loop: failing, obstacle: None },
@@ -536,13 +537,8 @@ fn every_reason_has_its_sentence() {
         Why::CheckpointDestroyed { gone, restored },
         Why::AcknowledgedInputLost { gone, restored },
         Why::AllCheckpointsDestroyed,
-        Why::Overloaded { component, most: 81_600, arrive: 100_000 },
-        Why::DiskOverloaded { machine: store, bandwidth: 200_000_000, latency, sync },
-        Why::NetworkOverloaded { machine: worker, bandwidth: 125_000 },
-        Why::CpuOverloaded { machine: worker, cores: 1 },
-        Why::RequestsLimited { requests: 5, per: Span::secs(1) },
-        Why::CheckpointsTooSlow { timeout, rate: 2_900_000 },
-        Why::RestoreTooSlow { worker, bandwidth: 5_000 },
+        Why::Overloaded { most: 81_600, arrive: 100_000, bottleneck: Some(Bottleneck::Task(task)) },
+        Why::TimeoutsTooShort { bottleneck: Bottleneck::Device(store, Device::Disk) },
         Why::StateTooLarge { most: 5 * 1024 * 1024 },
         Why::EventLimit { limit: 1_000_000, task: Some(task) },
         Why::MemoryLimit { limit: 1_000_000, task: None },
@@ -574,6 +570,7 @@ fn every_reason_has_its_sentence() {
             error: error.clone(),
         },
         Why::BoltFails { component, error: error.clone() },
+        Why::ReplayFails { component, error: error.clone() },
         Why::ProgramFails { component, error: error.clone(), output: error.clone() },
         Why::NotRepeatable { component, why: error.clone() },
         Why::NeverAcked { component, note: error.clone() },
@@ -711,6 +708,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             repeated: 3,
             cause: None,
         },
+        Warning::FallsBehind { job: Name("enrich".into()), most: 26_700, arrive: 40_000 },
         Warning::WatermarkStood {
             bolt: bolt.clone(),
             time,

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use stormglass_cluster::observation::{AbortReason, Suspicion};
 use stormglass_format::budget::{DestroyedCopy, LossProof, quorum};
-use stormglass_format::scenario::Role;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_sim::fault::DamageKind;
 use stormglass_verdict::checks::{Skipped, Warning};
@@ -29,16 +28,7 @@ impl Names<'_> {
             );
         }
         let (template, facts) = why.told();
-        let text = self.fill(template, &facts, None);
-        match why {
-            Why::DiskOverloaded { machine, .. } | Why::NetworkOverloaded { machine, .. }
-                if matches!(self.places.role_of(*machine), Some((Role::Store, _))) =>
-            {
-                text + "; add stores (`cluster.stores`), or give checkpoints more time \
-                        (`checkpoint.timeout`)"
-            }
-            _ => text,
-        }
+        self.fill(template, &facts, None)
     }
 
     /// Explains why a check did not run.

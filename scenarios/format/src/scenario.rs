@@ -365,6 +365,12 @@ impl Scenario {
         self.phases.lull.unwrap_or(DEFAULT_LULL).max(self.max_recovery_time())
     }
 
+    /// Whether recovery may apply a record to the same state twice.
+    pub fn may_repeat_updates(&self) -> bool {
+        self.guarantee == Guarantee::AtLeastOnce
+            && (self.recovery.uses_acking() || self.barriers.mode == Guarantee::AtLeastOnce)
+    }
+
     /// Number of checkpoints from the arrival of a record until one covers it. A transactional
     /// spout reads each batch one interval late.
     pub fn checkpoints_per_record(&self) -> u64 {

@@ -68,6 +68,7 @@ impl GeneratedJob {
                 registry: &registry,
                 topology: None,
                 repeats_keys: false,
+                fails_on_replays: false,
             };
             draft.set("name", "'general'");
             let runs = [("any faults", 5), ("faults of services only", 2), ("long and calm", 1)];
@@ -81,7 +82,7 @@ impl GeneratedJob {
             ];
             draft.weighted("job", &kinds)(&mut draft);
             if !draft.has(("job", "shipped")) {
-                draft.add("thresholds", "'errors < 1'");
+                draft.add("thresholds", draft::NO_ERRORS);
                 draft.validate(&[]).map_err(|problem| {
                     let message =
                         format!("the valid job of seed {seed} is refused: {}", problem.message);
@@ -90,7 +91,7 @@ impl GeneratedJob {
                 })?;
             }
             draft.turn = seed;
-            match cluster::draw(&mut draft) {
+            match cluster::draw(&mut draft).and_then(|()| draft.allow_errors_of_replays()) {
                 Ok(()) => return Ok(draft.job),
                 Err(problem) => (refused, last_refusal) = (draft.job.refused, Some(problem)),
             }

@@ -1,13 +1,9 @@
-//! Utilization of components and machines.
+//! Utilization of components.
 
 use stormglass_api::ids::TaskId;
 use stormglass_api::topology::Component;
 use stormglass_engine::worker::Worker;
-use stormglass_sim::machine::Device;
-use stormglass_sim::node::MachineId;
-use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_sim::units::Rate;
 
 use super::milli_per_second;
 use super::useful_work::WorkTracker;
@@ -17,13 +13,10 @@ use crate::outcome::{ComponentFacts, LoadFacts};
 #[cfg(test)]
 mod tests;
 
-/// Share of the time, in millionths, above which a device counts as saturated.
-const SATURATION_PPM: u64 = 900_000;
-
 /// Number of sample intervals between two sparse samples; prime, to meet all phases of the job.
 const SPARSE_STRIDE: u64 = 23;
 
-/// Samples the load of tasks and machines, like Flink's former back-pressure sampling.
+/// Samples the load of tasks, like Flink's former back-pressure sampling.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LoadSampler {
     /// Whether few samples visit the channels. A scaled run is long, and has few records.
@@ -40,25 +33,6 @@ pub(crate) struct LoadSampler {
     waiting: Vec<u64>,
     /// Maximum sampled memory of all processes together, in bytes.
     pub(crate) peak_memory: u64,
-    devices: DeviceSamples,
-}
-
-/// Samples of device activity while the job waits for a checkpoint or a restore.
-#[derive(Clone, Debug, Default)]
-struct DeviceSamples {
-    /// Start of the sampling period: a time and a number of completed checkpoints.
-    since: (Instant, u64),
-    samples: u64,
-    busy: SortedMap<(MachineId, Device), u64>,
-    /// Total bytes transferred by the stores' disks, at the first and at the last sample.
-    store_bytes: Option<(u64, u64)>,
-    /// Number of samples since the stores' disks last transferred data.
-    idle_samples: u64,
-    /// Number of samples at which the stores' disks had transferred data within the last second.
-    active_samples: u64,
-    /// Time of the first sample, and the number of requests that the object store had accepted by
-    /// then.
-    requests: Option<(Instant, u64)>,
 }
 
 impl LoadSampler {
@@ -93,67 +67,6 @@ impl LoadSampler {
                 |to, tuples| waiting[task_index(to)] += tuples,
             );
         }
-    }
-
-    /// Samples the devices while the job waits for them. A change of `since` (a time and a number
-    /// of completed checkpoints) discards the earlier samples.
-    pub(crate) fn sample_devices(
-        &mut self,
-        since: (Instant, u64),
-        busy: impl Iterator<Item = (MachineId, Device)>,
-        stored: u64,
-    ) {
-        if self.devices.since != since {
-            self.devices = DeviceSamples { since, ..DeviceSamples::default() };
-        }
-        self.devices.samples += 1;
-        busy.for_each(|device| *self.devices.busy.entry(device).or_default() += 1);
-        let (first, last) = self.devices.store_bytes.unwrap_or((stored, stored));
-        self.devices.store_bytes = Some((first, stored));
-        self.devices.idle_samples = if stored > last { 0 } else { self.devices.idle_samples + 1 };
-        self.devices.active_samples +=
-            u64::from(SAMPLE_INTERVAL * self.devices.idle_samples < Span::secs(1));
-    }
-
-    /// Returns the stores' throughput in bytes per second, if they were active almost continuously
-    /// for about `waited` or longer.
-    pub(crate) fn store_throughput(&self, waited: Span) -> Option<u64> {
-        let DeviceSamples { samples, active_samples, store_bytes, .. } = self.devices;
-        let (first, last) = store_bytes?;
-        let sampled = SAMPLE_INTERVAL * samples;
-        let is_saturated = active_samples * 1_000_000 > samples * SATURATION_PPM;
-        (sampled >= waited.scale(9, 10) && last > first && is_saturated)
-            .then(|| milli_per_second(last - first, sampled) / 1_000)
-    }
-
-    /// Samples the number of requests that the object store has accepted. Call it after
-    /// `sample_devices`.
-    pub(crate) fn sample_requests(&mut self, now: Instant, accepted: u64) {
-        self.devices.requests.get_or_insert((now, accepted));
-    }
-
-    /// Whether the object store has run at more than two thirds of its request limit for at least
-    /// `waited`. Refused requests are retried later.
-    pub(crate) fn is_rate_limited(
-        &self,
-        limit: Rate,
-        waited: Span,
-        now: Instant,
-        accepted: u64,
-    ) -> bool {
-        let Some((since, before)) = self.devices.requests else { return false };
-        let needed = limit.time_for(accepted.saturating_sub(before));
-        now.since(since) >= waited && needed.scale(3, 2) > now.since(since)
-    }
-
-    /// Returns the busiest device, if it is saturated and the samples cover at least `waited`.
-    pub(crate) fn saturated_device(&self, waited: Span) -> Option<(MachineId, Device)> {
-        let DeviceSamples { samples, busy, .. } = &self.devices;
-        if SAMPLE_INTERVAL * *samples < waited {
-            return None;
-        }
-        let (device, times) = busy.iter().max_by_key(|(_, times)| **times)?;
-        (times * 1_000_000 > samples * SATURATION_PPM).then_some(*device)
     }
 
     /// Returns the load of each component, from `from` until the last execution.

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::{Component, Topology};
 use stormglass_cluster::observation::Observation;
 use stormglass_sim::sorted::SortedMap;
@@ -34,8 +34,6 @@ pub(crate) struct WorkTracker {
     max_progress: Vec<u64>,
     /// Number of executions that each task has lost to restores.
     lost: Vec<u64>,
-    /// By task: the part of the input that its tuples came from.
-    covered: Vec<InputCoverage>,
     /// The fault phase; only this time is measured.
     fault_phase: Between<Instant>,
     /// Time and progress of each component at the start of the fault phase.
@@ -44,29 +42,11 @@ pub(crate) struct WorkTracker {
     at_end: Option<(Instant, Vec<u64>)>,
 }
 
-/// Share of the input that a task has processed, in units of 2^-32: the total of earlier
-/// generations, and the range of the newest one. Input that is processed twice counts twice.
-#[derive(Clone, Debug, Default)]
-struct InputCoverage {
-    before: u64,
-    newest: Option<(u64, u64)>,
-}
-
-impl InputCoverage {
-    fn total(&self) -> u64 {
-        self.before + self.newest.map_or(0, |(from, to)| to.saturating_sub(from))
-    }
-}
-
-/// The whole input, in the units of `InputCoverage`.
-pub(super) const WHOLE_INPUT: u64 = 1 << 32;
-
 impl WorkTracker {
     pub(super) fn new(topology: &Arc<Topology>, fault_phase: Between<Instant>) -> Self {
         WorkTracker {
             executed: vec![0; usize::from(topology.tasks())],
             lost: vec![0; usize::from(topology.tasks())],
-            covered: vec![InputCoverage::default(); usize::from(topology.tasks())],
             at_checkpoint: SortedMap::new(),
             max_progress: vec![0; topology.components().len()],
             fault_phase,
@@ -80,15 +60,6 @@ impl WorkTracker {
     #[inline]
     pub(super) fn on_executed(&mut self, task: TaskId, inputs: u64) {
         self.executed[usize::from(task.0) - 1] += inputs;
-    }
-
-    /// Extends a task's coverage by the input positions of a batch's first and last tuple, in units
-    /// of 2^-32.
-    #[inline]
-    pub(super) fn extend_coverage(&mut self, task: TaskId, first: u64, last: u64) {
-        let newest = &mut self.covered[usize::from(task.0) - 1].newest;
-        let (from, to) = newest.unwrap_or((first, last));
-        *newest = Some((from, to.max(last)));
     }
 
     pub(super) fn on_observation(
@@ -123,9 +94,6 @@ impl WorkTracker {
                 for (lost, (before, kept)) in self.lost.iter_mut().zip(kept) {
                     *lost += before.saturating_sub(*kept);
                 }
-                for covered in &mut self.covered {
-                    *covered = InputCoverage { before: covered.total(), newest: None };
-                }
             }
             _ => {}
         }
@@ -140,24 +108,6 @@ impl WorkTracker {
     /// Returns the CPU time that a task has spent on tuples.
     pub(crate) fn busy_time(&self, task: TaskId) -> Span {
         self.topology.component_of(task).cpu * self.executions(task)
-    }
-
-    /// Returns the component of the busiest task, and the extrapolated time that this task needs
-    /// for the whole input. For an unfinished job the estimate uses the task's input coverage,
-    /// because tuples of records that were read may still be queued or were lost in a restart.
-    pub(super) fn slowest(
-        &self,
-        read: u64,
-        records: u64,
-        finished: bool,
-    ) -> Option<(ComponentId, Span)> {
-        let tasks = (1..=self.topology.tasks()).map(TaskId);
-        let task = tasks.max_by_key(|task| self.busy_time(*task))?;
-        let needed = match self.covered[usize::from(task.0) - 1].total() {
-            covered if covered > 0 && !finished => self.busy_time(task).scale(WHOLE_INPUT, covered),
-            _ => self.busy_time(task).scale(records, read.max(1)),
-        };
-        Some((self.topology.component_of(task).id, needed))
     }
 
     /// Returns the highest progress that each component has reached.

@@ -28,6 +28,14 @@ impl RunOutcome {
         }
     }
 
+    /// Whether the run has more restarts or aborted checkpoints than a threshold allows.
+    pub(crate) fn exceeds_timeout_limits(&self, thresholds: &[Threshold]) -> bool {
+        let limits = thresholds.iter().filter(|limit| limit.limits_failures());
+        limits
+            .filter(|limit| limit.metric != Metric::Errors)
+            .any(|limit| self.metric(limit.metric).is_some_and(|found| !limit.is_met(found)))
+    }
+
     /// Returns the value of a metric, or `None` without a sample (for example, the recovery time
     /// without faults).
     pub fn metric(&self, metric: Metric) -> Option<MetricValue> {

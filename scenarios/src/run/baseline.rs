@@ -4,7 +4,6 @@ use stormglass_format::scenario::{RecoveryMechanism, UnknownRecovery};
 use stormglass_sim::time::Instant;
 
 use super::faults::injection_time;
-use super::inspect::load;
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use crate::metrics::{Baseline, FaultHistory, RecoveryMeasurement, Timeliness};
@@ -60,7 +59,7 @@ pub(super) fn take_baseline(run: &mut TopologyRun) -> Result<Baseline, UnknownRe
         return Err(UnknownRecovery::BaselineRestarts);
     }
     if !run.progress.has_finished(&run.cluster)
-        || load::overload_reason(&run.load, &run.cluster, &run.progress).is_some()
+        || run.suspected_overload().is_some_and(|overload| !overload.is_tolerable())
     {
         return Err(UnknownRecovery::BaselineUnfinished);
     }

@@ -20,18 +20,19 @@ use crate::outcome::{Cause, InputFacts, RunOutcome, Unjudged, Verdict, Why};
 
 pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     if run.cluster.setup.cannot_start() {
-        return outcome(run, Vec::new(), None, None);
+        return outcome(run, Vec::new(), None);
     }
     if run.is_input_broken() {
         let violations = run.cluster.world.watcher().checkers.violations().to_vec();
-        return outcome(run, violations, None, None);
+        return outcome(run, violations, None);
     }
+    run.try_overload();
+    let overload = run.overload.proved();
     let TopologyRun { cluster, faults, services, progress, event_times, .. } = run;
     if progress.complete_at.is_none() {
         loss_proofs::prove_losses(cluster, faults);
     }
     let crash_loop = services.failing_services(cluster, faults);
-    let overload = load::overload_reason(&run.load, cluster, progress);
     let now = cluster.world.now();
     let pending =
         cluster.world.watcher().checkers.pending().filter(|_| progress.complete_at.is_none());
@@ -57,16 +58,14 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     let is_last = true;
     cluster.sample_gauges(is_last);
     let violations = cluster.world.watcher().checkers.violations().to_vec();
-    outcome(run, violations, None, overload)
+    outcome(run, violations, None)
 }
 
-/// Builds the outcome. `exceeded` is the limit that ended the run, and `overload` the reason why
-/// the load exceeds the capacity of the cluster.
+/// Builds the outcome. `exceeded` is the limit that ended the run.
 pub(super) fn outcome(
     run: &TopologyRun,
     violations: Vec<Violation>,
     exceeded: Option<Why>,
-    overload: Option<Why>,
 ) -> RunOutcome {
     let TopologyRun { cluster, faults, progress, event_times, .. } = run;
     let Setup { scenario, log, plan, bugs, .. } = &*cluster.setup;
@@ -144,6 +143,12 @@ pub(super) fn outcome(
         }
     }
     let upstream = cluster.setup.topic.as_ref().filter(|topic| !topic.held);
+    let overload = run.overload.proved();
+    let severe_overload = overload.filter(|overload| {
+        !overload.is_tolerable()
+            || progress.complete_at.is_none()
+            || outcome.exceeds_timeout_limits(&scenario.thresholds)
+    });
     if !violations.is_empty() {
         outcome.verdict = Verdict::Broken { violations };
     } else if let Some(why) = exceeded {
@@ -154,8 +159,8 @@ pub(super) fn outcome(
         outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
     } else if let Some(unjudged) = observer.checkers.unjudged() {
         outcome.verdict = Verdict::CouldNotJudge(unjudged);
-    } else if let Some(why) = overload {
-        outcome.verdict = Verdict::CouldNotJudge(Unjudged::overloaded(why));
+    } else if let Some(overload) = severe_overload {
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged::overloaded(overload.why()));
     } else if let Some(why) = observer.sums.as_ref().and_then(|sums| sums.error.clone()) {
         outcome.verdict = Verdict::CouldNotJudge(Unjudged::job_failed(why));
     } else if let Some(violations) = sink_rows::check_expected_rows(cluster, progress, &mut outcome)
@@ -175,6 +180,9 @@ pub(super) fn outcome(
     outcome.checks.cold_sort_by_key(|result| result.check);
     outcome.warnings = warnings::of_run(cluster, progress, event_times, &outcome);
     account_for_inputs(scenario, &mut outcome);
+    if let (Some(tolerable), None) = (overload, severe_overload) {
+        outcome.warnings.extend(tolerable.warning(cluster.setup.topology.name()));
+    }
     programs::judge(cluster, &mut outcome);
     upgrade::report_damage(scenario, &mut outcome);
     outcome

@@ -16,6 +16,9 @@ const GRACE_PERIOD: Span = Span::secs(3);
 /// Minimum time between two samples of the commits.
 const COMMIT_SAMPLES: Span = Span::secs(1);
 
+/// Number of lulls for which a job may keep a resource saturated without progress.
+const MAX_BUSY_LULLS: u64 = 10;
+
 /// The progress of a job, and the time that it has to finish.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
@@ -28,7 +31,9 @@ pub(super) struct Progress {
     pub complete_at: Option<Instant>,
     progress: u64,
     /// Time at which `progress` last rose.
-    advanced_at: Instant,
+    pub advanced_at: Instant,
+    /// Time until which a busy job continues although it is out of time.
+    overtime_until: Instant,
     commits: u64,
     /// Time at which `commits` last rose, or nothing waited for a commit.
     committed_at: Instant,
@@ -81,12 +86,7 @@ impl Progress {
     }
 
     /// Whether the run should end: the grace period after all work has passed, or the deadline has.
-    pub(super) fn is_over(
-        &self,
-        cluster: &SimulatedCluster,
-        faults: &FaultInjector,
-        is_overloaded: impl Fn() -> bool,
-    ) -> bool {
+    pub(super) fn is_over(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
         let (now, observer) = (cluster.world.now(), cluster.world.watcher());
         if let Some(at) = observer.checkers.aborted_at() {
             return observer.checkers.has_fatal_error() || now >= at + grace_period(cluster);
@@ -101,11 +101,47 @@ impl Progress {
                 && !matches!(observer.checkers.pending(), Some(Pending::Outputs { .. }));
             return has_settled || now >= self.deadline(faults);
         }
-        // A job that makes progress gets more time, unless it is overloaded.
-        let is_out_of_time = no_faults_left
-            && now >= self.deadline(faults)
-            && (now >= self.advanced_at + self.lull || is_overloaded());
-        is_out_of_time || self.standstill(cluster, faults) >= self.lull && !is_overloaded()
+        self.is_out_of_time(cluster, faults) && now >= self.overtime_until
+    }
+
+    /// Whether a running job should have finished, or has stood still between two faults.
+    pub(super) fn is_overdue(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
+        let is_late = faults.next_due().is_none() && cluster.world.now() >= self.deadline(faults);
+        self.complete_at.is_none()
+            && (is_late || self.standstill(cluster, faults) >= self.lull)
+            && cluster.world.watcher().checkers.aborted_at().is_none()
+    }
+
+    /// Whether the job is overdue, and has not advanced for a whole lull.
+    pub(super) fn is_out_of_time(
+        &self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+    ) -> bool {
+        self.is_overdue(cluster, faults) && cluster.world.now() >= self.advanced_at + self.lull
+    }
+
+    /// Notes that a resource works off a backlog, which gives the job another lull.
+    pub(super) fn on_busy(&mut self, now: Instant, faults: &FaultInjector) {
+        if now < self.advanced_at.max(faults.healed_at) + self.lull * MAX_BUSY_LULLS {
+            self.overtime_until = now + self.lull;
+        }
+    }
+
+    /// Whether the job has advanced lately, after the end of its input.
+    pub(super) fn is_advancing(&self, now: Instant) -> bool {
+        now < self.advanced_at + self.lull.scale(1, 2)
+    }
+
+    /// Returns the time of the last progress, completed checkpoint or fault.
+    pub(super) fn stuck_since(
+        &self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+    ) -> Instant {
+        let since = self.advanced_at.max(faults.healed_at);
+        let takes_checkpoints = cluster.setup.scenario.recovery.takes_checkpoints();
+        if takes_checkpoints { since.max(self.committed_at) } else { since }
     }
 
     /// Returns how long the job has left its work undone without faults, while more are to come.

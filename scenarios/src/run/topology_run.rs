@@ -4,12 +4,14 @@ use stormglass_sim::time::Instant;
 
 use super::cluster::SimulatedCluster;
 use super::faults::FaultInjector;
+use super::inspect::load::ResourceSampler;
 use super::inspect::{Inspector, load};
 use super::other_jobs::topic_sealer::TopicSealer;
 use super::service_restarts::ServiceRestarter;
 use super::termination::Progress;
 use crate::metrics::event_times::EventTimes;
 use crate::metrics::{LoadSampler, RecoveryMeasurement};
+use crate::outcome::overload::OverloadTrial;
 
 /// The parts that drive and measure one topology.
 #[derive(Clone, Debug)]
@@ -21,6 +23,8 @@ pub(super) struct TopologyRun {
     pub progress: Progress,
     pub sealer: TopicSealer,
     pub load: LoadSampler,
+    pub resources: ResourceSampler,
+    pub overload: OverloadTrial,
     /// Event time in the partitions of the input.
     pub event_times: EventTimes,
     pub recovery_measurement: RecoveryMeasurement,
@@ -40,6 +44,8 @@ impl TopologyRun {
             inspector: Inspector::default(),
             progress: Progress::new(&cluster.setup),
             load: LoadSampler::new(cluster.setup.scenario.effective_scale() > 1),
+            resources: ResourceSampler::default(),
+            overload: OverloadTrial::Untried,
             event_times: EventTimes::default(),
             recovery_measurement: RecoveryMeasurement::Off,
             cluster,
@@ -79,12 +85,19 @@ impl TopologyRun {
         progress.sample(cluster, now);
         let is_last = false;
         cluster.sample_gauges(is_last);
-        load::sample(&mut self.load, cluster, faults, progress, now);
+        load::sample(&mut self.load, cluster, now);
+        self.resources.sample(cluster, faults, progress);
         inspector.inspect(cluster, faults, &mut self.event_times);
         let suspects = cluster.world.watcher().metrics.detection.suspects();
         let deaths: Vec<_> = suspects.map(|node| (node, cluster.world.died_at(node))).collect();
         cluster.world.watcher_mut().metrics.sample(now, &deaths);
         progress.sample_completion(cluster, now);
+        if progress.is_overdue(cluster, faults) {
+            if self.resources.while_stuck.is_saturated() || is_loading_state(cluster) {
+                progress.on_busy(now, faults);
+            }
+            self.try_overload();
+        }
         if self.sealer.is_open() && (self.progress.complete_at.is_some() || self.is_job_over()) {
             self.sealer.seal(&mut self.cluster);
         }
@@ -114,7 +127,13 @@ impl TopologyRun {
 
     fn is_job_over(&self) -> bool {
         let TopologyRun { cluster, faults, progress, .. } = self;
-        let is_overloaded = || load::overload_reason(&self.load, cluster, progress).is_some();
-        progress.is_over(cluster, faults, is_overloaded)
+        let is_overloaded = self.overload.proved().is_some_and(|overload| !overload.is_tolerable());
+        is_overloaded || progress.is_over(cluster, faults)
     }
+}
+
+fn is_loading_state(cluster: &SimulatedCluster) -> bool {
+    let mut workers = cluster.current_workers();
+    workers
+        .any(|(node, worker)| worker.is_loading_state() && cluster.world.is_working(node.machine))
 }

@@ -396,6 +396,9 @@ impl FailoverStudy<'_> {
                 Verdict::CouldNotJudge(why) if why.cause == Cause::JobFailed => {
                     return Ok(Err(NoRecovery::GivesUp));
                 }
+                Verdict::CouldNotJudge(why) if why.cause == Cause::Overloaded => {
+                    return Ok(Err(NoRecovery::Overloaded));
+                }
                 _ => {}
             }
             let restart = outcome

@@ -144,6 +144,10 @@ named! {
         = "rows-tolerated":
         "{sink} has {lost:row} lost, {changed} changed and {repeated} repeated against the run \
          without faults{cause:: *|}",
+    /// The job has finished, but its backlog grew until the end of its input.
+    FallsBehind { job: Name, most: u64, arrive: u64 } = "falls-behind":
+        "the latency of {job} grows as long as input arrives: even without faults it manages \
+        about {most:milli} of {arrive:milli} records/s",
     /// One partition held back the watermark of a bolt while others advanced.
     WatermarkStood { bolt: Name, time: Span, spout: Name, topic: Name,
         partition: u16, newest: Option<Name>, idles: bool } = "watermark-stood":

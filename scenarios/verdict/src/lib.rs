@@ -5,7 +5,10 @@
 //! * [`checks`]: the checks that ran, the reasons why others did not, and warnings.
 //! * The [`report`] of a run collects both. In a traced run it also keeps the [`expectations`].
 //! * The [`layout`] of a cluster names the processes of a finding.
+//!
+//! [`bottleneck`] names the resource that limits an overloaded job.
 
+pub mod bottleneck;
 pub mod checks;
 pub mod expectations;
 pub mod finding;

@@ -55,3 +55,31 @@ fn wrong_rows_of_generated_scripts_have_causes() {
     }
     assert!(unexplained.is_empty(), "{}", unexplained.join("\n"));
 }
+
+/// The first three overload an object store. In the others a replay repeats a key of
+/// `JSON_OBJECTAGG`.
+#[test]
+#[ignore = "slow: jobs that do not finish"]
+fn seeds_that_were_false_alarms_are_not_broken() {
+    for seed in [843, 103_512, 108_850, 953, 1_060, 1_192, 1_451, 105_722, 107_235, 7_001_962] {
+        let counts = generated::run(seed..seed + 1);
+        let [broken, _, internal] = counts.verdicts();
+        assert_eq!((broken, internal), (0, 0), "{counts}");
+    }
+}
+
+#[test]
+fn aggregating_sinks_get_only_integers() {
+    for topology in ["card-fraud", "checked-words", "machine-load", "word-count"] {
+        let job = GeneratedJob::draw_among(0, &|(dimension, name)| match dimension {
+            "job" => name == "shipped",
+            "shipped topology" => name == topology,
+            "run" => name == "long and calm",
+            "recovery" => name == "micro-batches",
+            "sink" => name == "aggregating",
+            _ => true,
+        });
+        let verdict = generated::run_and_check(generated::setup_of(&job, &[]).unwrap());
+        assert!(verdict.is_ok(), "{topology}: {verdict:?}");
+    }
+}

@@ -84,7 +84,7 @@ const REWRITES: &str = "sink.rewrite-after = '<<2KiB|4MiB>>'";
 pub(super) const SINK: &[ClusterOption] = options! {
     "as it is", 3, "log-rewritten": [REWRITES],
     "slow receiver", 1: ["sink.service = '200us'"],
-    "aggregating", 5: [REWRITES] => |draft| sinks(draft, "aggregating", &[]),
+    "aggregating", 5: [REWRITES] => aggregate_results,
     "plain", 1, "flush-not-awaited": [REWRITES]
             => |draft| sinks(draft, "plain", &[]),
     "idempotent", 1, "flush-not-awaited": [REWRITES] => |draft| sinks(draft, "idempotent", &[]),
@@ -140,4 +140,10 @@ fn sinks(draft: &mut Draft<'_>, kind: &str, services: &[&str]) {
     if !is_exact && !draft.job.settings.contains_key("guarantee") {
         draft.set_all(&[AT_LEAST_ONCE]);
     }
+}
+
+/// Makes all sinks add up their results, except that for dead letters, which are texts.
+fn aggregate_results(draft: &mut Draft<'_>) {
+    sinks(draft, "aggregating", &[]);
+    draft.job.settings.remove("topology.sinks.dead-letters");
 }

@@ -10,6 +10,8 @@ use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_topologies::Registry;
 
+pub(super) const NO_ERRORS: &str = "'errors < 1'";
+
 /// A dimension and one of its alternatives, such as `("recovery", "changelog")`.
 pub type Feature = (&'static str, &'static str);
 
@@ -87,6 +89,8 @@ pub(super) struct Draft<'a> {
     /// Whether a replay writes the same keys to each sink, whatever the order of its records. Only
     /// then is an idempotent sink exactly-once.
     pub(super) repeats_keys: bool,
+    /// Whether an operator must fail if it gets a record twice.
+    pub(super) fails_on_replays: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -244,15 +248,39 @@ impl Draft<'_> {
         })
     }
 
+    /// Whether the last field of each result is an integer, which an aggregating sink can add.
+    fn has_integer_results(&self) -> bool {
+        let has_only_a_key = self.topology.iter().any(|topology| {
+            topology.sinks().flat_map(|sink| &sink.inputs).any(|input| {
+                let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+                stream.fields.0.len() == 1
+            })
+        });
+        if self.has(("job", "topology")) {
+            self.has(("operators", "untimed")) && !has_only_a_key
+        } else {
+            !["card-fraud", "machine-load"].iter().any(|name| self.has(("shipped topology", name)))
+        }
+    }
+
+    /// Drops the claim that no task fails, if a legal replay makes the job fail.
+    pub(super) fn allow_errors_of_replays(&mut self) -> Result<(), Diagnostic> {
+        if self.fails_on_replays
+            && self.job.scenario(self.overrides)?.may_repeat_updates()
+            && let Some(thresholds) = self.job.settings.get_mut("thresholds")
+        {
+            *thresholds = thresholds.replace(&format!("    {NO_ERRORS},\n"), "");
+        }
+        Ok(())
+    }
+
     /// Returns the allowed alternatives, and records them as offered.
     fn offer<T: Copy>(&mut self, dimension: &'static str, all: &[Weighted<T>]) -> Vec<Weighted<T>> {
         let mut all = all.to_vec();
         let is_comparable = self.has(("result comparable", "if possible"));
-        // An aggregating sink adds integers.
-        let has_other_values = self.has(("job", "topology")) && !self.has(("operators", "untimed"));
         all.retain(|(name, ..)| {
             (self.allowed)((dimension, name))
-                && !((dimension, *name) == ("sink", "aggregating") && has_other_values)
+                && ((dimension, *name) != ("sink", "aggregating") || self.has_integer_results())
                 && !(is_comparable && blurs_result((dimension, name)))
         });
         self.job.offered.extend(all.iter().map(|(name, ..)| (dimension, *name)));

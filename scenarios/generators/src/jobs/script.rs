@@ -261,6 +261,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         }
     }
     let text = format!("{}\n{inserts}{}", script.statements.join("\n"), recorded_values(draft));
+    // As in Flink, it refuses a key that comes twice.
+    draft.fails_on_replays = inserts.contains("JSON_OBJECTAGG");
     hazards.retain(|hazard| !hazard.is_empty());
     hazards.sort_unstable();
     hazards.dedup();

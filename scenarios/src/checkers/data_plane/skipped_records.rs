@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
-use stormglass_api::log::InputLog;
+use stormglass_api::log::{InputLog, PartitionLog};
 use stormglass_api::topology::{Component, SourceKind};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
@@ -59,12 +59,20 @@ pub(crate) struct PoisonInputChecker {
     repeated: SortedMap<(ComponentId, String), RepeatedError>,
     /// The first error that was proved permanent, and the time of the proof.
     permanent_error: Option<(Instant, Why)>,
+    last_failure: Option<TaskError>,
     /// By partition: the first record that was not dropped on request.
     truncated: SortedMap<Partition, u64>,
     /// By partition: the broker's last reported start offset.
     starts: SortedMap<Partition, u64>,
     /// By partition: the record at which a source stopped, and the first offset still available.
     lost: SortedMap<Partition, (Root, u64)>,
+}
+
+#[derive(Clone, Debug)]
+struct TaskError {
+    at: Instant,
+    component: ComponentId,
+    error: ComponentError,
 }
 
 /// Failures of a component with one error.
@@ -91,6 +99,7 @@ impl Checker for PoisonInputChecker {
             child_failure: None,
             repeated: SortedMap::new(),
             permanent_error: None,
+            last_failure: None,
             clock_ppm: run.clock_ppm,
             last_executed: None,
             failures: SortedMap::new(),
@@ -145,6 +154,8 @@ impl PoisonInputChecker {
                 .get_or_insert((now, Why::ProgramFails { component: component.id, error, output }));
             return;
         }
+        self.last_failure =
+            Some(TaskError { at: now, component: component.id, error: error.clone() });
         let times = self.failures.get(&(component.id, root)).map_or(0, |(times, _)| *times);
         self.failures.insert((component.id, root), (times + 1, error.clone()));
         // The results of a timer belong to the record whose watermark happened to reach it.
@@ -299,6 +310,25 @@ impl PoisonInputChecker {
     /// Returns an entry of `lost` whose record completed checkpoints have not passed.
     fn uncommitted_loss(&self, committed: impl Fn(Partition) -> u64) -> Option<(Root, u64)> {
         self.lost.values().copied().find(|(next, _)| committed(next.partition()) <= next.offset())
+    }
+
+    /// Returns the reason why a job still fails at `now`, if a legal replay explains that: outside
+    /// the engine the bolt accepts the input, and fails if each record comes twice.
+    pub(crate) fn replay_proof(&self, now: Instant) -> Option<Unjudged> {
+        let Self { scenario, dataflow, log, .. } = self;
+        let TaskError { at, component, error } = self.last_failure.as_ref()?;
+        let is_recent = now < *at + scenario.drain_timeout().scale(1, 2);
+        let can_evaluate = dataflow.topology.externals().next().is_none();
+        if !(is_recent && can_evaluate && scenario.may_repeat_updates()) {
+            return None;
+        }
+        let twice = |partition: &PartitionLog| {
+            PartitionLog::from_iter(partition.records().flat_map(|record| [record.clone(), record]))
+        };
+        let (failing, _) = fails_on_input(dataflow, &log.partitions.iter().map(twice).collect())?;
+        let why = Why::ReplayFails { component: *component, error: error.into() };
+        (failing == usize::from(component.0) && fails_on_input(dataflow, log).is_none())
+            .then(|| Unjudged::job_failed(why))
     }
 
     /// Returns the reason why the run cannot finish, if it is proved.

@@ -1,31 +1,26 @@
-//! Samples the load of tasks and machines, and diagnoses overload.
+//! Samples the load of tasks and machines.
 
-use stormglass_cluster::observation::AbortReason;
-use stormglass_cluster::probes::Probe;
+use stormglass_api::ids::TaskId;
 use stormglass_engine::node::Node;
-use stormglass_engine::state_backend::MAX_MEMORY_STATE_BYTES;
 use stormglass_format::scenario::{Phase, Role};
 use stormglass_sim::machine::Device;
-use stormglass_sim::node::NodeId;
-use stormglass_sim::time::Instant;
-use stormglass_sim::units::Rate;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::layout::ClusterLayout;
 
 use crate::metrics::LoadSampler;
-use crate::outcome::{ResourceFacts, Why};
+use crate::metrics::utilization::Utilization;
+use crate::outcome::ResourceFacts;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::FaultInjector;
 use crate::run::termination::Progress;
 
-/// Samples which tasks are under back-pressure, how many tuples wait for each, how much memory
-/// is in use, and which devices are busy.
-pub(crate) fn sample(
-    load: &mut LoadSampler,
-    cluster: &SimulatedCluster,
-    faults: &FaultInjector,
-    progress: &Progress,
-    now: Instant,
-) {
+/// Time between two samples of resources; 7 is prime, to meet all phases of the job.
+const RESOURCE_INTERVAL: Span = Span::millis(700);
+
+/// Samples which tasks are under back-pressure, how many tuples wait for each, and how much memory
+/// is in use.
+pub(crate) fn sample(load: &mut LoadSampler, cluster: &SimulatedCluster, now: Instant) {
     let world = &cluster.world;
     load.peak_memory = load.peak_memory.max(world.memory_in_use());
     let nodes = world.nodes().filter(|node| cluster.layout.contains(*node));
@@ -36,39 +31,6 @@ pub(crate) fn sample(
     });
     let work = world.watcher().metrics.work_done();
     load.sample_tasks(now, work, cluster.setup.topology.tasks(), workers);
-
-    let since = faults.healed_at.max(Instant::ZERO + progress.input_duration);
-    let since = if faults.next_due().is_some() { faults.healed_at } else { since };
-    if now <= since || progress.complete_at.is_some() {
-        return;
-    }
-    let completed = world.watcher().metrics.completed_checkpoints();
-    let phases = world.watcher().phases(now);
-    let startup_phases = [Phase::Deployment, Phase::Restore, Phase::Rescale];
-    let is_starting = startup_phases.iter().any(|phase| phases.contains(*phase));
-    let is_waiting = is_starting
-        || !phases.contains(Phase::BetweenCheckpoints)
-        || !cluster.setup.scenario.recovery.takes_checkpoints();
-    if is_waiting {
-        let machines = cluster.layout.machines().chain(cluster.layout.shared_machines());
-        let devices = machines.flat_map(|machine| Device::ALL.map(|device| (machine, device)));
-        let stores = cluster.layout.machines_of(Role::Store).into_iter();
-        // Deployments that time out go to the workers in turn, so the first stands for all.
-        let workers = cluster.layout.machines_of(Role::Worker);
-        let is_busy = |&(machine, device): &(_, Device)| match is_starting
-            && workers.first() == Some(&machine)
-        {
-            true => workers.iter().any(|worker| world.is_busy(*worker, device)),
-            false => world.is_busy(machine, device),
-        };
-        load.sample_devices(
-            (since, completed),
-            devices.filter(is_busy),
-            stores.filter_map(|machine| world.usage(machine)).map(|usage| usage.disk).sum(),
-        );
-        let requests = store_requests(cluster);
-        load.sample_requests(now, requests);
-    }
 }
 
 pub(crate) fn resources(load: &LoadSampler, cluster: &SimulatedCluster) -> ResourceFacts {
@@ -81,92 +43,106 @@ pub(crate) fn resources(load: &LoadSampler, cluster: &SimulatedCluster) -> Resou
     total
 }
 
-/// Returns the reason if the job is overloaded. With an explicit `phases.lull`, a finished job
-/// is never overloaded.
-pub(crate) fn overload_reason(
-    load: &LoadSampler,
-    cluster: &SimulatedCluster,
-    progress: &Progress,
-) -> Option<Why> {
-    let finished = progress.complete_at.is_some();
-    if finished && cluster.setup.scenario.phases.lull.is_some() {
-        return None;
-    }
-    let metrics = &cluster.world.watcher().metrics;
-    let scale = cluster.setup.scenario.effective_scale();
-    let service = cluster.setup.scenario.sink.service * scale;
-    let too_slow = metrics.overloaded_component(cluster.world.now(), finished, service, scale);
-    let obstacle = || {
-        state_too_large(cluster)
-            .or_else(|| saturated_machine(load, cluster))
-            .or_else(|| store_rate_limited(load, cluster))
-            .or_else(|| checkpoints_too_slow(load, cluster))
-            .or_else(|| restore_too_slow(cluster))
-    };
-    too_slow.or_else(|| obstacle().filter(|_| !finished))
+/// Samples which resources an unfinished job keeps busy.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ResourceSampler {
+    pub during_input: Utilization,
+    /// Since the last fault or progress, except between two checkpoints.
+    pub while_stuck: Utilization,
+    sampled_at: Instant,
+    /// The totals at the last sample.
+    totals: WorkTotals,
 }
 
-/// Returns the number of requests that the object store has accepted; 0 without one.
-fn store_requests(cluster: &SimulatedCluster) -> u64 {
-    let store = cluster.layout.node(Role::Store, 1).and_then(|node| cluster.world.process(node));
-    store.map_or(0, |store| if let Node::Store(store) = store { store.requests() } else { 0 })
+/// The work of a cluster so far.
+#[derive(Clone, Debug, Default)]
+struct WorkTotals {
+    /// CPU time of each task, in nanoseconds.
+    task_nanos: Vec<u64>,
+    store_requests: u64,
+    store_bytes: u64,
 }
 
-/// Diagnoses checkpoints that are declined because the state exceeds the limit of the memory
-/// backend.
-fn state_too_large(cluster: &SimulatedCluster) -> Option<Why> {
-    let is_refused = cluster.world.probe_hits(Probe::MemoryRefused) > 0;
-    let declined = cluster.world.watcher().metrics.has_aborted(AbortReason::Declined);
-    (is_refused && declined).then_some(Why::StateTooLarge { most: MAX_MEMORY_STATE_BYTES })
-}
-
-/// Diagnoses a worker that is still loading a snapshot, with CPU time for more than half the run.
-fn restore_too_slow(cluster: &SimulatedCluster) -> Option<Why> {
-    let (world, bandwidth) = (&cluster.world, cluster.setup.scenario.cluster.restore_bandwidth?.0);
-    let is_loading = |node: &NodeId| {
-        matches!(world.process(*node), Some(Node::Worker(worker)) if worker.is_loading_state())
-            && world
-                .usage(node.machine)
-                .is_some_and(|usage| Instant::ZERO + usage.cpu * 2 > world.now())
-    };
-    let worker = world.nodes().filter(|node| cluster.layout.contains(*node)).find(is_loading)?;
-    Some(Why::RestoreTooSlow { worker, bandwidth })
-}
-
-/// Diagnoses checkpoints that time out while the stores are still writing state.
-fn checkpoints_too_slow(load: &LoadSampler, cluster: &SimulatedCluster) -> Option<Why> {
-    let timeout = cluster.setup.scenario.checkpoint.timeout;
-    let expired = cluster.world.watcher().metrics.has_aborted(AbortReason::Expired);
-    let rate = load.store_throughput(timeout).filter(|_| expired)?;
-    Some(Why::CheckpointsTooSlow { timeout, rate })
-}
-
-/// Diagnoses a job that cannot finish because of the object store's request limit.
-fn store_rate_limited(load: &LoadSampler, cluster: &SimulatedCluster) -> Option<Why> {
-    let scenario = &cluster.setup.scenario;
-    let limit = scenario.store.objects?.requests;
-    let (waited, now) = (scenario.checkpoint.timeout, cluster.world.now());
-    let is_limited = load.is_rate_limited(limit, waited, now, store_requests(cluster));
-    let Rate { records: requests, per } = limit;
-    is_limited.then_some(Why::RequestsLimited { requests, per })
-}
-
-/// Diagnoses a job that cannot finish because a device is saturated. The samples must cover a
-/// whole checkpoint timeout since the last completed checkpoint.
-fn saturated_machine(load: &LoadSampler, cluster: &SimulatedCluster) -> Option<Why> {
-    let (id, device) = load.saturated_device(cluster.setup.scenario.checkpoint.timeout)?;
-    let spec = cluster.world.machine(id).expect("it was looked at");
-    let machine = ClusterLayout::service(id);
-    Some(match device {
-        Device::Disk => Why::DiskOverloaded {
-            machine,
-            bandwidth: spec.disk.bytes_per_second,
-            latency: spec.disk.latency,
-            sync: spec.disk.sync_latency,
-        },
-        Device::Network => {
-            Why::NetworkOverloaded { machine, bandwidth: spec.nic.unwrap_or(u64::MAX) }
+impl WorkTotals {
+    fn new(cluster: &SimulatedCluster) -> Self {
+        let SimulatedCluster { world, layout, setup, .. } = cluster;
+        let busy_nanos = |task| world.watcher().metrics.useful.busy_time(TaskId(task)).as_nanos();
+        let store = layout.node(Role::Store, 1).and_then(|node| world.process(node));
+        let stores = layout.machines_of(Role::Store).into_iter();
+        WorkTotals {
+            task_nanos: (1..=setup.topology.tasks()).map(busy_nanos).collect(),
+            store_requests: if let Some(Node::Store(store)) = store { store.requests() } else { 0 },
+            store_bytes: stores.filter_map(|store| world.usage(store)).map(|used| used.disk).sum(),
         }
-        Device::Cpu => Why::CpuOverloaded { machine, cores: spec.cores },
-    })
+    }
+
+    /// Returns the time for which tasks and stores were busy since the previous sample.
+    fn busy_since(&self, before: &Self, cluster: &SimulatedCluster) -> Vec<(Bottleneck, Span)> {
+        let earlier = before.task_nanos.iter().copied().chain(std::iter::repeat(0));
+        let times = self.task_nanos.iter().zip(earlier).map(|(now, then)| now.saturating_sub(then));
+        let tasks = (1..=u16::MAX).map(|task| Bottleneck::Task(TaskId(task)));
+        let mut busy = Vec::from_iter(tasks.zip(times.map(Span::nanos)));
+        if let Some(objects) = cluster.setup.scenario.store.objects {
+            let requests = self.store_requests.saturating_sub(before.store_requests);
+            busy.push((Bottleneck::StoreRequests, objects.requests.time_for(requests)));
+        }
+        let is_transferring = self.store_bytes > before.store_bytes
+            && cluster.world.watcher().metrics.has_expired_checkpoints();
+        busy.push((Bottleneck::StateTransfer, RESOURCE_INTERVAL * u64::from(is_transferring)));
+        busy
+    }
+}
+
+impl ResourceSampler {
+    pub(in crate::run) fn sample(
+        &mut self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+        progress: &Progress,
+    ) {
+        let now = cluster.world.now();
+        if now < self.sampled_at + RESOURCE_INTERVAL || progress.complete_at.is_some() {
+            return;
+        }
+        let totals = WorkTotals::new(cluster);
+        let mut busy = totals.busy_since(&self.totals, cluster);
+        busy.extend(busy_machines(cluster));
+        if now <= Instant::ZERO + progress.input_duration {
+            self.during_input.add(RESOURCE_INTERVAL, &busy);
+        }
+        let is_between_checkpoints = cluster.setup.scenario.recovery.takes_checkpoints()
+            && cluster.world.watcher().phases(now).contains(Phase::BetweenCheckpoints)
+            && !is_starting(cluster);
+        if progress.stuck_since(cluster, faults) > self.sampled_at {
+            self.while_stuck = Utilization::default();
+        } else if !is_between_checkpoints {
+            self.while_stuck.add(RESOURCE_INTERVAL, &busy);
+        }
+        (self.sampled_at, self.totals) = (now, totals);
+    }
+}
+
+fn is_starting(cluster: &SimulatedCluster) -> bool {
+    let phases = cluster.world.watcher().phases(cluster.world.now());
+    [Phase::Deployment, Phase::Restore, Phase::Rescale].iter().any(|phase| phases.contains(*phase))
+}
+
+/// Returns all devices and services. Those that work now count as busy since the last sample.
+fn busy_machines(cluster: &SimulatedCluster) -> Vec<(Bottleneck, Span)> {
+    let SimulatedCluster { world, layout, .. } = cluster;
+    let workers = layout.machines_of(Role::Worker);
+    let mut busy = Vec::new();
+    for machine in layout.machines().chain(layout.shared_machines()) {
+        let node = ClusterLayout::service(machine);
+        // Deployments that time out go to the workers in turn, so the first stands for all.
+        let stands_for_all = workers.first() == Some(&machine) && is_starting(cluster);
+        let machines = if stands_for_all { &workers[..] } else { std::slice::from_ref(&machine) };
+        for device in Device::ALL {
+            let is_busy = machines.iter().any(|machine| world.is_busy(*machine, device));
+            busy.push((Bottleneck::Device(node, device), RESOURCE_INTERVAL * u64::from(is_busy)));
+        }
+        let is_serving = world.is_working(machine) && !workers.contains(&machine);
+        busy.push((Bottleneck::Service(node), RESOURCE_INTERVAL * u64::from(is_serving)));
+    }
+    busy
 }

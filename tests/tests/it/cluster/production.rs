@@ -10,6 +10,7 @@ use stormglass_scenarios::outcome::{Verdict, Why};
 use stormglass_studies::planted_bugs;
 use stormglass_tests::production::scenario;
 use stormglass_tests::runs::{range_from_env, setup};
+use stormglass_verdict::bottleneck::Bottleneck;
 
 fn scenario_numbers(default: Range<u64>) -> Range<u64> {
     range_from_env("STORMGLASS_PRODUCTION", default)
@@ -32,7 +33,9 @@ fn overload_is_named_with_its_component() {
         let topology = setup.topology.clone();
         let outcome = setup.run();
         let named = match outcome.unjudged().map(|unjudged| &unjudged.why) {
-            Some(Why::Overloaded { component, .. }) => &topology.component(*component).name,
+            Some(Why::Overloaded { bottleneck: Some(Bottleneck::Task(task)), .. }) => {
+                &topology.component_of(*task).name
+            }
             _ => "none",
         };
         (named != "count").then(|| format!("{number}: {:?}", outcome.verdict))

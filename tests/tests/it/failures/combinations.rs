@@ -183,3 +183,18 @@ fn a_saturated_disk_is_named_as_the_reason_for_no_progress() {
         );
     }
 }
+
+#[test]
+#[ignore = "slow: half an hour of virtual time"]
+fn a_backlog_in_the_channels_is_overload() {
+    let verdict = run_and_check(case("not-judged/backlog-in-the-channels.toml", &[]));
+    let is_named = |why: &str| why.contains("about 26.") && why.contains("`cluster.cores`");
+    assert!(matches!(&verdict, Err(JobFailure::NotJudged(why)) if is_named(why)), "{verdict:?}");
+}
+
+#[test]
+fn an_error_on_a_legal_replay_is_a_failure_of_the_job() {
+    let outcome = case("not-judged/replayed-key-of-a-json-object.toml", &[]).run();
+    let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
+    assert_eq!(why, Some("replay-fails"), "{:?}", outcome.verdict);
+}

@@ -5,9 +5,12 @@ use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
+use stormglass_sim::machine::Device;
 use stormglass_sim::time::Span;
 use stormglass_studies::planted_bugs;
 use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_verdict::bottleneck::Bottleneck;
+use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Invariant, Violation};
 
 /// Runs a word count with this scenario text appended.
@@ -140,7 +143,7 @@ fn a_timeout_that_is_too_short_for_the_state_is_named() {
          network.latency = \"30ms..60ms\"",
     );
     let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
-    assert!(matches!(why, Some(Why::CheckpointsTooSlow { .. })), "{:#?}", outcome.verdict);
+    assert!(matches!(why, Some(Why::TimeoutsTooShort { .. })), "{:#?}", outcome.verdict);
 }
 
 /// One of two replicas of a gigabyte of state is corrupted, and copying it takes seconds.
@@ -201,8 +204,7 @@ const MANY_TASKS: &str = "topology.max-parallelism = 300
 
 #[test]
 fn a_store_that_is_always_busy_is_overload() {
-    let why = run(0, MANY_TASKS).unjudged().map(|unjudged| unjudged.why.clone());
-    assert!(matches!(why, Some(Why::DiskOverloaded { .. })), "{why:?}");
+    assert_eq!(overloaded_device(&run(0, MANY_TASKS)), Device::Disk);
     assert_holds(&run(0, &format!("{MANY_TASKS}\ncluster.stores = 4")));
     let core = run(
         0,
@@ -211,8 +213,31 @@ fn a_store_that_is_always_busy_is_overload() {
          input = { rate = \"200/s\", words = { count = 12_000, skew = 0.0 } }
          cluster = { workers = 1, cores = 1 }",
     );
-    let why = core.unjudged().map(|unjudged| unjudged.why.clone());
-    assert!(matches!(why, Some(Why::CpuOverloaded { cores: 1, .. })), "{why:?}");
+    assert_eq!(overloaded_device(&core), Device::Cpu);
+}
+
+fn overloaded_device(outcome: &RunOutcome) -> Device {
+    match outcome.unjudged().map(|unjudged| &unjudged.why) {
+        Some(
+            Why::Overloaded { bottleneck: Some(Bottleneck::Device(_, device)), .. }
+            | Why::TimeoutsTooShort { bottleneck: Bottleneck::Device(_, device) },
+        ) => *device,
+        _ => panic!("{:#?}", outcome.verdict),
+    }
+}
+
+#[test]
+fn a_short_backlog_is_a_warning_wherever_it_lies() {
+    let job = "input = { rate = '100/s', words.count = 1_000 }
+        guarantee = 'at-least-once'
+        topology.sinks.publish = 'plain'";
+    let slow_credits = "flow = { batch = 1, credits = 1 }\nnetwork.latency = '40ms..50ms'";
+    for limit in ["", "sink.service = '15ms'", slow_credits] {
+        let outcome = run(0, &format!("{job}\n{limit}"));
+        assert_holds(&outcome);
+        let is_behind = matches!(outcome.warnings[..], [Warning::FallsBehind { .. }]);
+        assert_eq!(is_behind, !limit.is_empty(), "{limit}: {:?}", outcome.warnings);
+    }
 }
 
 /// The store is slow until shortly before the end, and a planted bug keeps the job from finishing.

@@ -1,0 +1,129 @@
+//! Finds a backlog that grows while input arrives: at the broker, in a channel, or behind a sink.
+//!
+//! The measure is the age of the records that leave a queue. If it grows by a third of a second
+//! per second, the queue passes two thirds of its input.
+
+use stormglass_api::ids::TaskId;
+use stormglass_sim::time::{Instant, Span};
+
+/// Number of equal periods into which the duration of the input is divided.
+const PERIODS: usize = 8;
+/// Number of consecutive periods at the end in which the age must have grown.
+const MIN_RISES: usize = 4;
+/// Minimum growth from one period to the next, in percent of the time.
+const MIN_GROWTH_PERCENT: u64 = 1;
+/// Minimum growth over all these periods.
+const MIN_GROWTH: Span = Span::secs(1);
+
+#[derive(Clone, Copy, Debug)]
+struct AgeSample {
+    at: Instant,
+    age: Span,
+}
+
+/// The oldest record that has left one queue, by period.
+#[derive(Clone, Debug, Default)]
+struct QueueAges([Option<AgeSample>; PERIODS]);
+
+/// A steady growth of the age of records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct BacklogGrowth {
+    /// Share of the input rate that the queue passes, in millionths.
+    pub passed_ppm: u64,
+    /// Age at the end of the input.
+    pub age: Span,
+}
+
+impl QueueAges {
+    fn record(&mut self, period: usize, now: Instant, arrival: Instant) {
+        let age = now.since(arrival);
+        if self.0[period].is_none_or(|oldest| age > oldest.age) {
+            self.0[period] = Some(AgeSample { at: now, age });
+        }
+    }
+
+    fn growth(&self) -> Option<BacklogGrowth> {
+        let last = self.0[PERIODS - 1].or(self.0[PERIODS - 2])?;
+        let (mut first, mut rises) = (last, 0);
+        for earlier in self.0.iter().flatten().rev().skip(1) {
+            if first.age <= earlier.age + first.at.since(earlier.at).scale(MIN_GROWTH_PERCENT, 100)
+            {
+                break;
+            }
+            (first, rises) = (*earlier, rises + 1);
+        }
+        if rises < MIN_RISES || last.age < first.age + MIN_GROWTH {
+            return None;
+        }
+        let grown = u128::from(last.age.as_nanos() - first.age.as_nanos());
+        let grown_ppm = grown * 1_000_000 / u128::from(last.at.since(first.at).as_nanos());
+        let passed_ppm = 1_000_000_u128.saturating_sub(grown_ppm) as u64;
+        Some(BacklogGrowth { passed_ppm, age: last.age })
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct BacklogTracker {
+    first_arrival: Instant,
+    period: Span,
+    /// By task: the queue before it.
+    inputs: Vec<QueueAges>,
+    /// By task: the queue between a sink and its readers.
+    outputs: Vec<QueueAges>,
+}
+
+impl BacklogTracker {
+    pub(super) fn new(tasks: u16, first_arrival: Instant, last_arrival: Instant) -> Self {
+        let queues = vec![QueueAges::default(); usize::from(tasks) + 1];
+        let period = last_arrival.since(first_arrival).scale(1, PERIODS as u64);
+        BacklogTracker { first_arrival, period, inputs: queues.clone(), outputs: queues }
+    }
+
+    /// Returns `None` after the end of the input.
+    fn period_at(&self, now: Instant) -> Option<usize> {
+        let period = now.since(self.first_arrival).as_nanos().checked_div(self.period.as_nanos());
+        period.filter(|period| *period < PERIODS as u64).map(|period| period as usize)
+    }
+
+    pub(super) fn on_executed(&mut self, now: Instant, task: TaskId, arrival: Instant) {
+        if let Some(period) = self.period_at(now) {
+            self.inputs[usize::from(task.0)].record(period, now, arrival);
+        }
+    }
+
+    pub(super) fn on_visible(&mut self, now: Instant, task: TaskId, arrival: Instant) {
+        if let Some(period) = self.period_at(now) {
+            self.outputs[usize::from(task.0)].record(period, now, arrival);
+        }
+    }
+
+    /// Returns the growth of the queue with the oldest records, if any queue grows.
+    pub(crate) fn growth(&self) -> Option<BacklogGrowth> {
+        let queues = self.inputs.iter().chain(&self.outputs);
+        queues.filter_map(QueueAges::growth).max_by_key(|growth| growth.age)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the share that a queue passes, from the age of its records at each of 80 seconds.
+    fn passed_ppm(age_in_millis: fn(u64) -> u64) -> Option<u64> {
+        let at = |millis| Instant::ZERO + Span::millis(millis);
+        let mut backlog = BacklogTracker::new(1, at(0), at(80_000));
+        for second in 0..80 {
+            let now = second * 1_000;
+            backlog.on_visible(at(now), TaskId(1), at(now - age_in_millis(second)));
+        }
+        backlog.growth().map(|growth| growth.passed_ppm)
+    }
+
+    #[test]
+    fn only_an_age_that_keeps_growing_is_a_backlog() {
+        assert_eq!(passed_ppm(|second| second * 250), Some(750_000));
+        assert_eq!(passed_ppm(|second| second.min(50) * 250), None);
+        assert_eq!(passed_ppm(|second| second % 27 * 1_000), None);
+        assert_eq!(passed_ppm(|second| second + second / 70 * 30_000), None);
+    }
+}

@@ -1,0 +1,62 @@
+//! The kinds of overload, and their effect on the verdict.
+
+use stormglass_engine::state_backend::MAX_MEMORY_STATE_BYTES;
+use stormglass_format::budget::Name;
+use stormglass_verdict::bottleneck::Bottleneck;
+use stormglass_verdict::checks::Warning;
+
+use super::Why;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Overload {
+    /// The job advances more slowly than its input arrives.
+    FallsBehind(Shortfall),
+    /// The job works without progress.
+    Stuck(Bottleneck),
+    /// The memory backend declines each checkpoint.
+    StateTooLarge,
+}
+
+/// The rates of a job that falls behind, in thousandths of records per second.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Shortfall {
+    pub most: u64,
+    pub arrive: u64,
+    pub bottleneck: Option<Bottleneck>,
+    /// Whether the job has finished soon enough to hold with a warning.
+    pub is_tolerable: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum OverloadTrial {
+    Untried,
+    Refuted,
+    Proved(Overload),
+}
+
+impl OverloadTrial {
+    pub(crate) fn proved(self) -> Option<Overload> {
+        if let OverloadTrial::Proved(overload) = self { Some(overload) } else { None }
+    }
+}
+
+impl Overload {
+    pub(crate) fn is_tolerable(self) -> bool {
+        matches!(self, Overload::FallsBehind(shortfall) if shortfall.is_tolerable)
+    }
+
+    pub(crate) fn why(self) -> Why {
+        match self {
+            Overload::FallsBehind(Shortfall { most, arrive, bottleneck, .. }) => {
+                Why::Overloaded { most, arrive, bottleneck }
+            }
+            Overload::Stuck(bottleneck) => Why::TimeoutsTooShort { bottleneck },
+            Overload::StateTooLarge => Why::StateTooLarge { most: MAX_MEMORY_STATE_BYTES },
+        }
+    }
+
+    pub(crate) fn warning(self, job: &str) -> Option<Warning> {
+        let Overload::FallsBehind(Shortfall { most, arrive, .. }) = self else { return None };
+        Some(Warning::FallsBehind { job: Name(job.to_string()), most, arrive })
+    }
+}

@@ -1,0 +1,142 @@
+//! Decides whether a job has more work than its cluster can do.
+//!
+//! A busy resource proves nothing, because a defect can waste it. The proof is always a run without
+//! faults. Either its backlog grows while it advances, or it is stuck and a third run with longer
+//! timeouts is not. An unfinished job without such a proof breaks `progress`.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use stormglass_api::ids::TaskId;
+use stormglass_cluster::observation::AbortReason;
+use stormglass_cluster::probes::Probe;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::bottleneck::Bottleneck;
+
+use super::setup::Setup;
+use super::topology_run::TopologyRun;
+use super::{Run, baseline};
+use crate::metrics::{first_arrival, milli_per_second};
+use crate::outcome::overload::{Overload, OverloadTrial, Shortfall};
+
+/// An input that arrives within less than this time is a burst. The job need not keep up with its
+/// rate.
+const MAX_BURST: Span = Span::secs(1);
+/// Delay at the end of the input from which a growing backlog is more than a warning.
+const MAX_DELAY: Span = Span::secs(60);
+/// Factor by which the third run extends all timeouts.
+const PATIENCE: u64 = 1_000;
+
+impl TopologyRun {
+    /// Tries to prove the overload that this run suggests, unless that was tried before.
+    pub(super) fn try_overload(&mut self) {
+        let checkers = &self.cluster.world.watcher().checkers;
+        let is_decided = !checkers.violations().is_empty() || checkers.aborted_at().is_some();
+        if is_decided || self.overload != OverloadTrial::Untried {
+            return;
+        }
+        let Some(suspected) = self.suspected_overload() else { return };
+        let proof = catch_unwind(AssertUnwindSafe(|| match suspected {
+            _ if self.cluster.setup.has_faults() => self.overload_without_faults(),
+            Overload::Stuck(_) => self.overload_with_longer_timeouts(suspected),
+            Overload::FallsBehind(_) | Overload::StateTooLarge => Some(suspected),
+        }));
+        self.overload = proof.ok().flatten().map_or(OverloadTrial::Refuted, OverloadTrial::Proved);
+    }
+
+    /// Returns `None` for a job that is stuck and idle, even if it was overloaded before.
+    pub(super) fn suspected_overload(&self) -> Option<Overload> {
+        let TopologyRun { cluster, faults, progress, .. } = self;
+        if progress.complete_at.is_some() || progress.is_advancing(cluster.world.now()) {
+            return self.shortfall().map(Overload::FallsBehind);
+        }
+        if !progress.is_out_of_time(cluster, faults) {
+            return None;
+        }
+        let is_declined = cluster.world.watcher().metrics.has_aborted(AbortReason::Declined);
+        if is_declined && cluster.world.probe_hits(Probe::MemoryRefused) > 0 {
+            return Some(Overload::StateTooLarge);
+        }
+        self.resources.while_stuck.bottleneck().map(Overload::Stuck)
+    }
+
+    /// Measures the rate of a job that does not keep up with its input.
+    fn shortfall(&self) -> Option<Shortfall> {
+        let Setup { scenario, topology, log, .. } = &*self.cluster.setup;
+        let metrics = &self.cluster.world.watcher().metrics;
+        let input_end = Instant::ZERO + self.progress.input_duration;
+        let duration =
+            Some(input_end.since(first_arrival(log))).filter(|time| *time >= MAX_BURST)?;
+        let rate = |time| milli_per_second(log.len() * scenario.effective_scale(), time);
+        let (arrive, is_finished) = (rate(duration), self.progress.complete_at.is_some());
+        let has_own_limit = scenario.phases.lull.is_some();
+
+        let tasks = (1..=topology.tasks()).map(TaskId);
+        let (busy, task) = tasks.map(|task| (metrics.useful.busy_time(task), task)).max()?;
+        if is_finished && busy > duration {
+            let (most, bottleneck) = (rate(busy), Some(Bottleneck::Task(task)));
+            return Some(Shortfall { most, arrive, bottleneck, is_tolerable: has_own_limit });
+        }
+        let growth = metrics.backlog.growth()?;
+        Some(Shortfall {
+            most: (u128::from(arrive) * u128::from(growth.passed_ppm) / 1_000_000) as u64,
+            arrive,
+            bottleneck: self.resources.during_input.bottleneck(),
+            is_tolerable: is_finished && (has_own_limit || growth.age < MAX_DELAY),
+        })
+    }
+
+    fn overload_without_faults(&self) -> Option<Overload> {
+        let mut control = start_without_faults(Setup::clone(&self.cluster.setup));
+        while control.advance(Instant::FAR) {}
+        control.first.try_overload();
+        let is_finished = self.progress.complete_at.is_some();
+        let proved = control.first.overload.proved();
+        proved.filter(|overload| !is_finished || matches!(overload, Overload::FallsBehind(_)))
+    }
+
+    /// Repeats a stuck run with longer timeouts, for as long as it keeps a resource busy. Returns
+    /// the overload if it finishes, or advances after the time at which this run has ended.
+    fn overload_with_longer_timeouts(&self, stuck: Overload) -> Option<Overload> {
+        let (ended, lull) = (self.cluster.world.now(), self.progress.lull);
+        let mut patient = start_without_faults(with_longer_timeouts(&self.cluster.setup));
+        // Its own overload is not tried, which would start yet another run.
+        patient.first.overload = OverloadTrial::Refuted;
+        let mut is_running = patient.advance(ended);
+        loop {
+            let run = &mut patient.first;
+            if run.progress.complete_at.is_some() || run.progress.advanced_at > ended {
+                return Some(run.shortfall().map_or(stuck, Overload::FallsBehind));
+            }
+            let is_busy = std::mem::take(&mut run.resources.while_stuck).bottleneck().is_some()
+                || run.progress.advanced_at + lull > run.cluster.world.now();
+            let restarts = run.cluster.restarts();
+            let has_failed = restarts.iter().any(|restart| restart.reason.is_failure());
+            if !is_running || !is_busy || has_failed {
+                return None;
+            }
+            is_running = patient.advance(patient.now() + lull);
+        }
+    }
+}
+
+/// Starts a run of which only the timing is used.
+fn start_without_faults(setup: Setup) -> Run {
+    let mut run = Run::start(setup.without_faults());
+    baseline::keep_only_timing(&mut run.first);
+    run
+}
+
+fn with_longer_timeouts(setup: &Setup) -> Setup {
+    let mut setup = setup.clone();
+    let scenario = Arc::make_mut(&mut setup.scenario);
+    for timeout in [
+        &mut scenario.checkpoint.timeout,
+        &mut scenario.acking.message_timeout,
+        &mut scenario.cluster.deploy_timeout,
+        &mut scenario.cluster.heartbeat_timeout,
+    ] {
+        *timeout = (*timeout).max((*timeout).min(Span::hours(1)) * PATIENCE);
+    }
+    setup
+}
