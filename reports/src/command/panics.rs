@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+use stormglass_sim::world::ExceededLimit;
+
 static LAST_PANIC: Mutex<Option<String>> = Mutex::new(None);
 
 /// A panic in the engine or in a user's component is reported as a verdict. With
@@ -12,7 +14,7 @@ pub(crate) fn install_hook() {
     let (default_hook, printed) = (std::panic::take_hook(), Mutex::new(BTreeSet::new()));
     let backtrace = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
     std::panic::set_hook(Box::new(move |info| {
-        if !backtrace {
+        if !backtrace || info.location().is_some_and(ExceededLimit::is_raised_at) {
             *LAST_PANIC.lock().unwrap_or_else(|e| e.into_inner()) = Some(info.to_string());
             return;
         }

@@ -13,6 +13,13 @@ pub struct ExceededLimit {
     pub part: Option<u32>,
 }
 
+impl ExceededLimit {
+    /// Whether a panic at this place ends a run at its limit, and so is no defect.
+    pub fn is_raised_at(location: &core::panic::Location<'_>) -> bool {
+        location.file() == file!()
+    }
+}
+
 /// Work that handlers have charged, and the maximum for the world.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WorkMeter {
@@ -47,8 +54,10 @@ impl<P: Process> Kernel<P> {
         let is_memory = work.bytes > limit.bytes;
         if is_memory || work.events > limit.events {
             self.meter.exceeded = Some(ExceededLimit { is_memory, part });
-            // Unlike `panic!`, this calls no hook, so it prints nothing.
-            std::panic::resume_unwind(Box::new("the run has reached a limit on its work"));
+            panic!(
+                "the run has reached its limit on {}",
+                if is_memory { "memory" } else { "events" }
+            );
         }
     }
 }
