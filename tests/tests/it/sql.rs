@@ -20,6 +20,7 @@ use stormglass_topologies::Registry;
 use stormglass_verdict::checks::Warning;
 
 pub(crate) mod answers;
+pub(crate) mod planted_bugs;
 pub(crate) mod sqlite;
 
 /// The NEXMark tables, as used for the Flink recording.
