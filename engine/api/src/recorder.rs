@@ -45,6 +45,14 @@ impl<'a> TaskState<'a> {
         };
         cells.iter().any(|cell| *cell != Value::Null).then_some(cells)
     }
+
+    /// Returns the fingerprint that a key's state had before a call, whose timer is removed by now.
+    fn fingerprint_before(self, key: &[Value], timer: Option<&Timer<'_>>) -> Option<u64> {
+        match timer {
+            Some(timer) => self.keyed?.row_before(timer).as_deref().map(fingerprint),
+            None => self.cells(key).map(fingerprint),
+        }
+    }
 }
 
 /// The context of a bolt whose calls are recorded.
@@ -127,7 +135,7 @@ impl Recorder {
         }
         self.call.origin = Some(TupleOrigin { input, root });
         self.call.values.extend_from_slice(values);
-        self.record(host, &mut |cx| bolt.execute(tuple, cx))
+        self.record(host, None, &mut |cx| bolt.execute(tuple, cx))
     }
 
     /// Fires a timer of any key.
@@ -145,7 +153,7 @@ impl Recorder {
         }
         self.call.key.extend_from_slice(timer.key);
         self.call.origin = None;
-        self.record(host, &mut |cx| bolt.on_timer(timer, cx))
+        self.record(host, Some(timer), &mut |cx| bolt.on_timer(timer, cx))
     }
 
     /// Reports that all timers up to `until` have fired, also if there were none.
@@ -178,13 +186,14 @@ impl Recorder {
     fn record(
         &mut self,
         host: &mut dyn RecordingHost,
+        timer: Option<&Timer<'_>>,
         run: &mut dyn FnMut(&mut dyn BoltContext) -> Outcome,
     ) -> Outcome {
         let mut call = core::mem::take(&mut self.call);
         let is_unsaved = self.unsaved.contains(&call.key);
         call.restored = match is_unsaved || self.saved.remove(&call.key) {
             true => None,
-            false => host.task_state().cells(&call.key).map(fingerprint),
+            false => host.task_state().fingerprint_before(&call.key, timer),
         };
         run(&mut RecordingContext { inner: host, effects: &mut call.effects })?;
         call.has_state = host.task_state().cells(&call.key).is_some();

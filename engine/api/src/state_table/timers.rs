@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::{Key, KeyedState};
-use crate::time::TimeDomain;
+use crate::time::{TimeDomain, Timer};
 use crate::value::Value;
 
 #[derive(Clone, Debug)]
@@ -169,6 +169,15 @@ impl KeyedState {
             _ = update_times(cell, encode_time(domain, at), false)
         });
         Some((at, key))
+    }
+
+    /// Returns the row of a timer's key as it was before [`KeyedState::pop_timer`] returned it.
+    pub(crate) fn row_before(&self, popped: &Timer<'_>) -> Option<Vec<Value>> {
+        let mut row = self.row(popped.key).unwrap_or_default().to_vec();
+        row.resize(self.cells.into(), Value::Null);
+        let time = encode_time(popped.domain, popped.at);
+        update_times(&mut row[usize::from(self.timers_cell()?)], time, true);
+        Some(row)
     }
 
     /// Loads the rows of most event-time timers up to `until` into the CPU cache.
