@@ -302,3 +302,32 @@ fn compare_nested(a: &[Value], b: &[Value], ty: SqlType) -> Ordering {
         a.iter().zip(b).enumerate().map(|(at, (a, b))| compare(a, b, ty.item_type(at)));
     orders.find(|order| order.is_ne()).unwrap_or(a.len().cmp(&b.len()))
 }
+
+/// Formats a value for display. Decimals and times become strings.
+pub fn format_value(value: &mut Value, ty: SqlType) {
+    *value = match &*value {
+        Value::Float(number) if !number.is_finite() => to_text(value, ty).into(),
+        Value::Float(_) if ty == SqlType::Float => {
+            to_text(value, ty).parse().map_or(Value::Null, Value::Float)
+        }
+        Value::List(items) => list(items.iter().enumerate().map(|(at, item)| {
+            let mut item = item.clone();
+            match (ty, &mut item) {
+                (SqlType::Map((key, value)), Value::List(entry)) => {
+                    let parts = Arc::make_mut(entry).iter_mut().zip([key, value]);
+                    parts.for_each(|(part, ty)| format_value(part, *ty));
+                }
+                (_, item) => format_value(item, ty.item_type(at)),
+            }
+            item
+        })),
+        Value::Int(time) if matches!(ty, SqlType::Timestamp(_)) => {
+            Value::Str(datetime::to_text(*time, ty))
+        }
+        Value::Int(_) | Value::Bytes(_) if !ty.is_integer() && ty != SqlType::Bytes => {
+            let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
+            Value::from(to_text(value, ty) + zone)
+        }
+        _ => return,
+    };
+}

@@ -23,15 +23,15 @@ mod special_calls;
 
 /// The columns visible to an expression, each with the name of its table.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Scope(pub Vec<(Option<String>, Column)>);
+pub struct Scope(pub Vec<(Option<String>, Column)>);
 
 /// Callback that binds context-dependent expressions, such as aggregate calls. Returns `None` to
 /// leave an expression to the binder.
-pub(crate) type BindHook<'a> = dyn Fn(&Expr) -> Option<SqlResult<Expression>> + 'a;
+pub type BindHook<'a> = dyn Fn(&Expr) -> Option<SqlResult<Expression>> + 'a;
 
 /// Binds the expressions of one clause of a query.
 #[derive(Clone, Copy)]
-pub(crate) struct Binder<'a> {
+pub struct Binder<'a> {
     pub scope: &'a Scope,
     pub outer: Option<&'a Scope>,
     pub hook: &'a BindHook<'a>,
@@ -44,32 +44,32 @@ const UNITS_HELP: &str = "units are SECOND, MINUTE, HOUR, DAY, WEEK, MONTH, QUAR
 
 impl Scope {
     /// Table name of a column that `USING` has merged from both sides of a join.
-    pub(crate) const MERGED: &str = "";
+    pub const MERGED: &str = "";
 
     /// Returns the scope of these columns, qualified with `table`.
-    pub(crate) fn new(columns: &[Column], table: Option<&str>) -> Scope {
+    pub fn new(columns: &[Column], table: Option<&str>) -> Scope {
         Scope(columns.iter().map(|column| (table.map(str::to_string), column.clone())).collect())
     }
 
-    pub(crate) fn column(&self, at: usize) -> Expression {
+    pub fn column(&self, at: usize) -> Expression {
         let (_, column) = &self.0[at];
         Expression::column(at, column.ty)
     }
 
     /// Returns a binder without an outer query and without a hook.
-    pub(crate) fn binder(&self) -> Binder<'_> {
+    pub fn binder(&self) -> Binder<'_> {
         Binder { scope: self, outer: None, hook: &|_| None }
     }
 
     /// Returns the merged column with this name. Unless a table is named, it hides its sources.
-    pub(crate) fn merged(&self, name: &str) -> Option<usize> {
+    pub fn merged(&self, name: &str) -> Option<usize> {
         self.0.iter().position(|(qualifier, other)| {
             qualifier.as_deref() == Some(Scope::MERGED) && other.name == name
         })
     }
 
     /// Returns the index of a column, if it exists. Fails if the name is ambiguous.
-    pub(crate) fn find(&self, table: Option<&str>, name: &str) -> Result<Option<usize>, String> {
+    pub fn find(&self, table: Option<&str>, name: &str) -> Result<Option<usize>, String> {
         let is_match = |(qualifier, column): &(Option<String>, Column)| {
             column.name == name && table.is_none_or(|table| qualifier.as_deref() == Some(table))
         };
@@ -86,16 +86,16 @@ impl Scope {
 
 impl Binder<'_> {
     /// Returns the role of the column that `expr` refers to; plain for any other expression.
-    pub(crate) fn role(&self, expr: &Expression) -> Role {
+    pub fn role(&self, expr: &Expression) -> Role {
         let column = expr.as_column().and_then(|at| self.scope.0.get(at));
         column.map_or(Role::Plain, |(_, column)| column.role)
     }
 
-    pub(crate) fn bind_all(&self, exprs: &[Expr]) -> SqlResult<Vec<Expression>> {
+    pub fn bind_all(&self, exprs: &[Expr]) -> SqlResult<Vec<Expression>> {
         exprs.iter().map(|expr| self.bind_expr(expr)).collect()
     }
 
-    pub(crate) fn bind_expr(&self, expr: &Expr) -> SqlResult<Expression> {
+    pub fn bind_expr(&self, expr: &Expr) -> SqlResult<Expression> {
         if let Some(answer) = (self.hook)(expr) {
             return answer;
         }
@@ -235,7 +235,7 @@ impl Binder<'_> {
         self.build_case(args, location)
     }
 
-    pub(crate) fn bind_condition(&self, expr: &Expr) -> SqlResult<Expression> {
+    pub fn bind_condition(&self, expr: &Expr) -> SqlResult<Expression> {
         let bound = self.bind_expr(expr)?;
         match bound.ty {
             SqlType::Boolean | SqlType::Null => Ok(bound.cast(SqlType::Boolean)),

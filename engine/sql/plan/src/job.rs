@@ -7,8 +7,9 @@ use std::sync::Arc;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
+use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::stateless::constraints::SinkConstraints;
-use stormglass_sql_syntax::{Ident, OnConflict, Query};
+use stormglass_sql_syntax::{Expr, Ident, OnConflict, Query};
 
 use crate::relation::pruning::prune_columns;
 use crate::relation::{Operator, Relation, is_streamed};
@@ -19,6 +20,8 @@ pub struct WrittenQuery {
     pub query: Query,
     /// The tables and views that it reads, by the position of their name in the script.
     pub sources: BTreeMap<usize, WrittenSource>,
+    /// Positions of the names with a database, which no common table expression hides.
+    pub qualified: Vec<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -29,13 +32,29 @@ pub enum WrittenSource {
     View(Arc<WrittenQuery>, Vec<Ident>),
 }
 
+/// The syntax of an [`Insert`].
+#[derive(Clone, Debug)]
+pub struct WrittenInsert {
+    pub query: Arc<WrittenQuery>,
+    /// The columns that the query fills; empty for all that `partition` gives no value.
+    pub columns: Vec<Ident>,
+    pub partition: Vec<(Ident, Expr)>,
+}
+
+impl WrittenInsert {
+    pub(crate) fn new(query: Arc<WrittenQuery>) -> WrittenInsert {
+        WrittenInsert { query, columns: Vec::new(), partition: Vec::new() }
+    }
+}
+
 /// An `INSERT`, or a query without one.
 #[derive(Clone, Debug)]
 pub struct Insert {
     /// The query. With a target, its columns are the target's written columns.
     pub relation: Relation,
-    /// The query as it is written, if the sink takes its columns in their order.
-    pub written: Option<Arc<WrittenQuery>>,
+    pub written: WrittenInsert,
+    /// The type that its consumers give to each call of a function without code.
+    pub stand_in_types: Vec<(Ident, SqlType)>,
     /// Index of the target in [`Job::tables`].
     pub target: Option<usize>,
     /// Name of the sink. Inserts into the same table share it.

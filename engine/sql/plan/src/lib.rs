@@ -47,7 +47,7 @@ pub use crate::settings::{
     parse_duration,
 };
 
-mod binder;
+pub mod binder;
 mod built_in;
 pub mod create_table;
 pub mod job;

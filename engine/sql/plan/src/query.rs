@@ -17,6 +17,7 @@ use stormglass_sql_syntax::{
     Expr, Ident, Select, SortKey, SqlResult, TextRange, fail_at, parse_query,
 };
 
+pub use self::aggregation::bind_aggregate;
 use crate::binder::{Binder, Scope};
 use crate::relation::Relation;
 use crate::session::Session;

@@ -6,7 +6,7 @@ use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_sql::TableDescription;
 use stormglass_sql_functions::datetime::DAY;
-use stormglass_sql_reference::meaning::Meaning;
+use stormglass_sql_reference::batch::meaning::Meaning;
 
 use super::case::{Case, stamped};
 use super::remedies::TriedRemedy;

@@ -17,10 +17,10 @@ use stormglass_sql::relation::upsert_keys::UpsertKeys;
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_reference::batch::meaning::{Meaning, RowCounts};
 use stormglass_sql_reference::batch::{
     BY_PROCESSING_TIME, BatchEvalError, BatchEvaluator, Row, TableContents,
 };
-use stormglass_sql_reference::meaning::{Meaning, RowCounts};
 use stormglass_sql_reference::run_oracle::QueryOracle;
 use stormglass_sql_reference::stability::Instability;
 

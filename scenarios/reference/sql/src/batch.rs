@@ -26,6 +26,7 @@ use stormglass_sql_operators::stateless::chain::format_row;
 use self::definitions::compare_rows;
 use self::groups::{GroupCalls, Groups, OverlappingWindows};
 use self::joins::{NearJoin, is_processed, join_rows, join_with_late, widths};
+use self::meaning::Meaning;
 use self::ordered::{Frames, Rankings};
 use self::result::BatchResult;
 pub use self::result::{BatchEvalError, Row};
@@ -34,12 +35,12 @@ use self::scan::{
 };
 use self::table_scan::TableScan;
 use crate::late_rows::LateRows;
-use crate::meaning::Meaning;
 use crate::stability::Instability;
 
 mod definitions;
 mod groups;
 mod joins;
+pub mod meaning;
 mod ordered;
 pub mod result;
 pub mod scan;

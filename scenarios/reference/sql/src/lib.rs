@@ -14,11 +14,14 @@ pub use crate::run_oracle::with_reference;
 pub use crate::select::{StaticTable, select};
 
 pub mod batch;
+mod cell;
 mod late_rows;
+mod line;
 pub mod meaning;
-mod naive;
+pub mod naive;
 pub mod run_oracle;
 pub mod schedule;
 mod select;
 pub mod stability;
 mod stages;
+pub mod table_input;

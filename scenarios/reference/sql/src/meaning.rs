@@ -1,82 +1,250 @@
-//! Compares the table of a sink with the meaning of its query, as far as that is determined.
+//! The tables that a query allows its sink to end with.
+//!
+//! `found_rows` finds the rows of a table that fit a line, and `assignment` gives each its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
+use stormglass_api::component::ComponentError;
 use stormglass_api::value::Value;
-use stormglass_sql::relation::upsert_keys::ColumnSet;
+use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::cast::format_value;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::TextRange;
+
+use self::assignment::Assignment;
+use self::found_rows::FoundRows;
+pub use crate::cell::OpenCause;
+use crate::cell::{Cell, Origin, Possible};
+use crate::line::Line;
+
+mod assignment;
+mod found_rows;
+
+pub type Row = Vec<Value>;
 
 /// The number of copies of each row. A retraction without its row counts -1.
-pub type RowCounts = BTreeMap<Vec<Value>, i64>;
+pub type RowCounts = BTreeMap<Row, i64>;
 
-/// The result of a query over its final input.
+/// The result of a query over its whole input: a table in which cells and rows can be open.
 #[derive(Clone, Debug, Default)]
 pub struct Meaning {
-    pub rows: Vec<Vec<Value>>,
-    /// Columns whose values come from the clock or from random numbers, and are not compared.
-    pub unstable: ColumnSet,
+    /// Formatted for the sink, except for the bounds of ranges.
+    lines: Vec<Line>,
+    types: Vec<SqlType>,
+    /// The upsert key of the sink.
+    key: Option<Vec<usize>>,
 }
 
-/// Whether two values are equal, except for the rounding of floating-point numbers.
-fn is_close((a, b): (&Value, &Value)) -> bool {
-    match (a, b) {
-        (Value::Float(a), Value::Float(b)) => (a - b).abs() <= 1e-5 * a.abs() + 1e-12,
-        _ => a == b,
+/// A part of a result that its query does not determine.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OpenPart {
+    pub cause: OpenCause,
+    pub location: TextRange,
+    /// `None` if it is open which rows exist.
+    pub column: Option<usize>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum NoMeaning {
+    /// The query fails on a row that certainly exists.
+    Fails(ComponentError),
+    /// The evaluation cannot bound the rows of this part of the script.
+    Unsupported(SettingsError),
+}
+
+impl From<ComponentError> for NoMeaning {
+    fn from(error: ComponentError) -> NoMeaning {
+        NoMeaning::Fails(error)
+    }
+}
+
+impl From<SettingsError> for NoMeaning {
+    fn from(error: SettingsError) -> NoMeaning {
+        NoMeaning::Unsupported(error)
+    }
+}
+
+impl fmt::Display for NoMeaning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NoMeaning::Fails(error) => write!(f, "the query fails on the whole input: {error}"),
+            NoMeaning::Unsupported(error) => f.write_str(&error.message),
+        }
+    }
+}
+
+fn formatted(value: &Value, ty: SqlType) -> Value {
+    let mut value = value.clone();
+    format_value(&mut value, ty);
+    value
+}
+
+fn format_cell(cell: &Cell, ty: SqlType) -> Cell {
+    let mut cell = cell.map(&|value| Ok(formatted(value, ty))).unwrap_or_else(|| cell.clone());
+    if let Cell::Open(open) = &mut cell
+        && let Possible::Permutation(value) = &open.values
+    {
+        std::rc::Rc::make_mut(open).values = Possible::Permutation(formatted(value, ty));
+    }
+    cell
+}
+
+fn format_column(lines: &mut [Line], column: usize, ty: SqlType) {
+    // Many lines can share one large set.
+    let mut known = BTreeMap::new();
+    for line in lines {
+        match &mut line.cells[column] {
+            Cell::Exact(value) => format_value(value, ty),
+            open => {
+                *open = known.entry(open.clone()).or_insert_with(|| format_cell(open, ty)).clone()
+            }
+        }
+    }
+}
+
+/// Returns the error of an expression that decides whether a row exists, or a value of a row that
+/// does exist.
+fn failure(line: &Line) -> Option<String> {
+    match &line.doubt {
+        Some(doubt) => doubt.error.clone(),
+        None => line.cells.iter().find_map(|cell| cell.origin()?.error.clone()),
     }
 }
 
 impl Meaning {
-    /// Returns the meaning that another table of the same sink has.
-    pub fn of_table(table: &RowCounts, unstable: ColumnSet) -> Meaning {
-        let mut meaning = Meaning { rows: Vec::new(), unstable };
-        for (row, times) in meaning.difference(None, table) {
-            meaning.rows.extend((0..times).map(|_| row.clone()));
+    pub(crate) fn new(
+        mut lines: Vec<Line>,
+        types: Vec<SqlType>,
+        key: Option<Vec<usize>>,
+    ) -> Result<Meaning, NoMeaning> {
+        if let Some(error) = lines.iter().find_map(failure) {
+            return Err(ComponentError(error).into());
         }
-        meaning
+        for (at, ty) in types.iter().enumerate().filter(|(_, ty)| !ty.is_integer() && !ty.is_text())
+        {
+            format_column(&mut lines, at, *ty);
+        }
+        Ok(Meaning { lines, types, key })
     }
 
-    /// Returns a row with nulls in its unstable columns.
-    pub fn masked(&self, row: &[Value]) -> Vec<Value> {
-        let mut row = row.to_vec();
-        self.unstable.iter().for_each(|at| row[*at] = Value::Null);
-        row
-    }
-
-    /// Returns the rows that a sink has too often (above 0) or lacks (below 0). Unstable columns
-    /// are null. A sink with a `key` can have any one of the rows of a key.
-    pub fn difference(&self, key: Option<&[usize]>, found: &RowCounts) -> RowCounts {
-        let mut surplus = RowCounts::new();
-        found
-            .iter()
-            .for_each(|(row, times)| *surplus.entry(self.masked(row)).or_default() += times);
-        let mut expected: Vec<_> = self.rows.iter().map(|row| self.masked(row)).collect();
-        let has_unstable_key = key.into_iter().flatten().any(|at| self.unstable.contains(at));
-        if let Some(key) = key.filter(|_| !has_unstable_key) {
-            let key_of = |row: &[Value]| key.iter().map(|at| row[*at].clone()).collect::<Vec<_>>();
-            let held: BTreeMap<_, _> = surplus.keys().map(|row| (key_of(row), row)).collect();
-            let is_held = |row: &[Value]| {
-                held.get(&key_of(row)).is_some_and(|held| row.iter().zip(*held).all(is_close))
-            };
-            // Expect one row per key, if possible the one that the sink holds.
-            expected.sort_by_cached_key(|row| (key_of(row), !is_held(row)));
-            expected.dedup_by_key(|row| key_of(row));
-        }
-        expected.into_iter().for_each(|row| *surplus.entry(row).or_default() -= 1);
-        let mut wrong: Vec<_> = surplus.into_iter().filter(|(_, times)| *times != 0).collect();
-        // A missing row and a surplus one cancel if they differ only by rounding.
-        let has_floats = |row: &[Value]| row.iter().any(|value| matches!(value, Value::Float(_)));
-        for at in 0..wrong.len() {
-            let Some(((row, times), later)) = wrong[at..].split_first_mut() else { continue };
-            let is_near = |other: &&mut (Vec<Value>, i64)| row.iter().zip(&other.0).all(is_close);
-            if has_floats(row)
-                && let Some((_, near)) = later.iter_mut().find(is_near)
-            {
-                *near += std::mem::take(times);
+    /// Returns the rows that a sink has too often (above 0) or lacks (below 0). A sink with a key
+    /// can have any one of the rows of a key. An open cell of a missing row shows one of its
+    /// values, or null.
+    pub fn difference(&self, found: &RowCounts) -> RowCounts {
+        let present = found.iter().filter(|(_, copies)| **copies > 0);
+        let (rows, copies): (Vec<&Row>, Vec<i64>) = present.unzip();
+        let assignment = Assignment::new(&self.lines, FoundRows::new(&rows, &self.types), copies);
+        let left_over = rows.iter().copied().zip(&assignment.surplus);
+        let missing = match &self.key {
+            None => assignment.missing,
+            Some(key) => {
+                let right = left_over.clone().filter(|(_, surplus)| **surplus == 0);
+                self.without_key_in(assignment.missing, key, right.map(|(row, _)| row))
             }
+        };
+        let retracted = found.iter().filter(|(_, copies)| **copies < 0);
+        let wrong = left_over.filter(|(_, surplus)| **surplus > 0).chain(retracted);
+        let mut wrong: RowCounts = wrong.map(|(row, copies)| (row.clone(), *copies)).collect();
+        for line in missing {
+            // A null that stands for an unknown value must not cancel a surplus row.
+            let copies = wrong.entry(self.example(line)).or_default();
+            *copies -= i64::from(*copies <= 0);
         }
-        // Rows replace each other if their unstable keys happen to be equal.
         wrong
-            .into_iter()
-            .filter(|(_, times)| *times > 0 || *times < 0 && !has_unstable_key)
-            .collect()
     }
+
+    /// Returns one line for each key that none of the `rows` has.
+    fn without_key_in<'a, 'r>(
+        &self,
+        mut lines: Vec<&'a Line>,
+        key: &[usize],
+        rows: impl Iterator<Item = &'r Row>,
+    ) -> Vec<&'a Line> {
+        let keys: BTreeSet<Row> =
+            rows.map(|row| key.iter().map(|at| row[*at].clone()).collect()).collect();
+        let (keys, types) =
+            (Vec::from_iter(&keys), Vec::from_iter(key.iter().map(|at| self.types[*at])));
+        let (mut held, mut seen) = (FoundRows::new(&keys, &types), BTreeSet::new());
+        lines.retain(|line| seen.insert(line.cells_at(key)) && !held.has(&line.cells_at(key)));
+        lines
+    }
+
+    fn example(&self, line: &Line) -> Row {
+        let value = |(cell, ty): (&Cell, &SqlType)| match cell.possible() {
+            Some(Possible::Between(_)) => formatted(&cell.example(), *ty),
+            _ => cell.example(),
+        };
+        line.cells.iter().zip(&self.types).map(value).collect()
+    }
+
+    /// Returns the rows that certainly exist, one per key, with an example for each open cell.
+    pub fn rows(&self) -> Vec<Row> {
+        let mut seen = BTreeSet::new();
+        let is_first =
+            |line: &&Line| self.key.as_ref().is_none_or(|key| seen.insert(line.cells_at(key)));
+        let certain = self.lines.iter().filter(|line| line.is_certain());
+        certain.filter(is_first).map(|line| self.example(line)).collect()
+    }
+
+    pub fn is_exact(&self) -> bool {
+        self.lines.iter().all(Line::is_exact)
+    }
+
+    /// Returns the rows of each key of the sink under which different rows certainly exist.
+    pub fn key_conflicts(&self) -> Vec<Vec<Row>> {
+        let Some(key) = &self.key else { return Vec::new() };
+        let mut by_key = BTreeMap::<Vec<Cell>, Vec<&Line>>::new();
+        for line in
+            self.lines.iter().filter(|line| line.is_certain() && line.origin_at(key).is_none())
+        {
+            by_key.entry(line.cells_at(key)).or_default().push(line);
+        }
+        let differ = |lines: &Vec<&Line>| {
+            let others = lines[1..].iter();
+            others
+                .flat_map(|line| line.cells.iter().zip(&lines[0].cells))
+                .any(|(a, b)| are_disjoint(a, b))
+        };
+        let rows =
+            |lines: Vec<&Line>| BTreeSet::from_iter(lines.iter().map(|line| self.example(line)));
+        by_key.into_values().filter(differ).map(rows).map(Vec::from_iter).collect()
+    }
+
+    pub fn cell_count(&self) -> u64 {
+        (self.lines.len() * self.types.len()) as u64
+    }
+
+    /// All cells of a row that may be absent count as open.
+    pub fn open_cell_count(&self) -> u64 {
+        let certain = self.lines.iter().filter(|line| line.is_certain());
+        let exact = certain.flat_map(|line| &line.cells).filter_map(Cell::exact);
+        self.cell_count() - exact.count() as u64
+    }
+
+    /// Returns the different reasons for open cells and rows.
+    pub fn openings(&self) -> Vec<OpenPart> {
+        let mut all = BTreeSet::new();
+        for line in &self.lines {
+            all.extend(line.doubt.iter().map(|origin| (None, origin)));
+            let cells = line.cells.iter().enumerate();
+            all.extend(cells.filter_map(|(at, cell)| Some((Some(at), cell.origin()?))));
+        }
+        let part = |(column, origin): (_, &Origin)| OpenPart {
+            cause: origin.cause,
+            location: origin.start..origin.end,
+            column,
+        };
+        all.into_iter().map(part).collect()
+    }
+}
+
+fn are_disjoint(a: &Cell, b: &Cell) -> bool {
+    if let Some(choices) = a.choices().filter(|_| b.choices().is_some()) {
+        return !choices.iter().any(|value| b.contains(value));
+    }
+    let Some(([a_low, a_high], [b_low, b_high])) = a.bounds().zip(b.bounds()) else { return false };
+    // A formatted decimal cannot be compared with the bounds of a range.
+    let is_comparable = a_low.as_str().is_some() == b_low.as_str().is_some();
+    is_comparable && !(a.is_nullable() && b.is_nullable()) && (a_high < b_low || b_high < a_low)
 }

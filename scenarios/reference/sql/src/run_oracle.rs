@@ -22,13 +22,13 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::segment_cache::RowCache;
 use stormglass_sql_operators::stateless::constraints::LengthEnforcer;
 
+use crate::batch::meaning::{Meaning, RowCounts};
 use crate::batch::result::BatchResult;
 use crate::batch::scan::{Settling, collect_rows, for_each_row};
 use crate::batch::table_scan::TableScan;
 use crate::batch::{BatchEvalError, BatchEvaluator, READS_THE_CLOCK, Row, TableContents};
 use crate::late_rows::LateRows;
-use crate::meaning::{Meaning, RowCounts};
-use crate::naive;
+
 use crate::stability::Instability;
 use crate::stages::{Stage, label_kind};
 
@@ -43,8 +43,6 @@ pub struct QueryOracle {
     pub row_caches: Vec<RowCache>,
     /// The query, including the final step that formats values for display.
     pub relation: Relation,
-    /// The queries as they are written; `None` if the sink rearranges or changes their rows.
-    pub written: Option<Vec<Arc<WrittenQuery>>>,
     /// Key columns of the sink, if it is keyed.
     pub upsert_key: Option<Vec<usize>>,
     /// The operators that can receive late rows, each with the name of its bolt.
@@ -167,13 +165,6 @@ impl WholeInput for QueryOracle {
         rows.map_err(|why| why.to_string())
     }
 
-    fn by_definition(&self, run: &WholeRun<'_>) -> Option<Result<Vec<Row>, String>> {
-        Some(self.naive_rows(run).and_then(|rows| match &self.upsert_key {
-            Some(key) => one_row_per_key(rows, key).map_err(|why| why.to_string()),
-            None => Ok(rows),
-        }))
-    }
-
     fn wrong_rows(&self, run: &WholeRun<'_>, found: &RowCounts) -> Vec<Row> {
         self.difference(self.meaning(run).ok().as_ref(), found).into_keys().collect()
     }
@@ -207,18 +198,12 @@ impl QueryOracle {
             true => Table { mode: ChangelogMode::Upsert, ..table.clone() },
             false => table.clone(),
         };
-        let written = |insert: &&Insert| {
-            let settings = &insert.settings;
-            let keeps_rows =
-                !settings.drops_nulls && settings.length_enforcer == LengthEnforcer::Ignore;
-            insert.written.clone().filter(|_| keeps_rows)
-        };
         let target = last.target.map(|at| &tables[at].description);
         QueryOracle {
             tables: tables.iter().map(as_meant).collect(),
             row_caches: planned.row_caches.clone(),
             relation: sink.relation.clone(),
-            written: inserts.iter().map(written).collect(),
+
             upsert_key: sink.upsert_key.clone(),
             event_time_operators: sink.event_time_operators.clone(),
             pattern_bolts: planned
@@ -236,63 +221,6 @@ impl QueryOracle {
             }),
             hazards: sink_hazards(planned, sink),
         }
-    }
-
-    fn naive_rows(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
-        let Some(queries) = &self.written else {
-            return naive::unknown("sinks that rearrange or change rows");
-        };
-        let scanned = self.relation.scanned_tables();
-        let input = scanned.iter().flat_map(|at| partitions(&self.tables[*at], run));
-        if input.map(|partition| partition.log.len()).sum::<u64>() > naive::MAX_RECORDS {
-            return naive::unknown(format!("more than {} records", naive::MAX_RECORDS));
-        }
-        let has_late_rows = |bolt: &String| run.late.iter().any(|late| late.bolt == **bolt);
-        if self.event_time_operators.iter().any(|(_, bolt)| has_late_rows(bolt)) {
-            return naive::unknown("late rows");
-        }
-        // Only here do values change their type without a CAST.
-        let unknown_type = |part: &Relation| {
-            part.columns.iter().map(|column| column.ty).find(|ty| !naive::is_known_type(*ty))
-        };
-        if let Some(ty) = unknown_type(&self.relation) {
-            return naive::unknown(ty);
-        } else if self
-            .relation
-            .any(&|part| matches!(part.operator, Operator::Union) && unknown_type(part).is_some())
-        {
-            return naive::unknown("the types of this union");
-        }
-        match self.meaning(run) {
-            Ok(meaning) if !meaning.unstable.is_empty() => return Err(READS_THE_CLOCK.into()),
-            Err(BatchEvalError::StreamOnly) if self.pattern_bolts.iter().any(has_late_rows) => {
-                return naive::unknown("late rows");
-            }
-            Ok(_) | Err(BatchEvalError::StreamOnly) => {}
-            Err(why) => return Err(why.to_string()),
-        }
-        let read = |at: usize| {
-            let mut table = self.tables[at].clone();
-            if !scanned.contains(&at) {
-                return naive::unknown("a table that the job does not read");
-            }
-            table.set_used_columns(vec![true; table.columns.len()]);
-            let in_order = run.in_order || table.mode == ChangelogMode::Insert;
-            let contents = materialize(&table, &WholeRun { in_order, ..*run })
-                .map_err(|why| why.to_string())?;
-            Ok((table.columns, contents.rows))
-        };
-        let tables = queries.iter().map(|query| naive::evaluate(query, &read));
-        let rows = tables.collect::<Result<Vec<_>, _>>()?.concat();
-        let needs_fitting = |(value, column): (&Value, &Column)| match (value, column.ty) {
-            (Value::Str(text), SqlType::Varchar(limit)) => text.chars().count() > limit as usize,
-            (Value::Str(text), SqlType::Char(length)) => text.chars().count() != length as usize,
-            _ => false,
-        };
-        if rows.iter().any(|row| row.iter().zip(&self.relation.columns).any(needs_fitting)) {
-            return naive::unknown("strings that the sink trims or pads");
-        }
-        Ok(rows)
     }
 
     fn meaning(&self, run: &WholeRun<'_>) -> BatchResult<Meaning> {

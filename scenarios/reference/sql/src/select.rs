@@ -1,16 +1,20 @@
 //! Batch queries over static tables.
 
+use stormglass_api::ids::Partition;
+use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql::job::WrittenQuery;
 use stormglass_sql::query::plan_static_query;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::types::{STRING, SqlType};
-use stormglass_sql_operators::stateless::Step;
-use stormglass_sql_syntax::error_at;
+use stormglass_sql_syntax::{fail_at, parse_query};
 
-use crate::batch::{BatchEvalError, BatchEvaluator, Row, TableContents};
+use crate::meaning::{NoMeaning, Row};
+use crate::naive::static_meaning;
+use crate::table_input::{InputChange, TableInput};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct StaticTable {
@@ -67,7 +71,7 @@ fn coerce_value(value: &Value, ty: SqlType) -> Value {
 /// # Errors
 /// The first error, with its location in the query.
 pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, SettingsError> {
-    let (mut declared, mut contents) = (Vec::new(), Vec::new());
+    let (mut declared, mut inputs) = (Vec::new(), Vec::new());
     for table in tables {
         let columns = table.columns.iter().enumerate();
         let columns: Vec<Column> =
@@ -76,33 +80,33 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
             let values = row.iter().zip(&columns);
             values.map(|(value, column)| coerce_value(value, column.ty)).collect()
         };
-        let rows = table.rows.iter().map(row).collect();
-        contents.push(TableContents {
-            rows,
-            changes: Some(Vec::new()),
-            ..TableContents::default()
+        let insert =
+            |row| InputChange { kind: RowKind::Insert, row, partition: Partition(0), step: None };
+        inputs.push(TableInput {
+            changes: table.rows.iter().map(row).map(insert).collect(),
+            in_order: true,
         });
         declared.push(Table::with_columns(&table.name, columns));
     }
+    // The planner finds the mistakes of the query, and names its columns.
+    let planned = plan_static_query(&declared, query)?.columns;
+    let columns = planned.iter().map(|column| column.name.clone()).collect();
+    let types = planned.iter().map(|column| Some(column.ty.to_string())).collect();
+    let (sources, qualified) = Default::default();
+    let written = WrittenQuery { query: parse_query(query)?, sources, qualified };
     let location = 0..query.len();
-    let relation = plan_static_query(&declared, query)?;
-    let columns: Vec<String> = relation.columns.iter().map(|column| column.name.clone()).collect();
-    let output_fields =
-        relation.columns.iter().map(|column| (column.name.clone(), column.ty)).collect();
-    let types = relation.columns.iter().map(|column| Some(column.ty.to_string())).collect();
-    let output_columns = relation.columns.clone();
-    let relation = relation.step(Step::Format(output_fields, None), output_columns);
-    let rows =
-        BatchEvaluator { tables: &contents, ..BatchEvaluator::default() }.evaluate(&relation);
-    let rows = rows.map_err(|why| match why {
-        BatchEvalError::Error(error) => {
-            error_at(&location, error.0, "use TRY_CAST, or leave such rows out")
+    match static_meaning(&written, &declared, &inputs) {
+        Ok(meaning) if meaning.is_exact() => {
+            Ok(StaticTable { name: "result".into(), columns, types, rows: meaning.rows() })
         }
-        _ => error_at(
+        Ok(_) => fail_at(
             &location,
             "this query needs a stream",
             "write it as `topology.sql` of a scenario",
         ),
-    })?;
-    Ok(StaticTable { name: "result".into(), columns, types, rows })
+        Err(NoMeaning::Fails(error)) => {
+            fail_at(&location, error.0, "use TRY_CAST, or leave such rows out")
+        }
+        Err(NoMeaning::Unsupported(error)) => Err(error),
+    }
 }

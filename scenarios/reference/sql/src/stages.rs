@@ -4,11 +4,11 @@ use stormglass_api::topology::HIDDEN_FIELD;
 use stormglass_api::value::Value;
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::Node;
 use stormglass_sql_operators::bolt::decode_kind;
 use stormglass_sql_operators::stateless::Step;
-use stormglass_sql_operators::stateless::chain::format_value;
 
 /// The rows that a component emits.
 #[derive(Clone, Debug)]

@@ -7,10 +7,10 @@ use smol_str::SmolStr;
 use stormglass_api::component::{Collector, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::{Value, push_row};
+use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::environment::{Environment, TaskEnvironment};
 use stormglass_sql_functions::expression::{Expression, Node};
 use stormglass_sql_functions::types::SqlType;
-use stormglass_sql_functions::{cast, datetime};
 
 use super::{Step, drops_update_before};
 use crate::bolt::{decode_kind, encode_kind};
@@ -235,33 +235,4 @@ pub fn format_row(row: &mut [Value], types: &[(String, SqlType)]) {
             format_value(value, *ty);
         }
     }
-}
-
-/// Formats a value for display. Decimals and times become strings.
-pub fn format_value(value: &mut Value, ty: SqlType) {
-    *value = match &*value {
-        Value::Float(number) if !number.is_finite() => cast::to_text(value, ty).into(),
-        Value::Float(_) if ty == SqlType::Float => {
-            cast::to_text(value, ty).parse().map_or(Value::Null, Value::Float)
-        }
-        Value::List(items) => cast::list(items.iter().enumerate().map(|(at, item)| {
-            let mut item = item.clone();
-            match (ty, &mut item) {
-                (SqlType::Map((key, value)), Value::List(entry)) => {
-                    let parts = Arc::make_mut(entry).iter_mut().zip([key, value]);
-                    parts.for_each(|(part, ty)| format_value(part, *ty));
-                }
-                (_, item) => format_value(item, ty.item_type(at)),
-            }
-            item
-        })),
-        Value::Int(time) if matches!(ty, SqlType::Timestamp(_)) => {
-            Value::Str(datetime::to_text(*time, ty))
-        }
-        Value::Int(_) | Value::Bytes(_) if !ty.is_integer() && ty != SqlType::Bytes => {
-            let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
-            Value::from(cast::to_text(value, ty) + zone)
-        }
-        _ => return,
-    };
 }

@@ -327,7 +327,8 @@ pub(super) fn is_aggregation(block: &SelectBlock<'_>) -> bool {
     has_aggregate.get()
 }
 
-pub(super) fn bind_aggregate(
+/// Binds the arguments of an aggregate, given the result of [`Aggregate::find`].
+pub fn bind_aggregate(
     call: &FunctionCall,
     (mut function, min_args, max_args): (Aggregate, usize, usize),
     binder: &Binder<'_>,

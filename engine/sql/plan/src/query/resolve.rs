@@ -32,12 +32,23 @@ struct Resolver<'a> {
     tolerated: RefCell<Vec<SettingsError>>,
 }
 
-/// Resolves the query at `location`. Returns a note for each stand-in.
+pub(crate) struct ResolvedQuery {
+    /// One for each stand-in.
+    pub(crate) notes: Vec<ScriptNote>,
+    pub(crate) stand_in_types: Vec<(Ident, SqlType)>,
+}
+
+/// Applies the time zone of a session to one expression.
+pub fn resolve_scalar(expression: &Expression, zone: Option<Zone>) -> Expression {
+    Resolver { zone, ..Resolver::new(&Session::default()) }.expression(expression, &[])
+}
+
+/// Resolves the query at `location`.
 pub(crate) fn resolve_query(
     query: &mut Relation,
     session: &Session,
     location: &TextRange,
-) -> SqlResult<Vec<ScriptNote>> {
+) -> SqlResult<ResolvedQuery> {
     if query.columns.iter().any(|column| column.role == Role::Proctime) {
         let plain = |column: &Column| match column.role {
             Role::Proctime => column.clone().with_role(Role::Plain),
@@ -58,13 +69,14 @@ pub(crate) fn resolve_query(
     }
     let resolver = Resolver::new(session);
     let is_supported = resolver.relation(query);
+    let stand_in_types = resolver.stand_ins.borrow().clone();
     let notes = resolver.notes()?;
     if !is_supported {
         let message = "the clock and random values cannot be used in ON, OVER or MATCH_RECOGNIZE";
         let help = "select them in a query below, and use its column";
         return fail_at(location, message, help);
     }
-    Ok(notes)
+    Ok(ResolvedQuery { notes, stand_in_types })
 }
 
 /// Resolves the computed columns of a table.

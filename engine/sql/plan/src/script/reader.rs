@@ -17,7 +17,7 @@ use super::namespace::{Namespace, ObjectPath, SchemaObject};
 use crate::create_table::{
     Declaration, RECORD_KEY, TopicFormats, column_index, connect_table, declare_table,
 };
-use crate::job::{Insert, WrittenQuery, WrittenSource};
+use crate::job::{Insert, WrittenInsert, WrittenQuery, WrittenSource};
 use crate::physical::free_name;
 use crate::query::resolve::resolve_table;
 use crate::query::{Planner, rename_columns};
@@ -165,7 +165,7 @@ impl<'a> ScriptReader<'a> {
             }
             Statement::Query(query) => {
                 let (relation, written) = self.plan(query, parsed)?;
-                self.add_insert(relation, Some(written), None, None, parsed)?;
+                self.add_insert(relation, WrittenInsert::new(written), None, None, parsed)?;
             }
             Statement::Describe(name) => {
                 let (_, object, _) = self.find(name)?;
@@ -315,10 +315,11 @@ impl<'a> ScriptReader<'a> {
                 let catalog_type = self.namespace.catalog_type(&path).map(str::to_string);
                 let at = self.declare(table, catalog_type.filter(|_| !modifiers.is_temporary))?;
                 self.namespace.insert(path, modifiers.is_temporary, SchemaObject::Table(at));
-                if let Some(((relation, _), names)) = relation.zip(names) {
+                if let Some(((relation, query), names)) = relation.zip(names) {
                     self.use_table(at, location, TableUse::Write)?;
                     let relation = self.fit_to_target(relation, at, &names, &[], location)?;
-                    self.add_insert(relation, None, Some(at), None, parsed)?;
+                    let written = WrittenInsert { columns: names, ..WrittenInsert::new(query) };
+                    self.add_insert(relation, written, Some(at), None, parsed)?;
                 }
             }
         }
@@ -524,7 +525,10 @@ impl<'a> ScriptReader<'a> {
         }
         let (tables, session) = (&self.tables, &self.session);
         let planner = Planner { tables, views: &BTreeMap::new(), is_bounded: false, session };
-        Ok((planner.plan_query(query)?, Arc::new(WrittenQuery { query: query.clone(), sources })))
+        let qualified = parsed.findings.read.iter().filter(|name| !name.qualifiers.is_empty());
+        let qualified = qualified.map(|name| name.name.location.start).collect();
+        let written = WrittenQuery { query: query.clone(), sources, qualified };
+        Ok((planner.plan_query(query)?, Arc::new(written)))
     }
 
     /// Reports the notes or the mistake of a table's options, if this is its first use.

@@ -7,10 +7,10 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::time::END;
 use stormglass_api::value::Value;
 use stormglass_audit::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
+use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::bolt::{InputChange, decode_kind};
 use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
-use stormglass_sql_operators::stateless::chain::format_value;
 
 use crate::chain::{ChainReplay, types_after};
 use crate::changes::{Change, concat};

@@ -1,146 +1,260 @@
-//! `MATCH_RECOGNIZE` without an automaton. It gives up where a row fits two variables, because
-//! Flink's quantifiers then differ from the standard's.
+//! `MATCH_RECOGNIZE`: its definitions and measures.
 
-use stormglass_sql_syntax::{Expr, ExprKind, MatchRecognize, SkipTo, Variable};
+use std::cell::RefCell;
 
-use super::values::{ANY_TABLE, Datum, has_aggregate, operands};
-use super::{Env, Grid, Known, Line, unknown};
+use stormglass_sql::binder::{Binder, Scope};
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::{Expr, ExprKind, MatchRecognize, SkipTo, SqlResult};
 
-/// Rows with their variables.
-type Matched<'a> = Vec<(&'a str, &'a Line)>;
+use super::context::{Context, Evaluated, check_size};
+use super::fold::Aggregator;
+use super::formula::Formula;
+use super::grid::Grid;
+use super::matcher::{Match, Matcher, Matches, Taken};
+use super::names::{as_call, bind_aggregate, constant, function_name, is_aggregate};
+use super::order::{SortColumn, SortedLines};
+use super::partitions::{Part, partition};
+use crate::cell::{Cell, NULL, OpenCause, Origin};
+use crate::line::{Line, Truth};
 
-enum MatchAttempt<'a> {
-    Complete(Matched<'a>),
-    Failed,
-    /// The input has ended first.
-    Open,
+/// A value of the rows of one variable, or of all rows of a match.
+struct Navigation {
+    variable: Option<usize>,
+    kind: NavigationKind,
 }
 
-/// Returns the variable that qualifies the columns of an expression.
-fn variable_of(expr: &Expr) -> Option<&str> {
-    match &expr.kind {
-        ExprKind::Name(path) if path.len() == 2 => Some(&path[0].name),
-        _ => operands(expr).into_iter().find_map(variable_of),
+enum NavigationKind {
+    First {
+        value: Formula,
+        skipped: usize,
+    },
+    Last {
+        value: Formula,
+        skipped: usize,
+    },
+    Aggregate(Box<Aggregator>),
+    /// `MATCH_ROWTIME`.
+    Time,
+}
+
+/// A definition or a measure: a formula over the values of its navigations.
+struct MatchFormula {
+    navigations: Vec<Navigation>,
+    formula: Formula,
+}
+
+impl MatchFormula {
+    fn eval(&self, rows: &[Taken], lines: &[Line], time: &Cell) -> Cell {
+        let navigate = |Navigation { variable, kind }: &Navigation| {
+            let rows =
+                rows.iter().filter(|row| variable.is_none_or(|wanted| wanted == row.variable));
+            let mut lines = rows.map(|row| &lines[row.line]);
+            let at = |line: Option<&Line>, value: &Formula| {
+                line.map_or(NULL, |line| value.eval(&line.cells))
+            };
+            match kind {
+                NavigationKind::First { value, skipped } => at(lines.nth(*skipped), value),
+                NavigationKind::Last { value, skipped } => at(lines.nth_back(*skipped), value),
+                NavigationKind::Aggregate(aggregator) => aggregator.of_sequence(lines),
+                NavigationKind::Time => time.clone(),
+            }
+        };
+        self.formula.eval(&Vec::from_iter(self.navigations.iter().map(navigate)))
+    }
+
+    /// Returns the values for all matches that the lines can have.
+    fn of_any_match(&self, lines: &[Line], origin: &Origin) -> Cell {
+        let navigate = |navigation: &Navigation| match &navigation.kind {
+            NavigationKind::First { value, .. } | NavigationKind::Last { value, .. } => {
+                let values = Vec::from_iter(lines.iter().map(|line| value.eval(&line.cells)));
+                Cell::union(&values, origin).or_null(origin)
+            }
+            NavigationKind::Aggregate(aggregator) => aggregator.of_any_subset(lines, origin),
+            NavigationKind::Time => Cell::any(origin),
+        };
+        self.formula.eval(&Vec::from_iter(self.navigations.iter().map(navigate)))
     }
 }
 
-impl Env<'_> {
-    pub(super) fn matches(&self, input: &Grid, clause: &MatchRecognize) -> Known<Grid> {
-        let labels = Vec::from_iter(
-            input.labels.iter().map(|(_, name)| (ANY_TABLE.to_string(), name.clone())),
-        );
-        let (env, mut result) = (self.at(&labels, &[]), Grid::default());
-        for key in &clause.partition {
-            let Some(at) = env.column(key) else { return unknown("this PARTITION BY") };
-            result.labels.push((String::new(), labels[at].1.clone()));
-        }
-        for (_, alias) in &clause.measures {
-            result.labels.push((String::new(), alias.name.clone()));
-        }
-        for partition in env.partitions(&input.rows, &clause.partition)? {
-            let order = env.sorted(&input.rows, partition, &clause.order, true)?;
-            let rows = Vec::from_iter(order.iter().map(|(_, at)| &input.rows[*at]));
-            let (mut start, mut is_open) = (0, false);
-            while start < rows.len() {
-                let matched = match env.attempt(&rows[start..], clause)? {
-                    MatchAttempt::Complete(_) if is_open => {
-                        return unknown("a match that waits for an earlier one");
-                    }
-                    MatchAttempt::Complete(matched) => matched,
-                    other => {
-                        is_open |= matches!(other, MatchAttempt::Open);
-                        start += 1;
-                        continue;
-                    }
-                };
-                let shown =
-                    clause.partition.iter().chain(clause.measures.iter().map(|(expr, _)| expr));
-                result.rows.push(Env { matched: Some(&matched), ..env }.values(shown)?);
-                let skip = match &clause.skip {
-                    SkipTo::NextRow => Some(1),
-                    SkipTo::PastLastRow => Some(matched.len()),
-                    SkipTo::First(to) => matched.iter().position(|(name, _)| *name == to.name),
-                    SkipTo::Last(to) => matched.iter().rposition(|(name, _)| *name == to.name),
-                };
-                start += skip.filter(|rows| *rows > 0).map_or_else(|| unknown("this SKIP"), Ok)?;
+struct PatternBinder<'a> {
+    context: Context<'a>,
+    clause: &'a MatchRecognize,
+    scope: &'a Scope,
+}
+
+impl PatternBinder<'_> {
+    fn bind(&self, expr: &Expr) -> SqlResult<MatchFormula> {
+        let navigations = RefCell::new(Vec::new());
+        let add = |navigation: Navigation| {
+            let ty = match &navigation.kind {
+                NavigationKind::First { value, .. } | NavigationKind::Last { value, .. } => {
+                    value.ty()
+                }
+                NavigationKind::Aggregate(aggregator) => aggregator.call.ty,
+                NavigationKind::Time => SqlType::Timestamp(3),
+            };
+            navigations.borrow_mut().push(navigation);
+            Expression::column(navigations.borrow().len() - 1, ty)
+        };
+        let hook = |part: &Expr| Some(self.navigation(part).transpose()?.map(add));
+        let bound = Binder { scope: self.scope, outer: None, hook: &hook }.bind_expr(expr)?;
+        Ok(MatchFormula {
+            navigations: navigations.take(),
+            formula: self.context.formula(&bound, &expr.location),
+        })
+    }
+
+    /// Returns `None` for an expression that is bound by its parts.
+    fn navigation(&self, expr: &Expr) -> SqlResult<Option<Navigation>> {
+        let variable = std::cell::Cell::new(None);
+        let hook = |part: &Expr| {
+            let ExprKind::Name(path) = &part.kind else { return None };
+            let [qualifier, column] = &path[..] else { return None };
+            let at =
+                self.clause.pattern.iter().position(|known| known.name.name == qualifier.name)?;
+            variable.set(variable.get().or(Some(at)));
+            let plain = Expr {
+                kind: ExprKind::Name(vec![column.clone()]),
+                location: part.location.clone(),
+            };
+            Some(self.scope.binder().bind_expr(&plain))
+        };
+        let binder = Binder { scope: self.scope, outer: None, hook: &hook };
+        let formula = |value: &Expr| {
+            binder.bind_expr(value).map(|bound| self.context.formula(&bound, &value.location))
+        };
+        let skipped = |args: &[Expr]| args.get(1).map_or(Ok(0), constant).map(|rows| rows as usize);
+        let kind = match (&*function_name(expr), as_call(expr)) {
+            _ if matches!(expr.kind, ExprKind::Name(_)) => {
+                NavigationKind::Last { value: formula(expr)?, skipped: 0 }
             }
+            ("FIRST", Some(call)) => NavigationKind::First {
+                value: formula(&call.args[0])?,
+                skipped: skipped(&call.args)?,
+            },
+            ("LAST", Some(call)) => NavigationKind::Last {
+                value: formula(&call.args[0])?,
+                skipped: skipped(&call.args)?,
+            },
+            ("MATCH_ROWTIME", _) => NavigationKind::Time,
+            (_, Some(call)) if is_aggregate(expr) => {
+                let mut aggregator =
+                    self.context.aggregator(bind_aggregate(call, &binder)?, &expr.location);
+                aggregator.add_in_order();
+                NavigationKind::Aggregate(Box::new(aggregator))
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(Navigation { variable: variable.get(), kind }))
+    }
+}
+
+struct Pattern<'a> {
+    clause: &'a MatchRecognize,
+    key: Vec<usize>,
+    order: SortColumn,
+    within: Option<i64>,
+    /// By variable.
+    definitions: Vec<Option<MatchFormula>>,
+    measures: Vec<MatchFormula>,
+}
+
+impl Context<'_> {
+    pub(super) fn matches(&self, mut input: Grid, clause: &MatchRecognize) -> Evaluated<Grid> {
+        let key = clause.partition.iter().map(|key| self.column_for(key, &mut input));
+        let key = key.collect::<Evaluated<Vec<_>>>()?;
+        let time = self.column_for(&clause.order[0].expr, &mut input)?;
+        let binder = PatternBinder { context: *self, clause, scope: &input.scope };
+        let mut definitions = Vec::new();
+        for variable in &clause.pattern {
+            let definition =
+                clause.define.iter().rfind(|(name, _)| name.name == variable.name.name);
+            definitions.push(definition.map(|(_, condition)| binder.bind(condition)).transpose()?);
+        }
+        let mut columns = Vec::from_iter(key.iter().map(|at| input.column(*at).clone()));
+        let mut measures = Vec::new();
+        for (expr, name) in &clause.measures {
+            let measure = binder.bind(expr)?;
+            let role = if expr.is_call_of("MATCH_ROWTIME") {
+                input.column(time).role
+            } else {
+                Role::Plain
+            };
+            columns.push(Column::new(&name.name, measure.formula.ty()).with_role(role));
+            measures.push(measure);
+        }
+        let within = clause.within.as_ref().map(constant).transpose()?;
+        let order = SortColumn::new(&input, time, &clause.order[0]);
+        let pattern = Pattern { clause, key, order, within, definitions, measures };
+        let mut result = Grid { scope: Scope::new(&columns, None), ..Grid::default() };
+        for part in partition(input.lines, &pattern.key) {
+            result.lines.extend(pattern.lines(part)?);
+        }
+        Ok(result)
+    }
+}
+
+impl Pattern<'_> {
+    fn lines(&self, Part { lines, mixed }: Part) -> Evaluated<Vec<Line>> {
+        let location = &self.clause.order[0].expr.location;
+        let sorted = SortedLines::new(lines, &[self.order], location);
+        let (lines, origin) = (&sorted.lines, mixed.as_ref().unwrap_or(&sorted.origin));
+        let Matches { certain, possible, undecided } = match mixed {
+            Some(_) => Matches { undecided: lines.len(), ..Matches::default() },
+            None => self.search(&sorted),
+        };
+        let column = |at: &usize| Cell::union(lines.iter().map(|line| &line.cells[*at]), origin);
+        let key = Line::new(self.key.iter().map(column).collect());
+        let of_match = |found: &Match| {
+            // The time of a match is that at which it is reported.
+            let time = match found.has_waited {
+                true => &Cell::any(&OpenCause::Watermark.at(location)),
+                false => self.time_of(&found.rows, lines),
+            };
+            let measures =
+                self.measures.iter().map(|measure| measure.eval(&found.rows, lines, time));
+            let line = key.extended(&Vec::from_iter(measures));
+            if certain.contains(found) { line } else { line.doubted(origin) }
+        };
+        let mut result = Vec::from_iter(possible.iter().map(of_match));
+        if undecided > 0 {
+            let count = self.max_matches(undecided);
+            check_size(count, location)?;
+            let measures = self.measures.iter().map(|measure| measure.of_any_match(lines, origin));
+            result.extend(vec![key.extended(&Vec::from_iter(measures)).doubted(origin); count]);
         }
         Ok(result)
     }
 
-    /// Tries a match that begins with the first row.
-    fn attempt<'m>(
-        &self,
-        rows: &[&'m Line],
-        clause: &'m MatchRecognize,
-    ) -> Known<MatchAttempt<'m>> {
-        let (pattern, last) = (&clause.pattern, clause.pattern.len() - 1);
-        let is_fixed = |variable: &Variable| variable.max == Some(variable.min);
-        if pattern[0].min == 0 || !is_fixed(&pattern[last]) {
-            return unknown("quantifiers at the ends of this pattern");
-        }
-        let limit = clause.within.as_ref().map_or(Ok(i64::MAX), |within| self.millis(within))?;
-        let time = |row: &Line| self.at(self.labels, row).millis(&clause.order[0].expr);
-        let (mut matched, mut current) = (Matched::new(), 0);
-        let taken = |matched: &Matched<'_>, variable: &Variable| {
-            matched.iter().filter(|(name, _)| *name == variable.name.name).count()
-        };
-        for row in rows {
-            // The variables that the row fits, and whether each already has its maximum of rows.
-            let mut fitting = Vec::new();
-            for (at, variable) in pattern.iter().enumerate().skip(current) {
-                let count = taken(&matched, variable);
-                let with = [&matched[..], &[(variable.name.name.as_str(), *row)]].concat();
-                let condition =
-                    clause.define.iter().find(|(defined, _)| defined.name == variable.name.name);
-                if !(is_fixed(variable) && count == variable.min)
-                    && (Env { matched: Some(&with), ..*self })
-                        .holds(condition.map(|(_, expr)| expr))?
-                {
-                    fitting.push((at, Some(count) == variable.max));
-                }
-                if count < variable.min {
-                    break;
-                }
-            }
-            current = match fitting[..] {
-                _ if time(row)? - time(rows[0])? >= limit => return Ok(MatchAttempt::Failed),
-                [] | [(_, true)] => return Ok(MatchAttempt::Failed),
-                [(at, false)] => at,
-                _ => return unknown("rows that fit two variables of a pattern"),
-            };
-            matched.push((&pattern[current].name.name, row));
-            if current == last && taken(&matched, &pattern[last]) == pattern[last].min {
-                return Ok(MatchAttempt::Complete(matched));
-            }
-        }
-        Ok(MatchAttempt::Open)
+    fn time_of<'l>(&self, rows: &[Taken], lines: &'l [Line]) -> &'l Cell {
+        &lines[rows[rows.len() - 1].line].cells[self.order.column]
     }
 
-    /// Returns the value of a column, of `FIRST`, `LAST` or an aggregate over the rows of a match.
-    pub(super) fn navigate(&self, expr: &Expr, matched: &[(&str, &Line)]) -> Option<Known<Datum>> {
-        let is_meant = |row: &&(&str, &Line)| variable_of(expr).is_none_or(|name| name == row.0);
-        let mut rows = Vec::from_iter(matched.iter().filter(is_meant).map(|(_, row)| *row));
-        let (is_first, arguments) = match &expr.kind {
-            ExprKind::Name(_) => (false, std::slice::from_ref(expr)),
-            ExprKind::Call(call) => match call.name.name.to_ascii_uppercase().as_str() {
-                name @ ("FIRST" | "LAST") => (name == "FIRST", &call.args[..]),
-                _ if has_aggregate(expr) && !call.args.iter().any(has_aggregate) => {
-                    return Some(self.aggregate(call, &rows));
-                }
-                _ => return None,
-            },
-            _ => return None,
+    fn search(&self, sorted: &SortedLines) -> Matches {
+        let lines = &sorted.lines;
+        let is_defined = &|rows: &[Taken]| match &self.definitions[rows[rows.len() - 1].variable] {
+            Some(condition) => {
+                Truth::of_cell(&condition.eval(rows, lines, self.time_of(rows, lines)))
+            }
+            None => Truth::Yes,
         };
-        if !is_first {
-            rows.reverse();
+        let (Pattern { clause, within, .. }, time) = (self, self.order.column);
+        Matcher { clause, sorted, time, within: *within, is_defined, found: Matches::default() }
+            .run()
+    }
+
+    /// A row begins at most one match, unless a match can skip to its own first row.
+    fn max_matches(&self, rows: usize) -> usize {
+        let MatchRecognize { skip, pattern, .. } = self.clause;
+        let (SkipTo::First(to) | SkipTo::Last(to)) = skip else { return rows };
+        let mut required = pattern.iter().filter(|variable| variable.min > 0);
+        if required.position(|variable| variable.name.name == to.name) > Some(0) {
+            return rows;
         }
-        let Ok(Datum::Int(skipped)) =
-            arguments.get(1).map_or(Ok(Datum::Int(0)), |arg| self.value(arg))
-        else {
-            return None;
-        };
-        let row = rows.get(skipped as usize);
-        Some(row.map_or(Ok(Datum::Null), |row| self.at(self.labels, row).value(&arguments[0])))
+        let lengths =
+            pattern.iter().map(|variable| variable.max.map_or(rows, |max| max - variable.min) + 1);
+        lengths.fold(rows, usize::saturating_mul)
     }
 }

@@ -14,7 +14,7 @@ use stormglass_sql_syntax::{
 
 use super::{Refusal, ScriptReader, TableUse};
 use crate::create_table::{bind_over_columns, column_index, is_equivalent};
-use crate::job::{Insert, WrittenQuery};
+use crate::job::{Insert, WrittenInsert};
 use crate::query::resolve::resolve_query;
 use crate::relation::upsert_keys::UpsertKeys;
 use crate::relation::{Operator, Relation};
@@ -79,7 +79,7 @@ impl ScriptReader<'_> {
         }
         let (path, location) = (self.namespace.path(target)?, &target.name.location);
         let (relation, written) = self.plan(query, parsed)?;
-        let written = Some(written).filter(|_| columns.is_empty() && partition.is_empty());
+        let written = WrittenInsert::new(written);
         // A catalog can have tables that the script does not declare.
         if let (None, Some(kind)) = (self.namespace.find(&path), self.namespace.catalog_type(&path))
         {
@@ -98,6 +98,8 @@ impl ScriptReader<'_> {
         self.use_table(at, location, TableUse::Write)?;
         let relation = self.fit_to_target(relation, at, columns, partition, location)?;
         let at = self.with_key_of_query(at, &relation, &target.name)?;
+        let written =
+            WrittenInsert { columns: columns.clone(), partition: partition.clone(), ..written };
         self.add_insert(relation, written, Some(at), *on_conflict, parsed)
     }
 
@@ -227,7 +229,7 @@ impl ScriptReader<'_> {
     pub(super) fn add_insert(
         &mut self,
         mut relation: Relation,
-        written: Option<Arc<WrittenQuery>>,
+        written: WrittenInsert,
         target: Option<usize>,
         on_conflict: Option<OnConflict>,
         parsed: &ParsedStatement,
@@ -238,7 +240,8 @@ impl ScriptReader<'_> {
         for at in relation.scanned_tables() {
             self.use_table(at, &parsed.location, TableUse::Read)?;
         }
-        self.notes.extend(resolve_query(&mut relation, &self.session, &parsed.location)?);
+        let resolved = resolve_query(&mut relation, &self.session, &parsed.location)?;
+        self.notes.extend(resolved.notes);
         if self.scenario.is_none() {
             self.stream_values(&mut relation, &parsed.location)?;
         }
@@ -250,6 +253,7 @@ impl ScriptReader<'_> {
         });
         let insert = Insert {
             written,
+            stand_in_types: resolved.stand_in_types,
             relation,
             target,
             sink: target

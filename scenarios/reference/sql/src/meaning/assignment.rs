@@ -1,0 +1,132 @@
+//! Assigns found rows to lines: a maximum bipartite matching, by augmenting paths.
+//!
+//! Certain lines come first. A line that has a row never loses it without getting another, so no
+//! other assignment leaves fewer lines missing or fewer rows over.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::found_rows::{Candidates, FoundRows};
+use crate::cell::Cell;
+use crate::line::Line;
+
+pub(super) struct Assignment<'a> {
+    /// The certain lines without a row.
+    pub(super) missing: Vec<&'a Line>,
+    /// Per found row: the number of copies without a line.
+    pub(super) surplus: Vec<i64>,
+}
+
+/// All lines with the same cells.
+struct Class<'a> {
+    cells: &'a [Cell],
+    candidates: Candidates,
+    /// Number of leading candidates that do not fit or have no free copy.
+    tried: usize,
+    /// Whether a search has shown that the class can get no more rows.
+    is_exhausted: bool,
+}
+
+/// A step of an augmenting path: a class gives a row to the class `taker`.
+#[derive(Clone, Copy)]
+struct Transfer {
+    row: usize,
+    taker: usize,
+}
+
+struct Search<'a> {
+    found: FoundRows<'a>,
+    classes: Vec<Class<'a>>,
+    /// Per found row: the number of free copies.
+    free: Vec<i64>,
+    /// Per found row: the class of each copy that is assigned.
+    holders: Vec<Vec<usize>>,
+}
+
+impl<'a> Assignment<'a> {
+    pub(super) fn new(lines: &'a [Line], found: FoundRows<'a>, mut free: Vec<i64>) -> Self {
+        let (exact, open): (Vec<_>, Vec<_>) = lines.iter().partition(|line| line.is_exact());
+        let mut missing = Vec::new();
+        for line in exact {
+            match found.position(&line.cells).filter(|row| free[*row] > 0) {
+                Some(row) => free[row] -= 1,
+                None => missing.push(line),
+            }
+        }
+        let (mut free_count, holders) = (free.iter().sum::<i64>(), vec![Vec::new(); free.len()]);
+        let mut search = Search { found, classes: Vec::new(), free, holders };
+        let (certain, optional): (Vec<_>, Vec<_>) =
+            open.into_iter().partition(|line| line.is_certain());
+        let mut classes = BTreeMap::new();
+        for line in certain.into_iter().chain(optional) {
+            let class =
+                *classes.entry(&line.cells).or_insert_with(|| search.add_class(&line.cells));
+            if free_count > 0 && search.augment(class) {
+                free_count -= 1;
+            } else if line.is_certain() {
+                missing.push(line);
+            }
+        }
+        Assignment { missing, surplus: search.free }
+    }
+}
+
+impl<'a> Search<'a> {
+    fn add_class(&mut self, cells: &'a [Cell]) -> usize {
+        let candidates = self.found.candidates(cells);
+        self.classes.push(Class { cells, candidates, tried: 0, is_exhausted: false });
+        self.classes.len() - 1
+    }
+
+    fn take_free_row(&mut self, class: usize) -> bool {
+        let Class { cells, candidates, tried, .. } = &mut self.classes[class];
+        for &row in &candidates.rows()[*tried..] {
+            if self.free[row] > 0 && self.found.fits(row, cells) {
+                self.free[row] -= 1;
+                self.holders[row].push(class);
+                return true;
+            }
+            *tried += 1;
+        }
+        false
+    }
+
+    /// Gives one more row to a class, if necessary from a class that can take another one.
+    fn augment(&mut self, start: usize) -> bool {
+        if self.classes[start].is_exhausted {
+            return false;
+        } else if self.take_free_row(start) {
+            return true;
+        }
+        let (mut reached, mut queue) = (BTreeMap::from([(start, None)]), VecDeque::from([start]));
+        while let Some(taker) = queue.pop_front() {
+            for (holder, row) in self.rivals(taker) {
+                if self.classes[holder].is_exhausted || reached.contains_key(&holder) {
+                    continue;
+                }
+                reached.insert(holder, Some(Transfer { row, taker }));
+                if self.take_free_row(holder) {
+                    self.transfer_rows(holder, &reached);
+                    return true;
+                }
+                queue.push_back(holder);
+            }
+        }
+        reached.keys().for_each(|class| self.classes[*class].is_exhausted = true);
+        false
+    }
+
+    /// Returns the classes that hold a row that fits this class, each with that row.
+    fn rivals(&self, class: usize) -> Vec<(usize, usize)> {
+        let Class { cells, candidates, .. } = &self.classes[class];
+        let fitting = candidates.rows().iter().filter(|row| self.found.fits(**row, cells));
+        fitting.flat_map(|row| self.holders[*row].iter().map(|holder| (*holder, *row))).collect()
+    }
+
+    fn transfer_rows(&mut self, mut giver: usize, path: &BTreeMap<usize, Option<Transfer>>) {
+        while let Some(Transfer { row, taker }) = path[&giver] {
+            let holder = self.holders[row].iter_mut().find(|holder| **holder == giver);
+            *holder.expect("the path was found through this row") = taker;
+            giver = taker;
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Finds the rows of a sink that fit a line.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+use stormglass_api::value::Value;
+use stormglass_sql_functions::cast;
+use stormglass_sql_functions::types::SqlType;
+
+use crate::cell::{Cell, Possible};
+
+pub(super) struct FoundRows<'a> {
+    /// Distinct and sorted.
+    rows: &'a [&'a Vec<Value>],
+    types: &'a [SqlType],
+    /// For each list of columns that was searched: the rows in the order of these columns.
+    orders: BTreeMap<Vec<usize>, Rc<[usize]>>,
+}
+
+/// Indexes of rows, among which are all that fit a line.
+#[derive(Clone)]
+pub(super) struct Candidates {
+    order: Rc<[usize]>,
+    range: Range<usize>,
+}
+
+impl Candidates {
+    pub(super) fn rows(&self) -> &[usize] {
+        &self.order[self.range.clone()]
+    }
+}
+
+/// Reverses the formatting of a number or a time. `None` for a type that cannot be read back.
+fn unformatted(value: &Value, ty: SqlType) -> Option<Value> {
+    match value {
+        Value::Str(text) if !ty.is_text() && !ty.is_float() => {
+            cast::parse(text.trim_end_matches('Z'), ty)
+        }
+        Value::Float(number) => Some(cast::from_float(*number, ty)),
+        _ => Some(value.clone()),
+    }
+}
+
+impl<'a> FoundRows<'a> {
+    pub(super) fn new(rows: &'a [&'a Vec<Value>], types: &'a [SqlType]) -> Self {
+        FoundRows { rows, types, orders: BTreeMap::new() }
+    }
+
+    /// Returns the row that equals cells that are all exact.
+    pub(super) fn position(&self, cells: &[Cell]) -> Option<usize> {
+        self.rows.binary_search_by(|row| row.iter().cmp(cells.iter().filter_map(Cell::exact))).ok()
+    }
+
+    pub(super) fn has(&mut self, cells: &[Cell]) -> bool {
+        self.candidates(cells).rows().iter().any(|row| self.fits(*row, cells))
+    }
+
+    /// Searches by the exact cells, and then by the bounds of one open cell.
+    pub(super) fn candidates(&mut self, cells: &[Cell]) -> Candidates {
+        let bounds = |at: usize| {
+            let is_plain = self.types[at].is_integer() || self.types[at] == SqlType::Double;
+            match cells[at].possible() {
+                None => Some([cells[at].exact()?; 2]),
+                Some(Possible::Between(_)) if !is_plain => None,
+                _ => cells[at].bounds().filter(|_| !cells[at].is_nullable()),
+            }
+        };
+        let (mut columns, open): (Vec<_>, Vec<_>) =
+            (0..cells.len()).partition(|at| cells[*at].exact().is_some());
+        columns.extend(open.into_iter().find(|at| bounds(*at).is_some()));
+        let rows = self.rows;
+        let values = |row: usize| columns.iter().filter_map(move |at| rows[row].get(*at));
+        let limit = |side: usize| columns.iter().filter_map(move |at| Some(bounds(*at)?[side]));
+        let order = self.orders.entry(columns.clone()).or_insert_with(|| {
+            let mut order = Vec::from_iter(0..rows.len());
+            order.sort_by(|a, b| values(*a).cmp(values(*b)));
+            order.into()
+        });
+        let start = order.partition_point(|row| values(*row).lt(limit(0)));
+        let end = order.partition_point(|row| values(*row).le(limit(1)));
+        Candidates { order: order.clone(), range: start..end }
+    }
+
+    pub(super) fn fits(&self, row: usize, cells: &[Cell]) -> bool {
+        let row = self.rows[row];
+        let has_value = |at: usize| match cells[at].possible() {
+            Some(Possible::Between(_)) => {
+                unformatted(&row[at], self.types[at]).is_none_or(|value| cells[at].contains(&value))
+            }
+            _ => cells[at].contains(&row[at]),
+        };
+        row.len() == cells.len() && (0..cells.len()).all(has_value) && picks_agree(row, cells)
+    }
+}
+
+/// Whether the cells that choose among the same tied rows all have the values of one of them.
+fn picks_agree(row: &[Value], cells: &[Cell]) -> bool {
+    let picks = || {
+        let all = cells.iter().zip(row);
+        all.filter_map(|(cell, value)| Some((cell.as_open()?.pick.as_ref()?, value)))
+    };
+    picks().all(|(pick, _)| {
+        let related = || picks().filter(|(other, _)| other.number == pick.number);
+        (0..pick.by_row.len()).any(|at| related().all(|(other, value)| other.by_row[at] == *value))
+    })
+}

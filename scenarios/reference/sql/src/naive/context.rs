@@ -1,0 +1,122 @@
+//! The surroundings in which a part of a query is evaluated.
+
+use stormglass_sql::job::{Insert, WrittenQuery};
+use stormglass_sql::query::resolve::resolve_scalar;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_functions::datetime::zone::Zone;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::{Ident, Query, TextRange, error_at};
+
+use super::formula::Formula;
+use crate::meaning::NoMeaning;
+use crate::table_input::TableInput;
+
+/// Maximum number of lines that a join or a window function may return.
+const MAX_LINES: usize = 5_000_000;
+
+pub(super) type Evaluated<T> = Result<T, NoMeaning>;
+
+pub(super) fn unsupported<T>(location: &TextRange, message: &str, help: &str) -> Evaluated<T> {
+    Err(error_at(location, message, help).into())
+}
+
+pub(super) fn check_size(lines: usize, location: &TextRange) -> Evaluated<()> {
+    if lines <= MAX_LINES {
+        return Ok(());
+    }
+    let message = format!("a part of the query can have more than {MAX_LINES} rows");
+    unsupported(location, &message, "use fewer records")
+}
+
+pub(super) struct Database<'a> {
+    pub(super) tables: &'a [Table],
+    pub(super) inputs: &'a [TableInput],
+    picks: std::cell::Cell<u64>,
+}
+
+impl<'a> Database<'a> {
+    pub(super) fn new(tables: &'a [Table], inputs: &'a [TableInput]) -> Self {
+        Database { tables, inputs, picks: 0.into() }
+    }
+
+    /// Returns a new number for a choice among tied rows.
+    pub(super) fn next_pick(&self) -> u64 {
+        self.picks.replace(self.picks.get() + 1)
+    }
+}
+
+/// The rows of the tables that an evaluation reads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Moment {
+    /// The rows after the last change.
+    End,
+    /// Any subset of the rows that ever existed. The result covers each intermediate result.
+    AnyTime,
+    /// All versions of the rows, each with its validity in event time.
+    Versions,
+}
+
+/// A common table expression: its name, the names of its columns, and its query.
+pub(super) type CommonTable = (Ident, Vec<Ident>, Query);
+
+#[derive(Clone, Copy)]
+pub(super) struct Context<'a> {
+    pub(super) database: &'a Database<'a>,
+    /// `None` for a query over static tables.
+    pub(super) insert: Option<&'a Insert>,
+    pub(super) zone: Option<Zone>,
+    /// The current statement or view.
+    pub(super) written: &'a WrittenQuery,
+    /// The innermost is last.
+    pub(super) with: &'a [&'a CommonTable],
+    pub(super) moment: Moment,
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn of_static_query(database: &'a Database<'a>, written: &'a WrittenQuery) -> Self {
+        Context { database, insert: None, zone: None, written, with: &[], moment: Moment::End }
+    }
+
+    pub(super) fn of_insert(database: &'a Database<'a>, insert: &'a Insert) -> Self {
+        let zone = insert.settings.time_zone.as_deref().filter(|name| *name != "UTC");
+        let plain = Context::of_static_query(database, &insert.written.query);
+        Context { insert: Some(insert), zone: zone.and_then(Zone::find), ..plain }
+    }
+
+    pub(super) fn is_static(&self) -> bool {
+        self.insert.is_none()
+    }
+
+    /// Returns the common table expressions that the body of a query sees.
+    pub(super) fn common_tables(&self, query: &'a Query) -> Vec<&'a CommonTable> {
+        self.with.iter().copied().chain(&query.with).collect()
+    }
+
+    pub(super) fn formula(&self, expression: &Expression, location: &TextRange) -> Formula {
+        let mut expression = resolve_scalar(expression, self.zone);
+        self.type_stand_ins(&mut expression);
+        Formula::new(&expression, location)
+    }
+
+    pub(super) fn formulas(&self, all: &[Expression], location: &TextRange) -> Vec<Formula> {
+        all.iter().map(|expression| self.formula(expression, location)).collect()
+    }
+
+    /// Gives a type to each call of a function without code whose consumer is in another clause.
+    fn type_stand_ins(&self, expression: &mut Expression) {
+        let Node::Call(operation, args) = &mut expression.node else { return };
+        args.iter_mut().for_each(|arg| self.type_stand_ins(arg));
+        let is_typed = |ty: &SqlType| *ty != SqlType::Null;
+        let ty = match operation {
+            _ if is_typed(&expression.ty) => return,
+            Operation::StandIn(call) => {
+                let name = Ident::new(&call.name, &call.location);
+                let known = self.insert.iter().flat_map(|insert| &insert.stand_in_types);
+                known.filter(|(other, _)| *other == name).map(|(_, ty)| *ty).find(is_typed)
+            }
+            _ => args.iter().map(|arg| arg.ty).rfind(is_typed),
+        };
+        expression.ty = ty.unwrap_or(SqlType::Null);
+    }
+}

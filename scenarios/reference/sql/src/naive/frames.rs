@@ -1,0 +1,192 @@
+//! The results of one call with `OVER` in one partition.
+
+use std::ops::Range;
+
+use stormglass_sql_functions::aggregate::Aggregate;
+
+use super::fold::{Aggregator, Fold};
+use super::order::{Block, SortedLines};
+use crate::cell::{Cell, MAX_CHOICES, NULL, Origin};
+use crate::line::{Line, Truth};
+
+/// Maximum number of optional lines in a partition whose frames are told apart. Each can be in all
+/// later frames, which takes quadratic time.
+const MAX_OPTIONAL: usize = 1_000;
+
+/// The part of a frame before the current row; `None` is unbounded.
+#[derive(Clone, Copy)]
+pub(super) enum Extent {
+    Rows(Option<usize>),
+    /// In milliseconds. The frame includes the peers of the row.
+    Range(Option<i64>),
+}
+
+pub(super) struct Frames<'a> {
+    pub(super) sorted: &'a SortedLines,
+    pub(super) aggregator: &'a Aggregator,
+    pub(super) extent: Extent,
+    /// The first sort column.
+    pub(super) time: usize,
+    /// Whether tied lines are known to keep their order.
+    pub(super) keeps_ties: bool,
+}
+
+impl<'a> Frames<'a> {
+    /// Returns the result for each line.
+    pub(super) fn results(&self) -> Vec<Cell> {
+        let SortedLines { lines, blocks, origin, .. } = self.sorted;
+        if lines.len() - self.certain_in(0..lines.len()) > MAX_OPTIONAL {
+            return self.of_any_frame(origin);
+        }
+        let single = |at: usize| Block { range: at..at + 1, are_peers: true };
+        let singles = self.keeps_ties.then(|| Vec::from_iter((0..lines.len()).map(single)));
+        let by_position = singles.as_ref().unwrap_or(blocks);
+        match (self.aggregator.call.function, self.extent) {
+            (Aggregate::Rank | Aggregate::DenseRank, _) => self.ranks(),
+            (Aggregate::Lag(0), _) => lines.iter().map(|line| self.argument(line)).collect(),
+            (Aggregate::Lag(offset), _) => (0..by_position.len())
+                .flat_map(|at| self.lags(&by_position[..at], &by_position[at], offset))
+                .collect(),
+            (_, Extent::Rows(_)) => self.aggregates(by_position),
+            (_, Extent::Range(_)) => self.aggregates(blocks),
+        }
+    }
+
+    /// Returns results that hold wherever a line is, and whichever lines precede it.
+    pub(super) fn of_any_frame(&self, origin: &Origin) -> Vec<Cell> {
+        let lines = &self.sorted.lines;
+        let result = match self.aggregator.call.function {
+            Aggregate::Rank | Aggregate::DenseRank => Cell::between(1, lines.len() as i64, origin),
+            Aggregate::Lag(_) => {
+                Cell::union(&Vec::from_iter(lines.iter().map(|line| self.argument(line))), origin)
+                    .or_null(origin)
+            }
+            _ => self.aggregator.of_any_subset(lines, origin),
+        };
+        vec![result; lines.len()]
+    }
+
+    fn argument(&self, line: &Line) -> Cell {
+        self.aggregator.argument.eval(&line.cells)
+    }
+
+    fn certain_in(&self, range: Range<usize>) -> usize {
+        self.sorted.certain_before[range.end] - self.sorted.certain_before[range.start]
+    }
+
+    fn ranks(&self) -> Vec<Cell> {
+        let is_dense = self.aggregator.call.function == Aggregate::DenseRank;
+        let (mut results, mut least, mut most) = (Vec::new(), 1, 0);
+        for Block { range, are_peers } in &self.sorted.blocks {
+            let (certain, keys) =
+                (self.certain_in(range.clone()), if *are_peers { 1 } else { range.len() });
+            results.resize(
+                range.end,
+                Cell::between(least as i64, (most + keys) as i64, &self.sorted.origin),
+            );
+            least += if is_dense { certain.min(1) } else { certain };
+            most += if is_dense { keys } else { range.len() };
+        }
+        results
+    }
+
+    /// Returns the `earlier` blocks with a line that can be at most `rows` before one of `own`.
+    fn within_rows<'b>(&self, earlier: &'b [Block], own: &Block, rows: usize) -> &'b [Block] {
+        &earlier[earlier
+            .partition_point(|block| self.certain_in(block.range.end..own.range.start) >= rows)..]
+    }
+
+    fn lags(&self, earlier: &[Block], own: &Block, offset: usize) -> Vec<Cell> {
+        let near = self.within_rows(earlier, own, offset).iter().chain([own]);
+        let far_enough = near.filter(|block| own.range.end - block.range.start > offset);
+        let lines = far_enough.flat_map(|block| &self.sorted.lines[block.range.clone()]);
+        let mut values = Vec::from_iter(lines.map(|line| self.argument(line)));
+        values.extend((self.certain_in(0..own.range.start) < offset).then_some(NULL));
+        vec![Cell::union(&values, &self.sorted.origin); own.range.len()]
+    }
+
+    fn maybe(&self) -> Truth {
+        Truth::Maybe(self.sorted.origin.clone())
+    }
+
+    /// Adds the lines of a block, as far as they are in the frame.
+    fn add(&self, fold: &mut Fold<'_>, block: &Block, is_inside: &Truth) {
+        for at in block.range.clone() {
+            let line = &self.sorted.lines[at];
+            let rank = if self.keeps_ties { at } else { block.range.start };
+            fold.add(line, line.exists().and(is_inside.clone()), rank);
+        }
+    }
+
+    fn aggregates(&self, blocks: &[Block]) -> Vec<Cell> {
+        let lines = &self.sorted.lines;
+        let times =
+            lines.iter().map(|line| line.cells[self.time].as_int()).collect::<Option<Vec<_>>>();
+        let (mut results, mut fold) = (Vec::new(), self.aggregator.start());
+        for (at, own) in blocks.iter().enumerate() {
+            // Whether the block is in the frames of the next one, if `fold` is not started again.
+            let mut stays = Truth::Yes;
+            match (self.extent, &times) {
+                (Extent::Rows(None) | Extent::Range(None), _) => {}
+                (Extent::Range(Some(_)), None) => stays = self.maybe(),
+                (Extent::Range(Some(length)), Some(times)) => {
+                    let is_old = |block: &Block| {
+                        (times[own.range.start] - times[block.range.start]).abs() > length
+                    };
+                    fold = self.aggregator.start();
+                    for block in &blocks[blocks[..at].partition_point(is_old)..at] {
+                        self.add(&mut fold, block, &Truth::Yes);
+                    }
+                }
+                (Extent::Rows(Some(rows)), _) => {
+                    fold = self.preceding_rows(&blocks[..at], own, rows)
+                }
+            }
+            let is_whole =
+                own.range.len() == 1 || own.are_peers && matches!(self.extent, Extent::Range(_));
+            let is_shared = is_whole
+                && stays == Truth::Yes
+                && self.certain_in(own.range.clone()) == own.range.len();
+            if !is_shared {
+                results.extend(self.of_each_line(&fold, own));
+            }
+            self.add(&mut fold, own, &stays);
+            if is_shared {
+                results.resize(own.range.end, fold.result());
+            }
+        }
+        results
+    }
+
+    fn preceding_rows(&self, earlier: &[Block], own: &Block, rows: usize) -> Fold<'a> {
+        let mut fold = self.aggregator.start();
+        for block in self.within_rows(earlier, own, rows) {
+            let is_inside = own.range.end - 1 - block.range.start <= rows;
+            self.add(&mut fold, block, &if is_inside { Truth::Yes } else { self.maybe() });
+        }
+        fold
+    }
+
+    /// Returns the results of a block whose lines can have different frames.
+    fn of_each_line(&self, before: &Fold<'_>, own: &Block) -> Vec<Cell> {
+        let has_peers = own.are_peers && matches!(self.extent, Extent::Range(_));
+        let is_inside = if has_peers { Truth::Yes } else { self.maybe() };
+        let result = |current: Option<usize>| {
+            let mut fold = before.clone();
+            for at in own.range.clone() {
+                let line = &self.sorted.lines[at];
+                let exists = if Some(at) == current {
+                    Truth::Yes
+                } else {
+                    line.exists().and(is_inside.clone())
+                };
+                fold.add(line, exists, own.range.start);
+            }
+            fold.result()
+        };
+        match own.range.len() {
+            ..=MAX_CHOICES => own.range.clone().map(Some).map(result).collect(),
+            count => vec![result(None); count],
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! `FROM`: tables, views, and the kinds of joins.
+
+use stormglass_sql::job::WrittenSource;
+use stormglass_sql_functions::column::{Column, Role};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::{
+    Expr, Ident, JoinClause, Query, Select, TableRef, TableRefKind, conjuncts,
+};
+
+use super::context::{Context, Evaluated, Moment, unsupported};
+use super::grid::Grid;
+use super::joins::Join;
+use super::tables::TableReader;
+use crate::cell::{Cell, OpenCause};
+use crate::line::{Lane, Line};
+
+/// Applies the aliases of an item of `FROM`.
+pub(super) fn aliased(grid: Grid, source: &TableRef) -> Grid {
+    let own = if let TableRefKind::Table(name, _) = &source.kind { Some(name) } else { None };
+    grid.renamed(source.alias.as_ref().or(own), &source.columns)
+}
+
+impl Context<'_> {
+    pub(super) fn joined_sources(&self, select: &Select) -> Evaluated<Grid> {
+        let filter = select.filter.as_ref().map(conjuncts).unwrap_or_default();
+        let mut grid = Grid::one_row();
+        for (at, clause) in select.from.iter().enumerate() {
+            // A row that is removed early must not make a join pad another.
+            let is_inner =
+                !clause.keeps_left && !select.from[at..].iter().any(|later| later.keeps_right);
+            let early = if is_inner { &filter[..] } else { &[] };
+            grid = match &clause.source.kind {
+                TableRefKind::Unnest { .. } => self.unnest(grid, clause)?,
+                _ if at == 0 => self.source(&clause.source)?,
+                TableRefKind::Table(name, Some(time)) => {
+                    self.join_as_of(grid, clause, name, time)?
+                }
+                TableRefKind::Query { query, lateral: true } => {
+                    self.join_lateral(grid, clause, query)?
+                }
+                _ => {
+                    let right = self.source(&clause.source)?;
+                    grid.forget_arrivals();
+                    grid.has_updates |= clause.keeps_left || clause.keeps_right;
+                    let mut join = Join::new(*self, clause, grid, &right)?;
+                    join.restrict(early);
+                    join.with_lines(&right.lines)?
+                }
+            };
+        }
+        Ok(grid)
+    }
+
+    pub(super) fn source(&self, source: &TableRef) -> Evaluated<Grid> {
+        let grid = match &source.kind {
+            TableRefKind::Table(name, _) => self.named(name)?,
+            TableRefKind::Query { query, .. } => self.query(query)?,
+            TableRefKind::Windows(input, call) => self.window_function(input, call)?.expanded()?,
+            TableRefKind::Matches(input, clause) => self.matches(self.source(input)?, clause)?,
+            TableRefKind::Unnest { .. } => unreachable!("UNNEST is always joined"),
+        };
+        Ok(aliased(grid, source))
+    }
+
+    fn named(&self, name: &Ident) -> Evaluated<Grid> {
+        let position = name.location.start;
+        let common = self.with.iter().rposition(|(other, ..)| other.name == name.name);
+        if let Some(at) = common.filter(|_| !self.written.qualified.contains(&position)) {
+            let (_, columns, query) = self.with[at];
+            return Ok(Context { with: &self.with[..at], ..*self }
+                .query(query)?
+                .renamed(None, columns));
+        }
+        match self.written.sources.get(&position) {
+            Some(WrittenSource::View(written, columns)) => {
+                Ok(Context { written, with: &[], ..*self }
+                    .query(&written.query)?
+                    .renamed(None, columns))
+            }
+            _ => self.reader(name)?.read(),
+        }
+    }
+
+    fn reader<'r>(&'r self, name: &'r Ident) -> Evaluated<TableReader<'r>> {
+        let index = match self.written.sources.get(&name.location.start) {
+            Some(WrittenSource::Table(at)) => Some(*at),
+            Some(WrittenSource::View(..)) => None,
+            None => self.database.tables.iter().rposition(|table| table.name == name.name),
+        };
+        match index {
+            Some(index) => Ok(TableReader::new(*self, index, &name.location)),
+            None => unsupported(
+                &name.location,
+                &format!("`{}` is no table", name.name),
+                "name the table itself",
+            ),
+        }
+    }
+
+    fn join_lateral(&self, mut left: Grid, clause: &JoinClause, query: &Query) -> Evaluated<Grid> {
+        let answers = self.answers(query, &left)?;
+        left.forget_arrivals();
+        left.has_updates = true;
+        let mut results = answers.by_line.iter().map(|at| &answers.results[*at]);
+        let join = Join::new(*self, clause, left, &aliased(answers.header, &clause.source))?;
+        match clause.keeps_right {
+            // The planner has checked that the query does not depend on the left side.
+            true => join.with_lines(&self.query(query)?.lines),
+            false => join.lateral(&mut |_| Ok(results.next().cloned().unwrap_or_default())),
+        }
+    }
+
+    fn join_as_of(
+        &self,
+        mut left: Grid,
+        clause: &JoinClause,
+        name: &Ident,
+        time: &Expr,
+    ) -> Evaluated<Grid> {
+        let column = left.scope.binder().bind_expr(time).ok().and_then(|time| time.as_column());
+        let Some(time) = column.filter(|at| left.column(*at).role != Role::Proctime) else {
+            return self.look_up(left, clause, &self.reader(name)?);
+        };
+        let versions = Context { moment: Moment::Versions, ..*self }.source(&clause.source)?;
+        let versions = Grid { has_updates: false, ..versions };
+        left.forget_arrivals();
+        Join::new(*self, clause, left, &versions)?.with_versions(versions.lines, time)
+    }
+
+    fn look_up(
+        &self,
+        mut left: Grid,
+        clause: &JoinClause,
+        table: &TableReader<'_>,
+    ) -> Evaluated<Grid> {
+        let right = |grid| Grid { has_updates: false, ..aliased(grid, &clause.source) };
+        let Some(rows) = table.by_step().map(right) else {
+            let rows = right(table.looked_up());
+            return Join::new(*self, clause, left, &rows)?.with_lines(&rows.lines);
+        };
+        let origin = OpenCause::ChangingLookup.at(&clause.source.location);
+        let step = |line: &Line| match line.arrival.filter(|arrival| arrival.lane == Lane::Steps) {
+            Some(arrival) => Cell::Exact(i64::from(arrival.number).into()),
+            None => Cell::between(0, i64::from(u32::MAX), &origin),
+        };
+        let time = left.append(SqlType::BigInt, step);
+        left.scope.0[time] = (None, Column::new("", SqlType::BigInt).with_role(Role::Proctime));
+        Join::new(*self, clause, left, &rows)?.with_versions(rows.lines, time)
+    }
+}

@@ -1,0 +1,96 @@
+//! A grid is an intermediate result: lines with named columns.
+
+use stormglass_sql::binder::Scope;
+use stormglass_sql_functions::column::Column;
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::Ident;
+
+use super::formula::{Formula, all_hold, eval_all};
+use crate::cell::Cell;
+use crate::line::Line;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Grid {
+    pub(super) scope: Scope,
+    pub(super) lines: Vec<Line>,
+    /// Whether the stream of this result can have had other rows, which it has retracted.
+    pub(super) has_updates: bool,
+}
+
+impl Grid {
+    /// Returns the input of a query without `FROM`.
+    pub(super) fn one_row() -> Grid {
+        Grid { lines: vec![Line::default()], ..Grid::default() }
+    }
+
+    pub(super) fn with_lines(&self, lines: Vec<Line>) -> Grid {
+        Grid { scope: self.scope.clone(), lines, has_updates: self.has_updates }
+    }
+
+    pub(super) fn width(&self) -> usize {
+        self.scope.0.len()
+    }
+
+    pub(super) fn columns(&self) -> impl Iterator<Item = &Column> {
+        self.scope.0.iter().map(|(_, column)| column)
+    }
+
+    pub(super) fn column(&self, at: usize) -> &Column {
+        let (_, column) = &self.scope.0[at];
+        column
+    }
+
+    /// Names the table and its leading columns.
+    pub(super) fn renamed(mut self, table: Option<&Ident>, names: &[Ident]) -> Grid {
+        for (at, (qualifier, column)) in self.scope.0.iter_mut().enumerate() {
+            *qualifier = table.map(|table| table.name.clone());
+            if let Some(name) = names.get(at) {
+                column.name.clone_from(&name.name);
+            }
+        }
+        self
+    }
+
+    /// Declares a column without a name, and returns its index. The caller adds its cells.
+    pub(super) fn declare(&mut self, ty: SqlType) -> usize {
+        self.scope.0.push((None, Column::new("", ty)));
+        self.width() - 1
+    }
+
+    /// Appends a column without a name, and returns its index.
+    pub(super) fn append(&mut self, ty: SqlType, mut cell: impl FnMut(&Line) -> Cell) -> usize {
+        for line in &mut self.lines {
+            line.cells.reserve_exact(1);
+            line.cells.push(cell(line));
+        }
+        self.declare(ty)
+    }
+
+    /// Returns the column with the values of a formula, which is appended if there is none.
+    pub(super) fn column_of(&mut self, formula: &Formula) -> usize {
+        let appended = || self.append(formula.ty(), |line| formula.eval(&line.cells));
+        formula.as_column().unwrap_or_else(appended)
+    }
+
+    pub(super) fn truncate(&mut self, width: usize) {
+        self.scope.0.truncate(width);
+        self.lines.iter_mut().for_each(|line| line.cells.truncate(width));
+    }
+
+    pub(super) fn filter(&mut self, conditions: &[Formula]) {
+        let kept = |line: Line| {
+            let truth = all_hold(conditions, &line.cells);
+            line.provided(truth)
+        };
+        self.lines = std::mem::take(&mut self.lines).into_iter().filter_map(kept).collect();
+    }
+
+    pub(super) fn project(&mut self, formulas: &[Formula], scope: Scope) {
+        self.lines.iter_mut().for_each(|line| line.cells = eval_all(formulas, &line.cells));
+        self.scope = scope;
+    }
+
+    pub(super) fn forget_arrivals(&mut self) {
+        self.lines.iter_mut().for_each(|line| line.arrival = None);
+    }
+}

@@ -1,0 +1,367 @@
+//! `GROUP BY`, with grouping sets and group windows.
+
+use std::cell::OnceCell;
+
+use stormglass_sql::binder::Scope;
+use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
+use stormglass_sql_functions::column::{Column, has_window};
+use stormglass_sql_functions::expression::{Expression, Node};
+use stormglass_sql_functions::types::SqlType;
+use stormglass_sql_syntax::{Expr, ExprKind, Query, Select, SortKey, WindowCall};
+
+use super::context::{Context, Evaluated, Moment, check_size};
+use super::fold::Aggregator;
+use super::grid::Grid;
+use super::names::{Grouped, Names, as_call, function_name, is_aggregate, outputs, parts};
+use super::partitions::{Part, distinct_keys, partition};
+use super::sums::{Rounding, Traffic};
+use super::windows::{FixedWindows, Windowed};
+use crate::cell::{Cell, NULL, OpenCause, Origin};
+use crate::line::{Line, Truth};
+
+const GROUP_WINDOWS: [&str; 3] = ["TUMBLE", "HOP", "SESSION"];
+
+/// The result of aggregates without keys over no rows. A stream has none.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EmptyInput {
+    NoRow,
+    OneRow,
+}
+
+/// A `SELECT`, with the query that sorts and limits it.
+pub(super) struct SelectBlock<'q> {
+    pub(super) select: &'q Select,
+    pub(super) query: Option<&'q Query>,
+    pub(super) outer: Option<&'q Scope>,
+    pub(super) empty_input: EmptyInput,
+    /// The rows that have passed `WHERE` at any time.
+    pub(super) history: OnceCell<Evaluated<Grid>>,
+}
+
+impl<'q> SelectBlock<'q> {
+    pub(super) fn order(&self) -> &'q [SortKey] {
+        self.query.map_or(&[], |query| &query.order)
+    }
+
+    pub(super) fn outputs(&self) -> Vec<&'q Expr> {
+        outputs(self.select, self.order())
+    }
+
+    pub(super) fn is_grouped(&self) -> bool {
+        let Select { group, grouping_sets, having, .. } = self.select;
+        let has_clause = !group.is_empty() || grouping_sets.is_some() || having.is_some();
+        has_clause || !parts(&self.outputs(), &is_aggregate).is_empty()
+    }
+
+    fn history(&self, context: &Context<'_>) -> Evaluated<&Grid> {
+        let context = Context { moment: Moment::AnyTime, ..*context };
+        let evaluate = || context.filtered(self.select, self.outer)?.rows.expanded();
+        self.history.get_or_init(evaluate).as_ref().map_err(Clone::clone)
+    }
+}
+
+fn is_group_window(expr: &Expr) -> bool {
+    GROUP_WINDOWS.contains(&&*function_name(expr))
+}
+
+/// Returns the index among the three columns of a window, for a call such as `TUMBLE_END`.
+fn window_property(expr: &Expr) -> Option<usize> {
+    match function_name(expr).split_once('_').filter(|(kind, _)| GROUP_WINDOWS.contains(kind))? {
+        (_, "START") => Some(0),
+        (_, "END") => Some(1),
+        _ => Some(2),
+    }
+}
+
+/// The groups of a query. Their columns are the keys, the aggregates, and the calls of `GROUPING`.
+struct Grouping<'a> {
+    context: Context<'a>,
+    /// The column of each key in the input.
+    key_columns: Vec<usize>,
+    aggregators: Vec<Aggregator>,
+    /// For each call of `GROUPING`: the indexes of its keys.
+    masks: Vec<Vec<usize>>,
+    empty_input: EmptyInput,
+}
+
+impl Context<'_> {
+    /// Returns the groups, and changes `names` to refer to them.
+    pub(super) fn group<'q>(
+        &self,
+        block: &SelectBlock<'q>,
+        rows: Windowed,
+        names: &mut Names<'q>,
+    ) -> Evaluated<Grid> {
+        let (select, outputs) = (block.select, block.outputs());
+        let mut rows = self.add_group_window(block, rows, names)?;
+        let mut input = Grouped {
+            scope: rows.grid.scope.clone(),
+            names: std::mem::take(names),
+            keys: Vec::new(),
+        };
+        let sets = bind_keys(select, &mut input)?;
+        let column =
+            |key: &Expression| Column::new("", key.ty).with_role(input.scope.binder().role(key));
+        let columns = Vec::from_iter(input.keys.iter().map(column));
+        let has_updates = rows.grid.has_updates || !has_window(&columns);
+        let mut groups = Grid { scope: Scope::new(&columns, None), lines: Vec::new(), has_updates };
+
+        let (key_columns, aggregators, masks) = Default::default();
+        let mut grouping = Grouping {
+            context: *self,
+            key_columns,
+            aggregators,
+            masks,
+            empty_input: block.empty_input,
+        };
+        let results = grouping.bind_calls(&outputs, &input, &mut groups)?;
+        if rows.grid.has_updates {
+            grouping.allow_for_retractions(block)?;
+        }
+        if !grouping.can_skip_copies(&rows, &input.keys, &sets) {
+            rows.expand()?;
+        }
+        for key in self.formulas(&input.keys, &select.location) {
+            grouping.key_columns.push(rows.grid.column_of(&key));
+        }
+        for (set, lines) in sets.iter().zip(std::iter::repeat_n(rows.grid.lines, sets.len())) {
+            groups.lines.extend(grouping.of_set(set, lines, rows.pending.as_ref()));
+            check_size(groups.lines.len(), &select.location)?;
+        }
+        for (expr, result) in results {
+            names.computed.push((expr, groups.column_of(&self.formula(&result, &expr.location))));
+        }
+        names.grouped = Some(Box::new(input));
+        Ok(groups)
+    }
+
+    /// Appends the columns of the window in `GROUP BY`, if there is one.
+    fn add_group_window<'q>(
+        &self,
+        block: &SelectBlock<'q>,
+        rows: Windowed,
+        names: &mut Names<'q>,
+    ) -> Evaluated<Windowed> {
+        let (windows, others): (Vec<_>, Vec<_>) =
+            block.select.group.iter().partition(|key| is_group_window(key));
+        let Some(call) = windows.into_iter().find_map(as_call) else { return Ok(rows) };
+        let call = WindowCall {
+            name: call.name.clone(),
+            partition: others.into_iter().cloned().collect(),
+            time: call.args[0].clone(),
+            lengths: call.args[1..].iter().map(|length| (None, length.clone())).collect(),
+        };
+        let width = rows.grid.width();
+        let again = |context: &Context<'_>| {
+            let mut history = block.history(context)?.clone();
+            history.lines.iter_mut().for_each(|line| line.cells.resize(width, NULL));
+            Ok(history)
+        };
+        let mut rows = self.windows(rows.expanded()?, &call, &again)?;
+        let start = rows.grid.width() - 3;
+        rows.grid.scope.0[start..].iter_mut().for_each(|(_, column)| column.name.clear());
+        for expr in parts(&block.outputs(), &|expr| window_property(expr).is_some()) {
+            names.computed.extend(window_property(expr).map(|at| (expr, start + at)));
+        }
+        Ok(rows)
+    }
+}
+
+/// Adds the different keys to `input`. Returns the grouping sets as indexes of keys.
+fn bind_keys(select: &Select, input: &mut Grouped<'_>) -> Evaluated<Vec<Vec<usize>>> {
+    let Grouped { scope, names, keys } = input;
+    let mut by_item = Vec::new();
+    for item in &select.group {
+        let bound = match is_group_window(item) {
+            true => [3, 2, 1].map(|from_end| scope.column(scope.0.len() - from_end)).into(),
+            false => vec![names.bind(item, scope)?],
+        };
+        by_item.push(Vec::from_iter(bound.into_iter().map(|key| {
+            keys.iter().position(|known| *known == key).unwrap_or_else(|| {
+                keys.push(key);
+                keys.len() - 1
+            })
+        })));
+    }
+    let keys_of = |set: &Vec<usize>| set.iter().flat_map(|item| by_item[*item].clone()).collect();
+    Ok(match &select.grouping_sets {
+        Some(sets) => sets.iter().map(keys_of).collect(),
+        None => vec![(0..keys.len()).collect()],
+    })
+}
+
+/// Binds a call of a function without code over columns that are not grouped.
+fn user_aggregate(expr: &Expr, input: &Grouped<'_>) -> Option<Expression> {
+    let ExprKind::UserCall(.., None) = expr.kind else { return None };
+    input.names.bind(expr, &input.scope).ok().filter(|call| call.over_keys(&input.keys).is_none())
+}
+
+impl Grouping<'_> {
+    /// Declares the columns after the keys. Returns each call with its value over the groups.
+    fn bind_calls<'q>(
+        &mut self,
+        outputs: &[&'q Expr],
+        input: &Grouped<'_>,
+        groups: &mut Grid,
+    ) -> Evaluated<Vec<(&'q Expr, Expression)>> {
+        let mut results = Vec::new();
+        for expr in
+            parts(outputs, &|expr| is_aggregate(expr) || user_aggregate(expr, input).is_some())
+        {
+            let mut add = |call: AggregateCall| {
+                let column = Expression::column(groups.declare(call.ty), call.ty);
+                self.aggregators.push(self.context.aggregator(call, &expr.location));
+                column
+            };
+            if let Some(call) = as_call(expr) {
+                results.push((expr, add(input.names.bind_aggregate(call, &input.scope)?)));
+            } else if let Some(Expression { node: Node::Call(stand_in, args), ty }) =
+                user_aggregate(expr, input)
+            {
+                // The stand-in of an aggregate takes the number of values of each argument.
+                let count = |arg| add(AggregateCall::new(Aggregate::Count, arg, SqlType::BigInt));
+                results.push((
+                    expr,
+                    Expression::call(stand_in, args.into_iter().map(count).collect(), ty),
+                ));
+            }
+        }
+        for expr in
+            parts(outputs, &|expr| matches!(&*function_name(expr), "GROUPING" | "GROUPING_ID"))
+        {
+            let mut keys = Vec::new();
+            for arg in as_call(expr).iter().flat_map(|call| &call.args) {
+                let bound = input.names.bind(arg, &input.scope)?;
+                keys.extend(input.keys.iter().position(|key| *key == bound));
+            }
+            self.masks.push(keys);
+            results
+                .push((expr, Expression::column(groups.declare(SqlType::BigInt), SqlType::BigInt)));
+        }
+        Ok(results)
+    }
+
+    /// Widens the rounding of sums to all numbers that can ever have been in them.
+    fn allow_for_retractions(&mut self, block: &SelectBlock<'_>) -> Evaluated<()> {
+        let context = &self.context;
+        let changes: usize = context.database.inputs.iter().map(|input| input.changes.len()).sum();
+        let unknown = Cell::any(&OpenCause::Rounding.at(&block.select.location));
+        for aggregator in
+            self.aggregators.iter_mut().filter(|call| call.is_rounded() && !context.is_static())
+        {
+            let (history, argument) = (block.history(context)?, &aggregator.argument);
+            let is_known = argument.columns.iter().all(|at| *at < history.width());
+            let value =
+                |line: &Line| if is_known { argument.eval(&line.cells) } else { unknown.clone() };
+            let mut traffic = Traffic::default();
+            for cell in history.lines.iter().map(value).filter(|cell| !cell.is_null()) {
+                traffic.add(&cell, argument.ty());
+            }
+            // Each change of the input can retract and add each line.
+            traffic.operations *= 2.0 * (changes + 1) as f64;
+            aggregator.rounding = Rounding::WithRetractions(traffic);
+        }
+        Ok(())
+    }
+
+    /// Whether each group lies in one window, and nothing but its keys reads that window.
+    fn can_skip_copies(&self, rows: &Windowed, keys: &[Expression], sets: &[Vec<usize>]) -> bool {
+        let Some(windows) = &rows.pending else { return true };
+        let is_window = |at: usize| windows.columns.contains(&at);
+        let is_end = |key: &usize| keys[*key].as_column() == Some(windows.columns.start + 1);
+        let computed_keys = keys.iter().filter(|key| key.as_column().is_none());
+        let arguments =
+            self.aggregators.iter().flat_map(|aggregator| aggregator.call.expressions());
+        sets.iter().all(|set| set.iter().any(is_end))
+            && !computed_keys.chain(arguments).any(|value| value.reads_column(&is_window))
+            && rows.grid.lines.iter().all(|line| windows.local_time(line).is_some())
+    }
+
+    fn of_set(&self, set: &[usize], lines: Vec<Line>, windows: Option<&FixedWindows>) -> Vec<Line> {
+        let key = Vec::from_iter(set.iter().map(|at| self.key_columns[*at]));
+        if set.is_empty() && self.empty_input == EmptyInput::OneRow {
+            return vec![self.group_line(
+                set,
+                Line::default(),
+                &self.aggregate(&lines, None, EmptyInput::OneRow),
+            )];
+        }
+        let mut groups = Vec::new();
+        for Part { mut lines, mixed } in partition(lines, &key) {
+            let of_lines = |lines: &[Line]| {
+                let results = self.aggregate(lines, mixed.as_ref(), EmptyInput::NoRow);
+                let keys = distinct_keys(lines, mixed.as_ref(), &key);
+                Vec::from_iter(keys.into_iter().map(|key| self.group_line(set, key, &results)))
+            };
+            let Some(windows) = windows else {
+                groups.extend(of_lines(&lines));
+                continue;
+            };
+            for same_lines in windows.ranges(&mut lines).chunk_by(|(_, a), (_, b)| a == b) {
+                let (_, range) = &same_lines[0];
+                for group in of_lines(&lines[range.clone()]) {
+                    let in_window = |(cells, _): &([Cell; 3], _)| {
+                        self.in_window(group.clone(), set, windows, cells)
+                    };
+                    groups.extend(same_lines.iter().map(in_window));
+                }
+            }
+        }
+        groups
+    }
+
+    /// Fills the keys that are columns of a window.
+    fn in_window(
+        &self,
+        mut group: Line,
+        set: &[usize],
+        windows: &FixedWindows,
+        cells: &[Cell; 3],
+    ) -> Line {
+        for key in set.iter().filter(|key| windows.columns.contains(&self.key_columns[**key])) {
+            group.cells[*key] = cells[self.key_columns[*key] - windows.columns.start].clone();
+        }
+        group
+    }
+
+    fn aggregate(
+        &self,
+        lines: &[Line],
+        mixed: Option<&Origin>,
+        empty_input: EmptyInput,
+    ) -> Vec<Cell> {
+        let result = |aggregator: &Aggregator| {
+            if self.context.is_static() && lines.iter().all(Line::is_certain) {
+                return aggregator.of_sequence(lines);
+            }
+            let mut fold = aggregator.start();
+            for line in lines {
+                // A group of one line exists only with that line.
+                let is_implied = lines.len() == 1 && empty_input == EmptyInput::NoRow;
+                fold.add(
+                    line,
+                    Truth::unless(mixed.max(line.doubt.as_ref()).filter(|_| !is_implied)),
+                    0,
+                );
+            }
+            if empty_input == EmptyInput::NoRow {
+                fold.require_a_line();
+            }
+            fold.result()
+        };
+        self.aggregators.iter().map(result).collect()
+    }
+
+    /// `key` has the cells of the keys in `set`. The other keys are null.
+    fn group_line(&self, set: &[usize], key: Line, results: &[Cell]) -> Line {
+        let mut cells = vec![NULL; self.key_columns.len()];
+        set.iter().zip(key.cells).for_each(|(at, cell)| cells[*at] = cell);
+        cells.extend_from_slice(results);
+        for keys in &self.masks {
+            let mask =
+                keys.iter().fold(0_i64, |mask, key| 2 * mask + i64::from(!set.contains(key)));
+            cells.push(Cell::Exact(mask.into()));
+        }
+        Line { cells, ..key }
+    }
+}

@@ -1,0 +1,122 @@
+//! Fits the rows of a query to the columns and constraints of its target.
+
+use std::collections::BTreeSet;
+
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::value::Value;
+use stormglass_sql::LengthEnforcer;
+use stormglass_sql::binder::Scope;
+use stormglass_sql::job::{Insert, WrittenInsert};
+use stormglass_sql_formats::table::description::ColumnDescription;
+use stormglass_sql_functions::expression::{Expression, Operation};
+use stormglass_sql_functions::types::{STRING, SqlType};
+
+use super::context::{Context, Evaluated};
+use crate::cell::Cell;
+use crate::line::{Line, Truth};
+
+fn explicit_cast(value: Expression, to: SqlType) -> Expression {
+    Expression::call(Operation::Cast { is_try: false }, vec![value.typed_if_null(to)], to)
+}
+
+fn assigned(value: Expression, to: SqlType) -> Expression {
+    match (value.ty, to) {
+        (SqlType::Char(length) | SqlType::Varchar(length), SqlType::Varchar(limit))
+            if length <= limit =>
+        {
+            value
+        }
+        (from, _) if from == to || from == SqlType::Null => value,
+        _ => explicit_cast(value, to),
+    }
+}
+
+/// Returns the value of each written column of the target, over the columns of the query.
+fn target_values(
+    written: &WrittenInsert,
+    target: &[&ColumnDescription],
+    query: &Scope,
+) -> Evaluated<Vec<Expression>> {
+    let (mut values, mut unnamed) = (Vec::new(), 0..);
+    for ColumnDescription { name, ty, .. } in target {
+        if let Some((_, value)) = written.partition.iter().find(|(other, _)| other.name == *name) {
+            values.push(explicit_cast(Scope::default().binder().bind_expr(value)?, *ty));
+            continue;
+        }
+        let source = match written.columns.is_empty() {
+            true => unnamed.next(),
+            false => written.columns.iter().position(|other| other.name == *name),
+        };
+        values.push(source.map_or(Expression::null(*ty), |at| assigned(query.column(at), *ty)));
+    }
+    Ok(values)
+}
+
+fn fit_length(
+    value: &Value,
+    column: &ColumnDescription,
+    enforcer: LengthEnforcer,
+) -> Outcome<Value> {
+    let fitted: String = match (value.as_str(), column.ty) {
+        (Some(text), SqlType::Varchar(limit)) => text.chars().take(limit as usize).collect(),
+        (Some(text), SqlType::Char(length)) => {
+            text.chars().chain(std::iter::repeat(' ')).take(length as usize).collect()
+        }
+        _ => return Ok(value.clone()),
+    };
+    if enforcer == LengthEnforcer::Error && value.as_str() != Some(&fitted) {
+        return Err(ComponentError(format!(
+            "'{value}' does not fit `{}`, which is {}",
+            column.name, column.ty
+        )));
+    }
+    Ok(fitted.into())
+}
+
+/// Returns the line as the enforcers leave it.
+fn enforced(mut line: Line, target: &[&ColumnDescription], insert: &Insert) -> Option<Line> {
+    let (settings, mut is_kept) = (&insert.settings, Truth::Yes);
+    let failed = |error| Cell::failed(error, &insert.location);
+    for (cell, column) in line.cells.iter_mut().zip(target) {
+        if column.is_not_null && settings.drops_nulls {
+            is_kept = is_kept.and(Truth::is_not_null(cell));
+            *cell = cell.without_null();
+        } else if column.is_not_null && cell.is_null() {
+            *cell =
+                failed(ComponentError(format!("`{}` is NOT NULL, but has no value", column.name)));
+        }
+        if settings.length_enforcer != LengthEnforcer::Ignore
+            && column.ty.is_text()
+            && column.ty != STRING
+        {
+            let fit = |value: &Value| fit_length(value, column, settings.length_enforcer);
+            *cell = match &*cell {
+                Cell::Exact(value) => fit(value).map_or_else(failed, Cell::Exact),
+                Cell::Open(open) => cell.map(&fit).unwrap_or_else(|| Cell::any(&open.origin)),
+            };
+        }
+    }
+    line.provided(is_kept)
+}
+
+/// Returns the `earlier` lines of the keys for which no line of `last` is certain.
+pub(super) fn not_replaced(mut earlier: Vec<Line>, last: &[Line], key: &[usize]) -> Vec<Line> {
+    let certain = last.iter().filter(|line| line.is_certain() && line.origin_at(key).is_none());
+    let replaced = BTreeSet::from_iter(certain.map(|line| line.cells_at(key)));
+    earlier.retain(|line| !replaced.contains(&line.cells_at(key)));
+    earlier
+}
+
+impl Context<'_> {
+    pub(super) fn written_lines(&self, insert: &Insert) -> Evaluated<Vec<Line>> {
+        let mut grid = self.query(&insert.written.query.query)?;
+        let Some(table) = insert.target.map(|at| &self.database.tables[at]) else {
+            return Ok(grid.lines);
+        };
+        let target =
+            Vec::from_iter(table.description.columns.iter().filter(|column| column.is_written()));
+        let values = target_values(&insert.written, &target, &grid.scope)?;
+        grid.project(&self.formulas(&values, &insert.location), Scope::default());
+        Ok(grid.lines.into_iter().filter_map(|line| enforced(line, &target, insert)).collect())
+    }
+}

@@ -1,0 +1,256 @@
+//! The rows of a table, from its changes.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use stormglass_api::component::ComponentError;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_sql::binder::Scope;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin, TableConnector};
+use stormglass_sql_functions::column::Role;
+use stormglass_sql_syntax::TextRange;
+
+use super::context::{Context, Evaluated, Moment, unsupported};
+use super::formula::Formula;
+use super::grid::Grid;
+use crate::cell::{Cell, OpenCause, Origin};
+use crate::line::{Arrival, Lane, Line};
+use crate::table_input::{InputChange, TableInput};
+
+/// The end of a validity that no change ends.
+pub(super) const FOREVER: i64 = i64::MAX;
+
+/// Its methods refer to changes by their index.
+pub(super) struct TableReader<'a> {
+    context: Context<'a>,
+    table: &'a Table,
+    changes: &'a [InputChange],
+    in_order: bool,
+    /// The place of the table's name in the query.
+    location: &'a TextRange,
+    /// Per column: the cell that replaces its decoded value.
+    replaced: Vec<Option<Cell>>,
+    /// The computed columns that can be open.
+    recomputed: Vec<(usize, Formula)>,
+}
+
+impl<'a> TableReader<'a> {
+    pub(super) fn new(context: Context<'a>, index: usize, location: &'a TextRange) -> Self {
+        let table = &context.database.tables[index];
+        let TableInput { changes, in_order } = &context.database.inputs[index];
+        let (mut replaced, mut recomputed) = (Vec::new(), Vec::<(usize, Formula)>::new());
+        for (at, column) in table.columns.iter().enumerate() {
+            replaced.push(if column.role == Role::Proctime {
+                Some(Cell::any(&OpenCause::ProcessingTime.at(location)))
+            } else if !table.used[at] {
+                let error = format!("the plan does not read `{}` of `{}`", column.name, table.name);
+                Some(Cell::failed(ComponentError(error), location))
+            } else {
+                None
+            });
+            let is_open = |column: usize| recomputed.iter().any(|(other, _)| *other == column);
+            if let Some(computed) = table.computed[at].as_ref().filter(|_| replaced[at].is_none())
+                && (!computed.is_deterministic() || computed.reads_column(&is_open))
+            {
+                recomputed.push((at, Formula::new(computed, &table.description.location)));
+            }
+        }
+        TableReader { context, table, changes, in_order: *in_order, location, replaced, recomputed }
+    }
+
+    pub(super) fn read(&self) -> Evaluated<Grid> {
+        let has_upserts =
+            self.context.insert.is_some_and(|insert| insert.settings.normalizes(self.table));
+        Ok(self.grid(match self.context.moment {
+            Moment::AnyTime => self.optional_lines(&self.race()),
+            Moment::Versions => {
+                self.by_key().iter().flat_map(|changes| self.versions(changes)).collect()
+            }
+            Moment::End if has_upserts => {
+                self.by_key().iter().filter_map(|changes| self.newest(changes)).collect()
+            }
+            Moment::End => {
+                let ends = self.retractions()?;
+                self.added().filter(|at| ends[*at].is_none()).map(|at| self.line(at)).collect()
+            }
+        }))
+    }
+
+    fn grid(&self, lines: Vec<Line>) -> Grid {
+        let has_updates = self.table.mode != ChangelogMode::Insert;
+        Grid { scope: Scope::new(&self.table.columns, None), lines, has_updates }
+    }
+
+    fn race(&self) -> Origin {
+        OpenCause::ArrivalOrder.at(self.location)
+    }
+
+    fn arrival(&self, at: usize) -> Arrival {
+        let (InputChange { step, partition, .. }, number) = (&self.changes[at], at as u32);
+        match step {
+            Some(step) => Arrival { lane: Lane::Steps, number: *step as u32 },
+            None if self.in_order => Arrival { lane: Lane::Partition(partition.0), number },
+            None => Arrival { lane: Lane::Record(number), number },
+        }
+    }
+
+    fn line(&self, at: usize) -> Line {
+        let cell = |(value, replaced): (&Value, &Option<Cell>)| {
+            replaced.clone().unwrap_or_else(|| Cell::Exact(value.clone()))
+        };
+        let mut cells = Vec::from_iter(self.changes[at].row.iter().zip(&self.replaced).map(cell));
+        for (column, formula) in &self.recomputed {
+            cells[*column] = formula.eval(&cells);
+        }
+        // The mechanisms of a scenario need not keep the order of a partition.
+        let keeps_order = self.table.description.connector != TableConnector::Scenario;
+        Line { arrival: keeps_order.then(|| self.arrival(at)), ..Line::new(cells) }
+    }
+
+    fn adds(&self, at: usize) -> bool {
+        self.changes[at].kind.adds()
+    }
+
+    fn added(&self) -> impl Iterator<Item = usize> {
+        (0..self.changes.len()).filter(|at| self.adds(*at))
+    }
+
+    fn optional_lines(&self, origin: &Origin) -> Vec<Line> {
+        self.added().map(|at| self.line(at).doubted(origin)).collect()
+    }
+
+    fn by_columns(&self, columns: &[usize]) -> Vec<Vec<usize>> {
+        let mut groups = BTreeMap::<Vec<&Value>, Vec<usize>>::new();
+        for (at, change) in self.changes.iter().enumerate() {
+            groups
+                .entry(columns.iter().map(|column| &change.row[*column]).collect())
+                .or_default()
+                .push(at);
+        }
+        groups.into_values().collect()
+    }
+
+    fn by_key(&self) -> Vec<Vec<usize>> {
+        self.by_columns(&self.table.key)
+    }
+
+    /// Returns the row that one of the changes of a key leaves.
+    fn one_of(&self, changes: &[usize], origin: &Origin) -> Option<Line> {
+        let mut lines =
+            Vec::from_iter(changes.iter().filter(|at| self.adds(**at)).map(|at| self.line(*at)));
+        let can_be_deleted = lines.len() < changes.len();
+        let line = if lines.len() > 1 { Line::merged(&lines, origin) } else { lines.pop()? };
+        Some(if can_be_deleted { line.doubted(origin) } else { line })
+    }
+
+    /// Returns the row after the changes of a key. The last change of any partition can win.
+    fn newest(&self, changes: &[usize]) -> Option<Line> {
+        let last = BTreeMap::from_iter(changes.iter().map(|at| (self.arrival(*at).lane, *at)));
+        let mut line = self.one_of(&Vec::from_iter(last.into_values()), &self.race())?;
+        // An upsert that changes nothing need not be passed on.
+        if matches!(changes, [.., a, b] if self.changes[*a].row == self.changes[*b].row) {
+            line.arrival = None;
+        }
+        Some(line)
+    }
+
+    /// Returns for each change that adds a row the change that retracts it.
+    fn retractions(&self) -> Evaluated<Vec<Option<usize>>> {
+        let mut ends = vec![None; self.changes.len()];
+        if self.added().count() == ends.len() {
+            return Ok(ends);
+        }
+        // A retraction can have its own metadata.
+        let columns = &self.table.description.columns;
+        let physical =
+            (0..columns.len()).filter(|at| columns[*at].origin == ColumnOrigin::Physical);
+        for changes in self.by_columns(&Vec::from_iter(physical)) {
+            let mut live = Vec::<usize>::new();
+            for at in changes {
+                if self.adds(at) {
+                    live.push(at);
+                    continue;
+                }
+                let equal =
+                    live.iter().rposition(|other| self.changes[*other].row == self.changes[at].row);
+                let is_ordered = !matches!(self.arrival(at).lane, Lane::Record(_));
+                let Some(copy) = equal.or(live.len().checked_sub(1)).filter(|_| is_ordered) else {
+                    let message = format!(
+                        "a row of `{}` can be retracted before it is inserted",
+                        self.table.name
+                    );
+                    return unsupported(
+                        self.location,
+                        &message,
+                        "keep all changes of a row in one partition",
+                    );
+                };
+                ends[live.remove(copy)] = Some(at);
+            }
+        }
+        Ok(ends)
+    }
+
+    /// Returns the versions of a key. Of changes with the same time, the newest counts.
+    fn versions(&self, changes: &[usize]) -> Vec<Line> {
+        let time = self.table.columns.iter().position(|column| column.role == Role::Rowtime);
+        let time = time.expect("a versioned table has an event time");
+        let mut by_time = BTreeMap::<i64, Vec<usize>>::new();
+        for at in changes.iter().filter(|at| self.changes[**at].kind != RowKind::UpdateBefore) {
+            let since = &self.line(*at).cells[time];
+            if let Some(origin) = since.origin() {
+                let line = self.one_of(changes, origin);
+                return Vec::from_iter(
+                    line.map(|line| valid(line.doubted(origin), i64::MIN, FOREVER)),
+                );
+            }
+            by_time.entry(since.as_int().unwrap_or(FOREVER)).or_default().push(*at);
+        }
+        let ends = by_time.keys().skip(1).chain([&FOREVER]);
+        let all = by_time.iter().zip(ends);
+        all.filter_map(|((from, changes), until)| Some(valid(self.newest(changes)?, *from, *until)))
+            .collect()
+    }
+
+    /// Returns the rows that a look-up can find, if it is unknown when it happens.
+    pub(super) fn looked_up(&self) -> Grid {
+        let origin = &OpenCause::ChangingLookup.at(self.location);
+        let is_static = self.table.initial.as_ref().is_some_and(|initial| initial.is_static);
+        let of_key = |mut changes: Vec<usize>| {
+            let is_initial = self.table.initial.is_some()
+                && self.changes[changes[0]].kind == RowKind::Insert
+                && changes.iter().all(|at| self.arrival(*at).lane == self.arrival(changes[0]).lane);
+            changes.retain(|at| self.changes[*at].kind != RowKind::UpdateBefore);
+            let line = self.one_of(&changes, origin)?;
+            Some(if is_initial { line } else { line.doubted(origin) })
+        };
+        self.grid(match self.table.key.is_empty() {
+            _ if is_static => self.added().map(|at| self.line(at)).collect(),
+            true => self.optional_lines(origin),
+            false => self.by_key().into_iter().filter_map(of_key).collect(),
+        })
+    }
+
+    /// Returns all rows with the steps in which look-ups find them, if these are known.
+    pub(super) fn by_step(&self) -> Option<Grid> {
+        let steps = self.changes.iter().map(|change| change.step).collect::<Option<Vec<_>>>();
+        let steps = steps.filter(|_| self.table.initial.is_none())?;
+        let mut ends = vec![None; steps.len()];
+        if self.table.key.is_empty() {
+            ends = self.retractions().ok()?;
+        } else {
+            for pair in self.by_key().iter().flat_map(|changes| changes.windows(2)) {
+                ends[pair[0]] = Some(pair[1]);
+            }
+        }
+        let step = |at: usize| steps[at] as i64;
+        let line = |at| valid(self.line(at), step(at), ends[at].map_or(FOREVER, step));
+        Some(self.grid(self.added().map(line).collect()))
+    }
+}
+
+fn valid(line: Line, from: i64, until: i64) -> Line {
+    Line { validity: Some(Rc::new([from, until].map(|time| Cell::Exact(time.into())))), ..line }
+}
