@@ -2,12 +2,17 @@
 
 use std::cmp::Ordering;
 
+use stormglass_api::topology::Component;
 use stormglass_cluster::observation::RegisterOp;
+use stormglass_cluster::observation::fact::Fact;
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{Finding, MessageTemplate, RegisterCall};
 
 use crate::text::rows;
 use crate::text::words::{Names, amount, count, instant, plural};
+
+const POSITION_NOTE: &str =
+    " (for the result of a timer, the offset says when it fired and names no record)";
 
 impl Names<'_> {
     /// Describes a checker's finding.
@@ -102,9 +107,31 @@ impl Names<'_> {
             }
             other => {
                 let (template, facts) = other.told();
-                self.fill(template, &facts, None)
+                let is_unclear = other.element().is_none() && self.may_name_timer_result(&facts);
+                self.fill(template, &facts, None) + if is_unclear { POSITION_NOTE } else { "" }
             }
         }
+    }
+
+    /// Whether the facts name a record, and a component that can get results of event-time timers.
+    fn may_name_timer_result(&self, facts: &[(&str, Fact)]) -> bool {
+        let is_subject = |component: &&Component| {
+            facts.iter().any(|(_, fact)| match *fact {
+                Fact::Task(task) => component.tasks().any(|own| own == task),
+                Fact::Component(id) => id == component.id,
+                _ => false,
+            })
+        };
+        let mut subjects = self.topology.components().iter().filter(is_subject);
+        facts.iter().any(|(_, fact)| matches!(fact, Fact::Tuple(..) | Fact::Record(_)))
+            && subjects.any(|component| self.follows_event_timers(component))
+    }
+
+    fn follows_event_timers(&self, component: &Component) -> bool {
+        component.inputs.iter().map(|input| self.topology.component(input.from)).any(|from| {
+            let has_timers = from.timing.timer_slot.and(from.timing.watermark_slot).is_some();
+            has_timers || self.follows_event_timers(from)
+        })
     }
 
     /// Fills in a template, prefixed with the name of a process.

@@ -167,3 +167,34 @@ fn wrong_state_is_shown_by_its_key_with_both_states() {
         );
     }
 }
+
+const WINDOWS: &str = r#"
+name = "night"
+input = { rate = "4/s", partitions = 3, jsonl.file = "rides.jsonl" }
+checkpoint.interval = "1s"
+fault = [{ at = "3s", crash.who = "worker-1" }]
+topology.name = "rides"
+topology.sql = """
+CREATE TABLE rides (zone STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
+SELECT zone, window_start, COUNT(*) AS n
+FROM TABLE(TUMBLE(TABLE rides, DESCRIPTOR(ts), INTERVAL '10' SECOND))
+GROUP BY zone, window_start, window_end"""
+"#;
+
+#[test]
+fn findings_tell_watermarks_and_timers_from_records() {
+    let folder = Folder::new("event_time_findings");
+    let ride = |at| format!("{{\"zone\":\"z{at:02}\",\"ts\":\"2026-03-01 00:00:{at:02}\"}}\n");
+    folder.write("rides.jsonl", &String::from_iter((0..24).map(ride)));
+    folder.write("job.toml", WINDOWS);
+    for (bug, sentence) in [
+        ("timers-not-restored", "the first is a result of the timer for 2026-03-01 00:00:09.999"),
+        ("end-of-input-missed", "the first is a result of the timer for 2026-03-01 00:00:29.999"),
+        ("watermark-forgotten", "did not get watermark 2026-03-01 00:00:06.999 from rows[0]"),
+        ("source-time-forgotten", "did not get watermark 2026-03-01 00:00:14.999 from rides[0]"),
+    ] {
+        let output = folder.run(&["run", "job.toml", "--seed", "1", "--bug", bug]);
+        let text = Vec::from_iter(output.out.split_whitespace()).join(" ");
+        assert!(text.contains(sentence) && !text.contains("a tuple of"), "{bug}: {}", output.out);
+    }
+}

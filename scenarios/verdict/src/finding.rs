@@ -748,6 +748,29 @@ impl ClusterFinding {
     }
 }
 
+impl Finding {
+    /// Returns the input of a task that the finding is about, if the oracle has told its kind.
+    pub fn element(&self) -> Option<StreamElement> {
+        match *self {
+            Finding::WrongKeyGroup { tuple, .. }
+            | Finding::WatermarkBeforeResult { missing: tuple, .. }
+            | Finding::TupleBeforeWatermark { watermark: tuple, .. }
+            | Finding::FailsInOracle { tuple, .. }
+            | Finding::CallsDiffer { tuple, .. }
+            | Finding::UndeclaredState { tuple, .. }
+            | Finding::EmitsInOracle { tuple, .. }
+            | Finding::OutOfOrder { tuple, .. }
+            | Finding::ElementMissing { missing: tuple, .. }
+            | Finding::Misrouted { tuple, .. }
+            | Finding::NoSuchTask { tuple, .. }
+            | Finding::SentAfterSnapshot { tuple, .. }
+            | Finding::TuplesLeftOut { first: tuple, .. }
+            | Finding::InFlightDiffers { first: tuple, .. } => Some(tuple),
+            _ => None,
+        }
+    }
+}
+
 impl FindingTopology {
     /// Prepares a violation of this topology for the outcome of another.
     pub fn attach(&self, violation: Violation) -> Violation {

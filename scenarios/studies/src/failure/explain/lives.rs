@@ -10,7 +10,7 @@ use stormglass_api::grouping::java;
 use stormglass_api::ids::{Child, ComponentId, Partition, Root, TaskId};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_cluster::observation::Observation;
-use stormglass_cluster::observation::fact::Fact;
+use stormglass_cluster::observation::fact::{Fact, IsFact};
 use stormglass_cluster::observation::step::{StepKind, TaskStep};
 use stormglass_format::scenario::Role;
 use stormglass_inputs::rows::RowField;
@@ -175,6 +175,8 @@ impl Named {
                 other => named.add(other),
             }
         }
+        // The text of a watermark or a timer does not name its position in the input.
+        violation.finding.element().iter().for_each(|element| named.add(&element.id.fact()));
         match violation.finding {
             Finding::RecordsWithoutEffect { ref first, .. } => {
                 named.records.extend(first.iter().take(2))
