@@ -293,7 +293,7 @@ pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResul
 fn dispatch(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
     match command {
         CliCommand::Run(args) => command::run::run(args, registry),
-        CliCommand::Check(args) => command::flink::check::check(args),
+        CliCommand::Check(args) => command::flink::check::check(args, registry),
         CliCommand::Plan(args) => Ok(command::plan::plan(args, registry)?),
         CliCommand::Sql(args) => Ok(command::sql::sql(args, registry)?),
         CliCommand::Upgrade(args) => Ok(command::flink::upgrade::upgrade(args, registry)?),

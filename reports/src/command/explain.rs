@@ -18,6 +18,8 @@ use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::{Invariant, Violation};
 
+use super::flink::finding_file::FindingRequest;
+use super::flink::saved_job::Detail;
 use super::progress::StatusLine;
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
@@ -106,6 +108,9 @@ struct ChainLinkJson {
 /// # Errors
 /// If the file is not a case that this program can read, or if the case does not fail.
 pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
+    if let Some(result) = finding_request(args).answer(registry) {
+        return result;
+    }
     let (setup, shrunk) = load(args, registry)?;
     if args.key.is_some() || !args.records.is_empty() {
         return query::answer(setup, args);
@@ -157,6 +162,13 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
     };
     let text = if args.json { explanation.json() } else { explanation.page() };
     Ok(CommandResult::new(text, ExitStatus::Broken))
+}
+
+fn finding_request(args: &ExplainArgs) -> FindingRequest<'_> {
+    let has_query = args.key.is_some() || args.state.is_some() || !args.records.is_empty();
+    let changes_run = args.seed.is_some() || !args.settings.is_empty() || !args.bugs.is_empty();
+    let (path, needs_cluster) = (Path::new(&args.scenario), has_query || changes_run);
+    FindingRequest { path, detail: Detail::AllSteps, json: args.json, needs_cluster }
 }
 
 fn is_case(args: &ExplainArgs) -> bool {

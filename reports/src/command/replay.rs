@@ -9,6 +9,8 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 
+use super::flink::finding_file::FindingRequest;
+use super::flink::saved_job::Detail;
 use super::run;
 use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::export::OutputArgs;
@@ -43,6 +45,17 @@ struct ReplayJson<'a> {
 /// # Errors
 /// If the file is not a case that this program can read.
 pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, Error> {
+    let OutputArgs { html, exports, rows, .. } = &args.outputs;
+    let needs_cluster = args.timeline || html.is_some() || rows.is_some() || !exports.is_empty();
+    let request = FindingRequest {
+        path: &args.case,
+        detail: Detail::Finding,
+        json: args.json,
+        needs_cluster,
+    };
+    if let Some(result) = request.answer(registry) {
+        return Ok(result?);
+    }
     let case = files::read_case(&args.case)?;
     // Without permission to start programs, their recorded answers take their place.
     let recorded =

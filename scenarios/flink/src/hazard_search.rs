@@ -1,20 +1,24 @@
 //! Searches for small inputs and faults with which a script gives other rows than it means.
 //!
 //! Each sink is checked on its own. `search` draws a `case` for each `trial` and seed. The
-//! `subject` runs it with the operators of a real run, and compares the sink with the oracle. A
-//! wrong case is shrunk to a `finding`, on which `remedies` are tried. `state` measures operators.
-//! `verdict` judges the script by the checks of all sinks.
+//! `subject` runs it with the audited operators of a real run, and compares the sink with its
+//! `reference`. A wrong case is shrunk to a `finding`, on which `remedies` are tried, and which
+//! `replay` runs again. `state` measures operators. `verdict` judges the script by all sinks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_flink_rules::{HazardKind, PlanHazard, script_hazards};
 use stormglass_sim::settings::SettingsError;
 use stormglass_sql::Script;
+use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
 
-pub use self::finding::CheckFinding;
+use self::case::Case;
+pub use self::case::CaseInput;
+pub use self::finding::{CheckCase, CheckFinding, TriedRemedy};
 pub use self::recording::{recorded_case, text_of};
-pub use self::remedies::TriedRemedy;
+use self::reference::depends_on_order;
+pub use self::replay::StepEffects;
 pub use self::state::{OperatorSize, STATE_SAMPLE, state_sizes};
 use self::subject::{Comparison, Subject, Void};
 pub use self::trial::CheckTrial;
@@ -23,7 +27,9 @@ pub use self::verdict::{CheckVerdict, CheckWarning, judge};
 mod case;
 mod finding;
 mod recording;
+mod reference;
 mod remedies;
+mod replay;
 mod search;
 mod state;
 mod subject;
@@ -50,10 +56,10 @@ pub struct SinkCheck {
     pub failures: Vec<(CheckTrial, String, u64)>,
     /// The hazards that the plan allows, of the kinds that no case has shown.
     pub unshown: Vec<PlanHazard>,
-    /// Columns that are not compared, because they come from the clock or from random numbers.
-    pub unstable: Vec<String>,
-    /// Whether any one of the rows that have the same key in the sink counts as right.
-    pub overwrites: bool,
+    /// The reasons why the query left values of undisturbed cases open, with the number of cases.
+    pub open: BTreeMap<OpenCause, u64>,
+    /// The first operator that left a result to the order of its rows.
+    order_dependence: Option<OpenPart>,
 }
 
 /// Checks each sink. `text` is that of the script. The trials of the hazards that are `asked`
@@ -89,8 +95,8 @@ pub fn search_hazards(
                 && insert.settings.try_resolve
         };
         check.unshown = script_hazards(&script);
+        check.unshown.extend(check.order_dependence.iter().map(|part| subject.order_hazard(part)));
         check.unshown.retain(|hazard| !shown.contains(&hazard.kind) && !is_resolved(hazard));
-        (check.unstable, check.overwrites) = (subject.unstable_names(), subject.overwrites);
         checks.push(check);
     }
     Ok(checks)
@@ -118,19 +124,21 @@ impl SinkCheck {
                 subject.draw(trial, seed).into_iter().map(|case| (subject.compare(&case), case));
             let Some((mut result, mut case)) = cases.next() else { continue };
             // Histories with ties are rare, so each of their events is moved in turn.
-            let has_ties = |first: &Comparison| first.undetermined.is_some() && !first.is_wrong();
+            let has_ties = |first: &Comparison| {
+                first.openings.iter().any(depends_on_order) && !first.is_wrong()
+            };
             if trial == CheckTrial::Reordering && result.as_ref().is_ok_and(has_ties) {
                 let other = cases.find(|(other, _)| other.as_ref().is_ok_and(Comparison::is_wrong));
                 (result, case) = other.unwrap_or((result, case));
             }
             match result {
                 Ok(comparison) => {
-                    compared +=
-                        u64::from(!comparison.run.found.is_empty() || comparison.is_wrong());
+                    compared += u64::from(!comparison.found.is_empty() || comparison.is_wrong());
+                    self.note_openings(trial, &comparison.openings);
                     wrong.extend(comparison.is_wrong().then_some((case, comparison)));
                 }
-                Err(Void::Undetermined(why)) if trial == CheckTrial::Changes => {
-                    *self.undetermined.entry(why).or_default() += 1
+                Err(Void::NoMeaning(why)) if trial == CheckTrial::Changes => {
+                    *self.undetermined.entry(why.to_string()).or_default() += 1
                 }
                 Err(Void::Fails(error)) => match self.failures.last_mut() {
                     Some((last, _, cases)) if *last == trial => *cases += 1,
@@ -144,6 +152,30 @@ impl SinkCheck {
             }
         }
         self.tried.push((trial, compared));
+        self.add_findings(subject, text, wrong, budget);
+    }
+
+    fn note_openings(&mut self, trial: CheckTrial, openings: &[OpenPart]) {
+        if trial == CheckTrial::Changes {
+            for cause in BTreeSet::from_iter(openings.iter().map(|part| part.cause)) {
+                *self.open.entry(cause).or_default() += 1;
+            }
+        }
+        if matches!(trial, CheckTrial::Changes | CheckTrial::Reordering)
+            && self.order_dependence.is_none()
+        {
+            self.order_dependence = openings.iter().find(|part| depends_on_order(part)).cloned();
+        }
+    }
+
+    /// Shrinks wrong cases within a `budget` of work, and keeps the smallest of each new kind.
+    fn add_findings(
+        &mut self,
+        subject: &Subject<'_>,
+        text: &str,
+        mut wrong: Vec<(Case, Comparison)>,
+        budget: usize,
+    ) {
         subject.work.set(0);
         let has_time = || subject.work.get() < budget;
         wrong.sort_by_key(|(case, _)| case.events.len());
@@ -154,8 +186,9 @@ impl SinkCheck {
         shrunk.sort_by_key(|(case, _)| (case.events.len(), case.is_paced, case.duration()));
         for (case, comparison) in shrunk {
             let is_new = |new| self.findings.iter().all(|old| old.kind() != new);
-            if is_new(subject.kind_of(&case, &comparison)) {
-                let finding = Some(subject.explain(text, case, comparison))
+            let causes = subject.causes(case.trial, case.struck_table(), &comparison);
+            if is_new(causes.first().map(|cause| cause.kind)) {
+                let finding = Some(subject.explain(text, &case, comparison))
                     .filter(|finding| is_new(finding.kind()));
                 self.findings.extend(finding);
             }

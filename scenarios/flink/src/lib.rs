@@ -1,7 +1,6 @@
 //! Questions about Apache Flink as a product. Nothing here reads a file or prints.
 //!
 //! * [`config`] reads the configuration of a cluster.
-//! * [`step_run`] runs a script without a cluster.
 //! * [`hazard_search`] searches such runs for small inputs with which a hazard occurs.
 //! * [`upgrade`] starts a changed script from the state of an old one, as Flink would.
 //! * [`import`] makes the scenario of a running job from the replies of its REST API.
@@ -12,5 +11,4 @@
 pub mod config;
 pub mod hazard_search;
 pub mod import;
-pub mod step_run;
 pub mod upgrade;

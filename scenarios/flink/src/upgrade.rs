@@ -4,9 +4,9 @@
 //! states. It never compares their meaning.
 //!
 //! `planner` derives Flink's `graph` from our plan, with the type and meaning of all fields.
-//! `run` feeds the `input` to our operators. `restore` applies Flink's checks, has `transfer`
-//! convert the state, and makes the `findings`. `sinks` checks the rows that the old job has left.
-//! `verdict` judges a start by the findings.
+//! Each `version` of the job reads the `input` by a schedule. `restore` applies Flink's checks, has
+//! `transfer` convert the state, and makes the `findings`. `sinks` checks the rows that the old job
+//! has left. `verdict` judges a start by the findings.
 
 use std::collections::BTreeSet;
 
@@ -21,18 +21,18 @@ pub use self::findings::{
 pub use self::input::UpgradeInput;
 pub use self::restore::UpgradeOptions;
 use self::restore::restore;
-use self::run::{JobVersion, RunningJob};
 pub use self::verdict::{ChangeSample, SinkDifference, StartVerdict};
+use self::version::{JobVersion, RunningJob, SinkMeaning};
 
 mod findings;
 mod graph;
 mod input;
 mod planner;
 mod restore;
-mod run;
 mod sinks;
 mod transfer;
 mod verdict;
+mod version;
 
 /// The reason why an upgrade cannot be tried.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -108,6 +108,33 @@ fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) 
     }
 }
 
+/// Judges the final tables of each attempt. `reference` is the uninterrupted job, which had written
+/// `before` at the stop.
+fn compare_with_meanings(
+    reference: &RunningJob<'_>,
+    before: &SinkChanges,
+    findings: &mut UpgradeFindings,
+) {
+    let mut meanings = reference.meanings().unwrap_or_default();
+    let wrong = Vec::from_iter(
+        meanings.extract_if(.., |meaning| !meaning.allows(before, &findings.uninterrupted)),
+    );
+    let can_differ = reference.version.has_hazards || !reference.driver.rules().is_empty();
+    if let Some(wrong) = wrong.first().filter(|_| !can_differ) {
+        findings
+            .violation
+            .get_or_insert(format!("{}: its rows are not what the script means", wrong.sink.name));
+    }
+    meanings.retain(SinkMeaning::knows_all_rows);
+    for attempt in &mut findings.attempts {
+        let Some(outputs) = &attempt.outputs else { continue };
+        let judged = meanings
+            .iter()
+            .map(|meaning| (meaning.sink.name.clone(), meaning.allows(&findings.before, outputs)));
+        attempt.is_as_meant = judged.collect();
+    }
+}
+
 /// Runs the old script until the stop, and the new one from its state.
 ///
 /// # Errors
@@ -175,6 +202,10 @@ pub fn upgrade(
                 tables.insert(sink.name.clone(), sinks::table(sink, &history));
             }
         }
+    }
+    findings.violation = stopped.violation().or_else(|| reference.violation());
+    if runs {
+        compare_with_meanings(&reference, &reference_before, &mut findings);
     }
     compare_declarations([&old, &new], &mut findings);
     let [old_classes, classes] = scripts.map(|script| &script.functions);

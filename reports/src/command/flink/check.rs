@@ -1,6 +1,7 @@
 //! `check`: the hazards of a Flink SQL script, and the growth of its state.
 //!
 //! `report` puts the results into words, for `page`, JSON and JUnit. `figure` plots the state.
+//! `saved` writes and replays the case of a finding.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -9,9 +10,12 @@ use clap::Args;
 use stormglass_flink::hazard_search::{search_hazards, state_sizes};
 use stormglass_flink_rules::{HazardKind, script_hazards};
 use stormglass_format::problem::Diagnostic;
+use stormglass_multilang::Programs;
 use stormglass_sim::units::Rate;
+use stormglass_topologies::Registry;
 
 use self::report::{CheckReport, Load, trial_words};
+use super::saved_job::{default_path, with_script, write_case};
 use crate::cli::script::{self, ScriptArgs};
 use crate::cli::values;
 use crate::command::progress::StatusLine;
@@ -24,6 +28,7 @@ use crate::plot::{png, svg};
 mod figure;
 mod page;
 mod report;
+pub(super) mod saved;
 
 /// Arguments of `check`.
 #[derive(Clone, Debug, Args)]
@@ -72,7 +77,7 @@ fn hazards_named(names: &[String]) -> Vec<HazardKind> {
 ///
 /// # Errors
 /// If the arguments or the script are invalid, or the output folder cannot be created.
-pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
+pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Error> {
     if !args.script.inputs.is_empty() {
         let problem = Diagnostic::new("--input", "`check` searches among generated rows");
         let help = "`run` and `campaign` report the hazards that your rows meet";
@@ -81,10 +86,11 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     let mut settings = Vec::new();
     args.script.add_settings(Some(&args.file), &mut settings)?;
     let (scenario, _) = files::load_scenario(&args.file, &settings)?;
-    let Some(parsed) = scenario.origin.script() else {
-        let problem = Diagnostic::new(&args.file, "this scenario has no `topology.script`");
-        return Err(problem.help("name a .sql file, or use `campaign`").into());
-    };
+    // A script names no program itself, so these are the files of the command line.
+    let is_script = files::script::is_script(&args.file);
+    let programs = if is_script { &Programs::Allowed } else { registry.programs() };
+    let scenario = with_script(scenario)?.with_programs(programs, 0)?;
+    let parsed = scenario.origin.script().expect("`with_script` has checked it");
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
@@ -114,11 +120,19 @@ pub fn check(args: &CheckArgs) -> Result<CommandResult, Error> {
     if let Some(path) = &args.junit {
         result.record_write_error(files::write(path, page::junit(&report).as_bytes()));
     }
+    for (finding, reported) in sinks.iter().flat_map(|sink| &sink.findings).zip(&report.findings) {
+        let name = format!("{}-{}", reported.sink, reported.hazard);
+        let in_folder = args.out.as_ref().map(|folder| folder.join(format!("{name}.json")));
+        if let Some(path) =
+            in_folder.or((!reported.allowed).then(|| default_path(&scenario, &name)))
+        {
+            write_case(&path, &saved::case_json(&scenario, finding, reported), &mut result);
+        }
+    }
     if let Some(folder) = &args.out {
         let mut written = vec![("check.json".to_string(), to_json(&report).into_bytes())];
         for finding in &report.findings {
             let name = format!("{}-{}", finding.sink, finding.hazard);
-            written.push((format!("{name}.json"), to_json(&finding.case).into_bytes()));
             if let Some(text) = &finding.cured_script {
                 written.push((format!("{name}.remedy.sql"), text.clone().into_bytes()));
             }

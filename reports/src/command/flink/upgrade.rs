@@ -14,17 +14,17 @@ use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
-use self::report::UpgradeReport;
+use self::saved::{MAX_PAUSE, UpgradeCase};
+use super::saved_job::{default_path, write_case};
 use crate::cli::script::{self, ScriptArgs};
 use crate::cli::values;
-use crate::command::result::CommandResult;
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::files;
 use crate::page::Terminal;
 
 mod render;
 mod report;
-
-const MAX_PAUSE: Span = Span::secs(3650 * 86_400);
+pub(super) mod saved;
 
 /// Arguments of `upgrade`.
 #[derive(Clone, Debug, Args)]
@@ -59,6 +59,10 @@ pub struct UpgradeArgs {
     /// Seed of the generated records: decimal, or hexadecimal after 0x
     #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
     pub seed: u64,
+    /// Write the upgrade as a case for `replay` and `explain` [default: in stormglass-runs, if it
+    /// fails]
+    #[arg(long, value_name = "FILE")]
+    pub case: Option<PathBuf>,
     /// Print the report as JSON
     #[arg(long)]
     pub json: bool,
@@ -142,13 +146,18 @@ pub fn upgrade(args: &UpgradeArgs, registry: &Registry) -> Result<CommandResult,
         is_native: args.native,
         ignores_unclaimed: args.ignore_unclaimed_state,
     };
-    let findings = stormglass_flink::upgrade::upgrade(scripts, &input, options);
-    let report = UpgradeReport::new(loaded, &input, &findings, &args.allowed);
+    let case = UpgradeCase { jobs: scenarios, input, options, allowed: args.allowed.clone() };
+    let report = case.run().with_samples();
     let text = match args.json {
         true => crate::command::to_json(&report),
         false => render::page(&report, Terminal::of_stdout()),
     };
     let mut result = CommandResult::new(text, report.starts[0].exit);
+    let default =
+        (result.exit == ExitStatus::Broken).then(|| default_path(&case.jobs[1], "upgrade"));
+    if let Some(path) = args.case.clone().or(default) {
+        write_case(&path, &case.to_json(&report), &mut result);
+    }
     if let Some(path) = &args.junit {
         result.record_write_error(files::write(path, render::junit(&report).as_bytes()));
     }

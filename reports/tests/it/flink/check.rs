@@ -27,6 +27,77 @@ fn a_remedy_is_written_and_is_clear() {
     assert_prints(&folder, &format!("{check} --allow recovery --json"), 0, r#""allowed": true"#);
 }
 
+#[test]
+fn a_finding_is_replayed_and_explained() {
+    let folder = Folder::new("check-replay");
+    assert_prints(&folder, "check example-ttl.sql --seeds 60 --out o", 1, "(operator: ");
+    assert_prints(&folder, "replay o/receipts-ttl.json", 1, "reproduced: same rows");
+    assert_prints(&folder, "explain o/receipts-ttl.json", 1, "finds its state expired");
+    assert_prints(&folder, "replay o/receipts-ttl.json --timeline", 64, "without a cluster");
+    folder.write("cured.json", &folder.read("o/receipts-ttl.json").replace("'1 d'", "'99 d'"));
+    assert_prints(&folder, "replay cured.json", 2, "not reproduced: the rows of `receipts` are");
+}
+
+#[test]
+fn rows_stay_in_their_shards_and_no_remedy_merges_them() {
+    let folder = Folder::new("check-shards");
+    let script = include_str!("cases/shards.sql");
+    folder.write("job.sql", script);
+    assert_prints(&folder, "check job.sql --seeds 60", 0, "clear");
+    let counts = "SELECT db, COUNT(*) FROM u GROUP BY db";
+    folder.write("job.sql", &script.replace("INSERT INTO o SELECT * FROM u", counts));
+    assert_prints(&folder, "check job.sql --seeds 60 --try duplicates", 1, "No remedy");
+}
+
+#[test]
+fn each_type_of_sort_key_has_ties() {
+    let folder = Folder::new("check-ties");
+    let script = include_str!("cases/equal-times.sql");
+    let event_time = "TIMESTAMP(3), WATERMARK FOR observed AS observed";
+    for ty in ["TIMESTAMP(3)", event_time, "TIMESTAMP_LTZ(3)", "TIME", "DATE", "DOUBLE", "STRING"] {
+        folder.write("job.sql", &script.replace("TIMESTAMP(3)", ty));
+        assert_prints(&folder, "check job.sql --seeds 60", 1, "hazard: arrival-order in latest");
+    }
+}
+
+#[test]
+fn a_tie_in_a_window_is_found_without_a_delay_of_the_watermark() {
+    let folder = Folder::new("check-window-tie");
+    let script = "CREATE TABLE t (k INT, v INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
+        SELECT k FROM (SELECT *,
+            ROW_NUMBER() OVER (PARTITION BY window_start, window_end ORDER BY v) AS place
+        FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE))) WHERE place = 1";
+    folder.write("job.sql", script);
+    assert_prints(&folder, "check job.sql --seeds 100", 1, "job.sql:3: rows are equal");
+}
+
+#[test]
+fn neither_processing_time_nor_rounding_is_blamed_on_a_sink() {
+    let folder = Folder::new("check-causes");
+    let tables = "CREATE TABLE t (k INT NOT NULL, v DOUBLE, pt AS PROCTIME());
+        CREATE TABLE o (k BIGINT PRIMARY KEY NOT ENFORCED, v DOUBLE);";
+    let first = "SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY pt) AS place FROM t";
+    for query in [
+        &format!("k + 1, v FROM ({first}) WHERE place = 1"),
+        "k, ROUND(AVG(v / 10), 2) FROM t GROUP BY k",
+    ] {
+        folder.write("job.sql", &format!("{tables} INSERT INTO o SELECT {query}"));
+        assert_prints(&folder, "check job.sql --seeds 100", 0, "clear");
+    }
+}
+
+#[test]
+fn functions_are_run() {
+    let folder = Folder::new("check-functions");
+    folder.write("job.sql", include_str!("cases/function.sql"));
+    for (body, code, part) in
+        [("raise ValueError('always')", 2, "always"), ("return 'x'", 0, "clear")]
+    {
+        folder.write("f.py", &format!("def code(id) -> str:\n    {body}\n"));
+        assert_prints(&folder, "check job.sql --seeds 10 --functions f.py", code, part);
+    }
+}
+
 /// FLINK-20370: the changes of a boat pass different tasks of the join.
 #[test]
 fn racing_tasks_need_a_materializer() {
@@ -51,11 +122,11 @@ fn a_cluster_shows_that_race_too() {
 }
 
 #[test]
-fn a_result_that_the_clock_decides_is_not_judged() {
+fn a_result_that_the_clock_decides_is_left_open() {
     let folder = Folder::new("check-clock");
     folder.write("job.sql", "CREATE TABLE t (n INT); SELECT n FROM t WHERE RAND() < 0.5");
-    assert_prints(&folder, "check job.sql --seeds 20", 2, "reads the clock");
-    assert_prints(&folder, "check job.sql --seeds 2 --try duplicates", 2, "cannot have this");
+    assert_prints(&folder, "check job.sql --seeds 20", 0, "left open");
+    assert_prints(&folder, "check job.sql --seeds 20 --try duplicates", 0, "cannot have this");
     assert_prints(&folder, "check job.sql --try duplicate", 64, "did you mean");
     assert_prints(&folder, "check job.sql --input t=rows.jsonl", 64, "generated rows");
     assert_prints(&folder, "check word-count", 64, "topology.script");
@@ -88,8 +159,8 @@ fn a_doubtful_job_is_not_clear() {
     let expiring = |values| format!("SET 'table.exec.state.ttl' = '1 h'; SELECT {values} FROM t");
     let sum = |value| format!("INSERT INTO o SELECT k, SUM({value}) FROM t GROUP BY k");
     for (statements, code, part) in [
-        (sum("v") + ", g", 1, "hazard: arrival-order"),
-        (format!("{}; {}", sum("v"), sum("g")), 1, "disorder in o"),
+        (sum("v") + ", g", 1, "hazard: sink-key"),
+        (format!("{}; {}", sum("v"), sum("g")), 1, "sink-key in o"),
         (expiring("COUNT(*), NOW()"), 1, "hazard: ttl"),
         (expiring("COUNT(*) / 1e9"), 1, "hazard: ttl"),
         (

@@ -50,6 +50,24 @@ fn the_exit_code_follows_the_effects() {
 }
 
 #[test]
+fn an_unchanged_job_lists_no_rows() {
+    let folder = &Folder::new("upgrades-unchanged");
+    let random = JOB.replace("SUM(b)", "RAND_INTEGER(1000)");
+    let page = upgrade(folder, [&random, "", ""], &[], 0, "what the script means");
+    assert!(!page.contains("unexpected"), "{page}");
+}
+
+#[test]
+fn a_finding_is_replayed_and_explained() {
+    let folder = &Folder::new("upgrades-replay");
+    upgrade(folder, [JOB, "SUM(a)", "SUM(a + 1)"], &["--case", "case.json"], 1, "case.json");
+    for command in ["replay", "explain"] {
+        let output = folder.run(&[command, "case.json"]);
+        assert!(output.code == Some(1) && output.out.contains("same rows"), "{}", output.out);
+    }
+}
+
+#[test]
 fn a_pause_and_a_drain_harm_an_unchanged_job() {
     let folder = &Folder::new("upgrades-stop");
     let expiring = format!("SET 'table.exec.state.ttl' = '1 h'; {JOB}");

@@ -8,7 +8,7 @@ use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 
 use crate::analysis::Analysis;
 use crate::values::{RowDraw, ValueSource};
-use crate::{RowSource, Timeline, read_options};
+use crate::{ATTEMPTS, RowSource, Timeline, read_options};
 
 /// An operation on a table. Any subset of a history is a valid history.
 #[derive(Clone, Debug)]
@@ -100,6 +100,20 @@ impl<'a> HistorySource<'a> {
         Some(TableEvent { id: vec![Value::Null], ..event })
     }
 
+    /// Draws the insert of a row with the key of `event` in another shard, if the table has shards.
+    pub fn twin(&self, event: &TableEvent) -> Option<TableEvent> {
+        let table = &self.job.tables[event.table];
+        let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), 0);
+        let mut others = (0..ATTEMPTS as u64)
+            .filter_map(|entity| self.event(&mut values, &[], event.table, entity, event.time));
+        let mut twin = others.find(|other| {
+            let mut shard = (0..event.row.len()).filter(|at| table.is_shard_column(*at));
+            shard.any(|at| other.row[at] != event.row[at] && !table.key.contains(&at))
+        })?;
+        table.key.iter().for_each(|at| twin.row[*at] = event.row[*at].clone());
+        Some(TableEvent { id: vec![Value::Null], ..twin })
+    }
+
     /// Draws an event. Returns `None` if it would repeat the key of a table without updates.
     fn event(
         &self,
@@ -142,6 +156,12 @@ impl<'a> HistorySource<'a> {
             let mut model = source.row(values, moved, None);
             table.key.iter().for_each(|at| model[*at] = row[*at].clone());
             row = source.row(values, moved, Some(&model));
+        }
+        // A row never moves to another database or table.
+        if let Some(first) = earlier.iter().find(|other| other.id == id) {
+            for at in (0..row.len()).filter(|at| table.is_shard_column(*at)) {
+                row[at] = first.row[at].clone();
+            }
         }
         let deletes = old.is_some() && values.chance(40);
         let event = TableEvent { table: index, id, row, deletes, time, is_initial: false };

@@ -319,7 +319,8 @@ struct RowSource<'a> {
 }
 
 impl RowSource<'_> {
-    /// Draws a row with all declared columns. An update keeps the key and some values of `old`.
+    /// Draws a row with all declared columns. An update keeps the key, the shard and some values of
+    /// `old`.
     fn row(
         &self,
         values: &mut ValueSource<'_>,
@@ -333,9 +334,13 @@ impl RowSource<'_> {
             row.clear();
             for (at, slot) in self.usage.slots.iter().enumerate() {
                 let is_key = self.table.description.key.contains(&at);
+                let is_shard = self.table.is_shard_column(at);
                 row.push(match (*slot, old) {
                     (None, _) => Value::Null,
-                    (Some(_), Some(old)) if is_key => old[at].clone(),
+                    (Some(_), Some(old)) if is_key || is_shard => old[at].clone(),
+                    (Some(slot), _) if is_shard => {
+                        values.shard(slot, draw, self.table.shard_pattern(at))
+                    }
                     (Some(slot), Some(old)) if values.keeps(slot) => old[at].clone(),
                     (Some(slot), _) => values.draw(slot, RowDraw { is_key, ..draw }),
                 });

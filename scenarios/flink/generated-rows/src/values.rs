@@ -13,6 +13,8 @@ use crate::slots::{Access, Slots};
 
 /// Number of different values of a grouping key, and of a text without demands.
 const GROUPS: u64 = 6;
+/// Maximum number of databases or tables that match the pattern of a source.
+const SHARDS: u64 = 3;
 
 /// The circumstances of one row.
 #[derive(Clone, Copy, Debug, Default)]
@@ -196,6 +198,18 @@ impl<'a> ValueSource<'a> {
                 let text = patterns::draw_by_rule(rule, row.position, row.time, &mut self.random);
                 convert(&text.into(), STRING, ty)
             }
+        }
+    }
+
+    /// Draws the name of a database or table: one that the queries ask for, or else one that matches
+    /// the `pattern` of the source.
+    pub(super) fn shard(&mut self, slot: usize, row: RowDraw, pattern: Option<&str>) -> Value {
+        match pattern.and_then(parse_regex).filter(|_| self.choices[slot].all.is_empty()) {
+            Some(pattern) => {
+                let name = patterns::draw(&pattern, &mut Dice::new(row.entity % SHARDS, &[]));
+                convert(&name.into(), STRING, self.slots[slot].ty)
+            }
+            None => self.draw(slot, RowDraw { is_required: true, ..row }),
         }
     }
 

@@ -191,7 +191,13 @@ fn describe(caveat: &CaveatKind) -> (HazardKind, String, String) {
 }
 
 impl PlanHazard {
-    fn new(kind: HazardKind, sink: &str, at: &Range<usize>, message: &str, remedy: &str) -> Self {
+    pub fn new(
+        kind: HazardKind,
+        sink: &str,
+        at: &Range<usize>,
+        message: &str,
+        remedy: &str,
+    ) -> Self {
         let [sink, message, remedy] = [sink, message, remedy].map(String::from);
         let location = at.clone();
         PlanHazard { kind, sink, location, message, remedy, state: None, is_lookup: false }

@@ -1,19 +1,61 @@
-//! A case is a history with a disturbance. It gives the job its records, and the oracle its tables.
+//! A case is a history with a disturbance. It gives the job a schedule, and the reference the true
+//! changes of the tables.
 
-use stormglass_api::component::{ComponentError, Outcome, Record};
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use stormglass_api::component::{ComponentError, Record};
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::{HistorySource, TableEvent};
-use stormglass_sql::relation::determinism::unstable_columns;
+use stormglass_sql::Script;
+use stormglass_sql::job::Job;
+use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
-use stormglass_sql_functions::environment::FixedEnvironment;
-use stormglass_sql_reference::batch::{Row, TableContents, set_arrival};
+use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_reference::meaning::Row;
+use stormglass_sql_reference::schedule::{InputStep, Schedule, StepEnd, StepRecord};
 
 use super::trial::CheckTrial;
-use crate::step_run::{InputStep, StepRecord};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CaseInput {
+    /// Step 0 has the rows that exist before the job starts, and the last step has no records.
+    pub schedule: Schedule,
+    pub(super) truth: Vec<TrueChange>,
+}
+
+/// A change as it happened in a table, whatever the faults of its records.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TrueChange {
+    pub(super) kind: ChangeKind,
+    /// The record that would insert the row.
+    pub(super) row: StepRecord,
+    /// Rises with the order in which the job processes the changes of all tables.
+    pub(super) arrival: u64,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum ChangeKind {
+    New,
+    Replaced,
+    Deleted,
+}
+
+/// Returns the tables on the right side of temporal joins.
+pub(super) fn versioned_tables(relation: &Relation) -> BTreeSet<usize> {
+    let mut tables: BTreeSet<usize> = relation.inputs.iter().flat_map(versioned_tables).collect();
+    if let Operator::Join { as_of: Some(_), .. } = relation.operator {
+        tables.extend(relation.inputs[1].scanned_tables());
+    }
+    tables
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Case {
@@ -52,6 +94,10 @@ impl Case {
         self.events.iter().find(|(_, is_marked)| *is_marked).map(|(event, _)| event)
     }
 
+    pub(super) fn struck_table(&self) -> Option<usize> {
+        self.marked().map(|event| event.table)
+    }
+
     /// Returns the events in the order of their arrival. The changes of one row stay in order.
     fn arrivals(&self) -> Vec<&(TableEvent, bool)> {
         let mut events: Vec<_> = self.events.iter().collect();
@@ -66,80 +112,107 @@ impl Case {
         events
     }
 
-    /// Returns the steps of the job, and the true tables. Step 0 has the initial rows.
     pub(super) fn render(
         &self,
-        tables: &[Table],
+        script: &Script,
         source: &HistorySource<'_>,
-    ) -> Result<(Vec<InputStep>, Vec<TableContents>), ComponentError> {
-        let mut writers: Vec<TopicWriter<'_>> = tables.iter().map(TopicWriter::new).collect();
+    ) -> Result<CaseInput, ComponentError> {
+        let (job, arrivals) = (&script.job, self.arrivals());
+        let mut writers = Vec::from_iter((0..job.tables.len()).map(|at| TopicWriter::new(job, at)));
         let start = self.events.first().map_or(0, |(event, _)| event.time - 1);
         let mut steps = vec![InputStep { clock: start, ..InputStep::default() }];
-        for (event, is_marked) in self.arrivals() {
+        for (index, (event, is_marked)) in arrivals.iter().enumerate() {
             let crashes = *is_marked && self.trial == CheckTrial::Crash;
-            let fault = self.trial.hazard().filter(|_| *is_marked);
-            // The lost step is processed after a change that the next step makes to a database.
-            let arrival =
-                if event.is_initial { 0 } else { 2 * steps.len() + 2 * usize::from(crashes) };
+            let end = if crashes { StepEnd::Crash } else { StepEnd::Checkpoint };
+            let fault = self.trial.hazard().filter(|_| *is_marked && !crashes);
             let mut batches: Vec<Vec<StepRecord>> = Vec::new();
             for at in source.readers(event.table) {
-                let records = writers[at].write(event, fault, arrival, crashes)?;
+                // A step reads changes of a database, then the lost step, then its own streams.
+                let arrival = match 3 * steps.len() as u64 {
+                    _ if event.is_initial => 0,
+                    first if !job.is_streamed(at) => first,
+                    first if crashes => first + 3 + 1,
+                    first => first + 2,
+                };
+                let records = writers[at].write(event, fault, arrival)?;
                 for (number, record) in records.into_iter().enumerate() {
                     // Faulty records are a step each, so that a watermark can come between.
-                    let number = if fault.is_some() && !crashes { number } else { 0 };
+                    let number = if fault.is_some() { number } else { 0 };
                     batches.resize(batches.len().max(number + 1), Vec::new());
                     batches[number].push(record);
                 }
             }
+            let holds_watermarks = is_within_tie(job, &arrivals, index);
             for records in batches {
                 let next = steps[steps.len() - 1].clock + 1;
                 let clock = if self.is_paced { event.time.max(next) } else { next };
+                let ended = Vec::new();
                 match event.is_initial {
                     true => steps[0].records.extend(records),
-                    false => steps.push(InputStep { clock, records, ended: Vec::new(), crashes }),
+                    false => steps.push(InputStep { clock, records, holds_watermarks, ended, end }),
                 }
             }
         }
-        let ends = |(at, table): &(usize, &Table)| {
+        self.end(script, &mut steps);
+        let race =
+            (self.trial == CheckTrial::Races).then(|| Dice::new(self.seed, &[]).below(u64::MAX));
+        let truth = writers.into_iter().flat_map(|writer| writer.truth).collect();
+        Ok(CaseInput { schedule: Schedule { race, steps }, truth })
+    }
+
+    /// Adds the steps in which all windows close, in event time and in processing time.
+    fn end(&self, script: &Script, steps: &mut Vec<InputStep>) {
+        let tables = script.job.tables.iter().enumerate().filter(|(at, table)| {
             let is_stuck =
                 self.trial == CheckTrial::QuietTable(*at) && table.idle_timeout.is_none();
             table.watermark.is_some() && !is_stuck
-        };
-        let ended =
-            tables.iter().enumerate().filter(ends).map(|(_, table)| table.name.clone()).collect();
-        let clock = steps[steps.len() - 1].clock + 1;
+        });
+        let ended = tables.map(|(_, table)| table.name.clone()).collect();
+        let mut clock = steps[steps.len() - 1].clock + 1;
+        if let Some(window) = script.processing_window() {
+            // A lost step is read again before the clock moves on.
+            steps.push(InputStep { clock, ..InputStep::default() });
+            clock += window.as_millis() + 1;
+        }
         steps.push(InputStep { clock, ended, ..InputStep::default() });
-        Ok((steps, writers.into_iter().map(|writer| writer.contents).collect()))
     }
+}
+
+/// Whether a watermark after this event would pass a later event that has an earlier one's time.
+/// Flink emits watermarks periodically, so it reads such rows together.
+fn is_within_tie(job: &Job, arrivals: &[&(TableEvent, bool)], index: usize) -> bool {
+    let (earlier, later) = arrivals.split_at(index + 1);
+    later.iter().any(|(event, _)| {
+        matches!(job.tables[event.table].watermark, Some((_, 0)))
+            && earlier
+                .iter()
+                .any(|(other, _)| (other.table, other.time) == (event.table, event.time))
+    })
 }
 
 /// A row that a table has.
 struct LiveRow {
     id: Row,
     written: Row,
-    /// The row as the job can read it, with its metadata.
-    read: Option<Row>,
+    /// `None` if the topic lacks the row, which then is not expected.
+    insert: Option<StepRecord>,
 }
 
-/// Turns the events of a table into records, and keeps the contents that they mean.
+/// Turns the events of a table into records, and keeps the changes that they mean.
 struct TopicWriter<'a> {
     table: &'a Table,
+    is_versioned: bool,
     live: Vec<LiveRow>,
     offset: u64,
-    contents: TableContents,
+    truth: Vec<TrueChange>,
 }
 
 impl<'a> TopicWriter<'a> {
-    fn new(table: &'a Table) -> Self {
-        let contents = TableContents {
-            changes: (table.mode != ChangelogMode::Insert).then(Vec::new),
-            is_single_partition: true,
-            unstable: unstable_columns(table),
-            has_arrivals: true,
-            snapshots: vec![(0, Vec::new())],
-            ..TableContents::default()
-        };
-        TopicWriter { table, live: Vec::new(), offset: 0, contents }
+    fn new(job: &'a Job, at: usize) -> Self {
+        let mut queries = job.inserts.iter().map(|insert| &insert.relation);
+        let is_versioned = queries.any(|query| versioned_tables(query).contains(&at));
+        let (live, truth) = Default::default();
+        TopicWriter { table: &job.tables[at], is_versioned, live, offset: 0, truth }
     }
 
     /// Returns the records of an event; none if it changes nothing.
@@ -147,8 +220,7 @@ impl<'a> TopicWriter<'a> {
         &mut self,
         event: &TableEvent,
         fault: Option<HazardKind>,
-        arrival: usize,
-        is_replayed: bool,
+        arrival: u64,
     ) -> Result<Vec<StepRecord>, ComponentError> {
         let own = self.live.iter().position(|row| row.id == event.id);
         let changes_nothing = match own {
@@ -166,30 +238,35 @@ impl<'a> TopicWriter<'a> {
             records.push(StepRecord { table, position, record: stamped(record, event) });
             self.offset += 1;
         }
-        self.contents.retracted.extend(old.and_then(|old| old.read));
-        self.apply(event, !records.is_empty(), arrival + usize::from(!is_replayed))?;
-        let TableContents { rows, snapshots, .. } = &mut self.contents;
-        *rows = self.live.iter().filter_map(|row| row.read.clone()).collect();
-        snapshots.retain(|(since, _)| *since < arrival as i64);
-        snapshots.push((arrival as i64, rows.clone()));
+        let record = stamped(self.table.encode(RowKind::Insert, &event.row)?, event);
+        let insert = records.last().map(|last| StepRecord { record, ..last.clone() });
+        let new = LiveRow { id: event.id.clone(), written: event.row.clone(), insert };
+        self.apply(event, old, new, arrival);
         Ok(records)
     }
 
-    /// Applies an event to the contents. A row that is not in the topic is not expected.
-    fn apply(&mut self, event: &TableEvent, is_sent: bool, arrival: usize) -> Outcome {
-        let record = stamped(self.table.encode(RowKind::Insert, &event.row)?, event);
-        let (position, mut rows) = (Root(self.offset.saturating_sub(1)), Vec::new());
-        self.table.decode(&record, position, &FixedEnvironment, &mut rows)?;
-        let mut read = rows.pop().map(|(_, row)| row).filter(|_| is_sent);
-        read.iter_mut().for_each(|row| set_arrival(row, &self.table.columns, arrival));
-        if let Some(changes) = &mut self.contents.changes {
-            let kind = if event.deletes { RowKind::Delete } else { RowKind::Insert };
-            changes.extend(read.clone().map(|row| (kind, row)));
+    fn apply(&mut self, event: &TableEvent, old: Option<LiveRow>, new: LiveRow, arrival: u64) {
+        let mut add = |kind, row: &LiveRow| {
+            self.truth.extend(row.insert.clone().map(|row| TrueChange { kind, row, arrival }))
+        };
+        let has_old_rows = self.table.mode == ChangelogMode::All;
+        match &old {
+            // The delete of a version has a time of its own, so it ends a version of no duration.
+            Some(old) if event.deletes && self.is_versioned => {
+                if has_old_rows {
+                    add(ChangeKind::Replaced, old);
+                    add(ChangeKind::New, &new);
+                }
+                add(ChangeKind::Deleted, &new);
+            }
+            Some(old) if event.deletes || old.id != new.id => add(ChangeKind::Deleted, old),
+            Some(old) if has_old_rows => add(ChangeKind::Replaced, old),
+            _ => {}
         }
         if !event.deletes {
-            self.live.push(LiveRow { id: event.id.clone(), written: event.row.clone(), read });
+            add(ChangeKind::New, &new);
+            self.live.push(new);
         }
-        Ok(())
     }
 
     fn records(

@@ -1,50 +1,79 @@
 //! A wrong case with its cause.
 
+use serde::{Deserialize, Serialize};
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::value::Value;
-use stormglass_flink_rules::{HazardKind, PlanHazard};
+use stormglass_audit::specification::{AppliedRule, Rule};
+use stormglass_flink_rules::{HazardKind, PlanHazard, StateGrowth};
 use stormglass_sql::TableDescription;
+use stormglass_sql::physical::facts::{ExpiringState, StateContent};
 use stormglass_sql_functions::datetime::DAY;
-use stormglass_sql_reference::batch::meaning::Meaning;
+use stormglass_sql_reference::meaning::{OpenCause, OpenPart, Row, RowCounts};
+use stormglass_sql_reference::schedule::{BoltRule, StepRecord};
 
-use super::case::{Case, stamped};
-use super::remedies::TriedRemedy;
-use super::subject::{Comparison, Subject};
+use super::case::{Case, CaseInput, stamped};
+use super::subject::{Comparison, Subject, is_lateness};
 use super::trial::CheckTrial;
-use crate::step_run::{InputStep, StepRecord};
+
+/// A case with exact records, which is independent of the generator.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckCase {
+    pub sink: String,
+    pub trial: CheckTrial,
+    /// The index of the table that the disturbance strikes.
+    struck_table: Option<usize>,
+    /// Whether the times of the steps matter.
+    pub is_paced: bool,
+    pub disturbed: CaseInput,
+    pub(super) undisturbed: CaseInput,
+    /// Later records that move the watermarks of a real job as the last step does.
+    pub(super) closing: Vec<StepRecord>,
+}
 
 /// The smallest case that was found for one kind of wrong rows in one sink.
 #[derive(Clone, Debug)]
 pub struct CheckFinding {
-    pub sink: String,
+    pub case: CheckCase,
     /// `None` if no hazard explains the rows, which points to a defect of Stormglass.
     pub cause: Option<PlanHazard>,
-    pub trial: CheckTrial,
-    pub seed: u64,
-    /// Step 0 has the rows that exist before the job starts, and the last step has no records.
-    pub steps: Vec<InputStep>,
-    /// Whether the times of the steps matter.
-    pub is_paced: bool,
-    /// Later records that move the watermarks of a real job as the last step does.
-    pub closing: Vec<StepRecord>,
+    /// The first operator at which a rule of this hazard has acted.
+    pub operator: Option<StateGrowth>,
+    /// The step in which an operator differs from its specification, in words.
+    pub violation: Option<String>,
     /// Name of each column, with whether its values are left out because each run has others.
     pub columns: Vec<(String, bool)>,
     /// The rows that the sink has too often (above 0) or lacks (below 0).
-    pub wrong: Vec<(Vec<Value>, i64)>,
+    pub wrong: RowCounts,
     /// The rows of the sink that are not wrong.
-    pub correct: Vec<Vec<Value>>,
+    pub correct: Vec<Row>,
     /// The table of the sink in the end. A retraction that matched no row counts -1.
-    pub actual: Vec<(Vec<Value>, i64)>,
-    /// Whether the rows of the undisturbed run were expected, because the oracle has none.
-    pub is_against_control: bool,
+    pub actual: RowCounts,
+    /// Whether the expected rows are those after another order of the records.
+    pub depends_on_order: bool,
     pub remedy: Option<TriedRemedy>,
+}
+
+/// A changed script with which the case of a finding is right.
+#[derive(Clone, Debug)]
+pub struct TriedRemedy {
+    /// The changes, in words.
+    pub changes: Vec<String>,
+    /// The whole script with these changes.
+    pub script: String,
+    /// Whether the other cases are right with it, too.
+    pub holds: bool,
 }
 
 impl CheckFinding {
     pub fn kind(&self) -> Option<HazardKind> {
         self.cause.as_ref().map(|cause| cause.kind)
     }
+}
+
+fn expiry(state: &ExpiringState) -> BoltRule {
+    let side = if let StateContent::JoinSide(side) = state.content { side as u8 } else { 0 };
+    BoltRule { bolt: state.bolt.clone(), applied: AppliedRule { rule: Rule::Expiry, side } }
 }
 
 impl Subject<'_> {
@@ -56,65 +85,92 @@ impl Subject<'_> {
         self.target().is_none_or(TableDescription::is_transactional)
     }
 
-    /// Returns the causes that fit a case, the most likely first.
-    fn causes(&self, case: &Case, comparison: &Comparison) -> Vec<PlanHazard> {
-        use HazardKind::{Disorder, NonDeterministic, Recovery, Ttl};
-        let (insert, tables) = (self.insert(), &self.script.job.tables);
-        let reports: Vec<_> = comparison.run.reports.iter().collect();
-        let changes_lookups = case.events.iter().any(|(event, _)| {
-            !event.is_initial && self.script.is_looked_up(&tables[event.table].name)
+    /// Returns the hazard of an operator whose result depends on the order of its rows.
+    pub(super) fn order_hazard(&self, part: &OpenPart) -> PlanHazard {
+        let (message, remedy) = match part.cause {
+            OpenCause::Tie => (
+                "rows are equal in this ORDER BY, so their order of arrival decides",
+                "end the ORDER BY with a unique column",
+            ),
+            _ => (
+                "the result of this operator depends on the order in which its rows arrive",
+                "choose among rows with ROW_NUMBER and an ORDER BY that ends with a unique column",
+            ),
+        };
+        PlanHazard::new(HazardKind::ArrivalOrder, &self.sink.name, &part.location, message, remedy)
+    }
+
+    /// Returns the hazards of the plan that can have acted in a run, the most likely first.
+    fn planned_causes(&self, kinds: &[HazardKind], comparison: &Comparison) -> Vec<PlanHazard> {
+        let steps = comparison.input.schedule.steps.iter().skip(1);
+        let mut records = steps.flat_map(|step| &step.records);
+        let changes_lookups = records.any(|record| self.script.is_looked_up(&record.table));
+        let has_expired = |state| comparison.result.rules.contains(&expiry(state));
+        let causes = self.hazards.iter().filter(|hazard| {
+            kinds.contains(&hazard.kind)
+                && (changes_lookups || !hazard.is_lookup)
+                && hazard.state.as_ref().is_none_or(has_expired)
         });
-        let kinds: &[HazardKind] = match case.trial {
-            CheckTrial::Changes | CheckTrial::Pauses => &[Ttl, NonDeterministic, Disorder],
-            CheckTrial::Races => &[Disorder],
-            CheckTrial::LookupChanges => &[NonDeterministic],
-            CheckTrial::Crash if self.oracle.upsert_key.is_some() && !self.is_transactional() => {
-                &[Recovery]
-            }
-            // Transactions must hide a crash.
-            CheckTrial::Crash if self.is_transactional() => &[NonDeterministic, Disorder],
-            // In another order, a case can meet any hazard.
-            CheckTrial::Reordering if comparison.undetermined.is_none() => {
-                &[NonDeterministic, Disorder]
-            }
-            trial => {
-                let table = match trial {
-                    CheckTrial::QuietTable(at) => Some(at),
-                    CheckTrial::Crash | CheckTrial::BriefDeletes => insert.target,
-                    _ => case.marked().map(|event| event.table),
-                };
-                let Some((kind, at)) = trial.hazard().zip(table) else { return Vec::new() };
-                let mut cause = PlanHazard::of_table(kind, &insert.sink, &tables[at].description);
-                if let (CheckTrial::Reordering, Some(why)) = (trial, &comparison.undetermined) {
-                    cause.location = insert.location.clone();
-                    cause.message.clone_from(why);
-                    if comparison.shares_key {
-                        cause.remedy =
-                            "give the sink a key that tells these rows apart; if the last \
-                        row is to win, say so with ON CONFLICT DO DEDUPLICATE"
-                                .into();
-                    }
-                }
-                return vec![cause];
-            }
-        };
-        let fits = |hazard: &&PlanHazard| {
-            kinds.contains(&hazard.kind) && hazard.can_have_occurred(&reports, changes_lookups)
-        };
-        let mut causes: Vec<PlanHazard> =
-            self.oracle.hazards.iter().filter(fits).cloned().collect();
+        let mut causes = Vec::from_iter(causes.cloned());
         causes.sort_by_key(|cause| (!cause.is_lookup, cause.kind));
         causes
     }
 
-    pub(super) fn kind_of(&self, case: &Case, comparison: &Comparison) -> Option<HazardKind> {
-        self.causes(case, comparison).first().map(|cause| cause.kind)
+    /// Returns the causes that fit a wrong run, the most likely first.
+    pub(super) fn causes(
+        &self,
+        trial: CheckTrial,
+        struck_table: Option<usize>,
+        comparison: &Comparison,
+    ) -> Vec<PlanHazard> {
+        use CheckTrial::*;
+        use HazardKind::{Disorder, NonDeterministic, Recovery, Ttl};
+        let planned = |kinds: &[HazardKind]| self.planned_causes(kinds, comparison);
+        let in_table = |at: Option<usize>| {
+            let table = at.and_then(|at| self.script.job.tables.get(at));
+            Vec::from_iter(trial.hazard().zip(table).map(|(kind, table)| {
+                PlanHazard::of_table(kind, &self.sink.name, &table.description)
+            }))
+        };
+        match trial {
+            _ if comparison.result.violation.is_some() => Vec::new(),
+            _ if let Some(part) = &comparison.order_dependence => vec![self.order_hazard(part)],
+            Changes | Pauses => planned(&[Ttl, NonDeterministic, Disorder]),
+            Races => planned(&[Disorder]),
+            LookupChanges => planned(&[NonDeterministic]),
+            Reordering => planned(&[NonDeterministic, Disorder]),
+            // Transactions must hide a crash.
+            Crash if self.is_transactional() => planned(&[NonDeterministic, Disorder]),
+            Crash if self.sink.upsert_key.is_some() => planned(&[Recovery]),
+            Crash | BriefDeletes | SharedKeys => in_table(self.insert().target),
+            QuietTable(at) => in_table(Some(at)),
+            VersionDeletes | FaultyRecord(_) => in_table(struck_table),
+        }
+    }
+
+    fn operator(
+        &self,
+        cause: &PlanHazard,
+        trial: CheckTrial,
+        rules: &[BoltRule],
+    ) -> Option<StateGrowth> {
+        let bolt = match &cause.state {
+            Some(state) => &state.bolt,
+            None if trial.has_late_rows() => &rules.iter().find(|rule| is_lateness(rule))?.bolt,
+            None if matches!(trial, CheckTrial::FaultyRecord(_)) => &rules.first()?.bolt,
+            None => return None,
+        };
+        self.operators.iter().find(|operator| operator.component == *bolt).cloned()
     }
 
     fn closing_records(&self, case: &Case, ended: &[String]) -> Vec<StepRecord> {
-        let last_time = case.events.iter().map(|(event, _)| event.time).max().unwrap_or(0);
-        let time = last_time + 2 * self.horizon + DAY;
         let tables = self.script.job.tables.iter().enumerate();
+        let timed = self.operators.iter().filter(|state| !state.expires);
+        let delays = tables.clone().filter_map(|(_, table)| Some(table.watermark?.1));
+        let longest_wait: i64 =
+            timed.filter_map(|state| Some(state.horizon?.as_millis())).chain(delays).sum();
+        let last_time = case.events.iter().map(|(event, _)| event.time).max().unwrap_or(0);
+        let time = last_time + 2 * longest_wait + DAY;
         let records =
             tables.filter(|(_, table)| ended.contains(&table.name)).filter_map(|(at, table)| {
                 let event = self.source.stranger(at, time)?;
@@ -124,37 +180,53 @@ impl Subject<'_> {
         records.collect()
     }
 
-    /// Explains a wrong case. A cause whose remedy works goes before the others.
-    pub(super) fn explain(&self, text: &str, case: Case, comparison: Comparison) -> CheckFinding {
-        let mut causes = self.causes(&case, &comparison);
-        causes.dedup_by_key(|cause| cause.kind);
-        let cured = causes
-            .iter()
-            .find_map(|hazard| Some((hazard.clone(), self.remedy(text, hazard.kind, &case)?)));
-        let (cause, remedy) = cured.unzip();
-        let Comparison { run, expected, undetermined, wrong, .. } = comparison;
-        let mut right_rows = run.found.clone();
-        right_rows.retain(|_, times| *times > 0 && case.trial != CheckTrial::BriefDeletes);
-        for (row, times) in wrong.iter().filter(|(_, times)| **times > 0) {
-            *right_rows.entry(row.clone()).or_default() -= times;
-        }
-        let columns = self.oracle.relation.columns.iter().enumerate();
-        CheckFinding {
-            sink: self.insert().sink.clone(),
-            cause: cause.or(causes.into_iter().next()),
+    pub(super) fn save(&self, case: &Case, comparison: &Comparison) -> CheckCase {
+        let steps = &comparison.input.schedule.steps;
+        CheckCase {
+            sink: self.sink.name.clone(),
             trial: case.trial,
-            seed: case.seed,
+            struck_table: case.struck_table(),
             is_paced: case.is_paced,
-            closing: self.closing_records(&case, &run.steps[run.steps.len() - 1].ended),
-            steps: run.steps,
+            disturbed: comparison.input.clone(),
+            undisturbed: self.render(&case.control()).unwrap_or_default(),
+            closing: self.closing_records(case, &steps[steps.len() - 1].ended),
+        }
+    }
+
+    /// Describes a wrong case. Of several causes that fit, that of the `preferred` kind is named.
+    pub(super) fn finding(
+        &self,
+        case: CheckCase,
+        comparison: Comparison,
+        preferred: Option<HazardKind>,
+    ) -> CheckFinding {
+        let causes = self.causes(case.trial, case.struck_table, &comparison);
+        let cause = causes.into_iter().min_by_key(|cause| Some(cause.kind) != preferred);
+        let Comparison { result, found, wrong, order_dependence, .. } = comparison;
+        let unstable = &self.reference.unstable;
+        let copies = |(row, times): (&Row, &i64)| {
+            let surplus = wrong.get(row).map_or(0, |surplus| *surplus.max(&0));
+            vec![row.clone(); (times - surplus).max(0) as usize]
+        };
+        let shown = found.iter().filter(|_| case.trial != CheckTrial::BriefDeletes);
+        let columns = self.sink.relation.columns.iter().enumerate();
+        CheckFinding {
+            operator: cause
+                .as_ref()
+                .and_then(|cause| self.operator(cause, case.trial, &result.rules)),
+            violation: result.violation.map(|violation| {
+                format!("{}: {violation}", self.topology.component(violation.component).name)
+            }),
             columns: columns
-                .map(|(at, column)| (column.name.clone(), expected.unstable.contains(&at)))
+                .map(|(at, column)| (column.name.clone(), unstable.contains(&at)))
                 .collect(),
-            correct: Meaning::of_table(&right_rows, expected.unstable).rows,
-            wrong: wrong.into_iter().collect(),
-            actual: run.found.into_iter().collect(),
-            is_against_control: undetermined.is_some(),
-            remedy,
+            correct: shown.flat_map(copies).collect(),
+            depends_on_order: order_dependence.is_some(),
+            actual: found,
+            remedy: None,
+            wrong,
+            cause,
+            case,
         }
     }
 }

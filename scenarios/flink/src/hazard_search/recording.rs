@@ -2,9 +2,9 @@
 
 use serde_json::{Value as Json, json};
 use stormglass_sql::{ColumnOrigin, Script, TableConnector};
+use stormglass_sql_reference::schedule::{InputStep, StepEnd, StepRecord};
 
-use super::finding::CheckFinding;
-use crate::step_run::StepRecord;
+use super::finding::CheckCase;
 
 /// Timestamp of records whose job does not read it: 2026-01-01.
 const RECORD_TIME: i64 = 1_767_225_600_000;
@@ -13,13 +13,22 @@ pub fn text_of(bytes: Option<&[u8]>) -> Option<String> {
     bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned())
 }
 
+/// Joins the steps between which the watermarks stand still.
+fn joined_steps(steps: &[InputStep]) -> Vec<InputStep> {
+    let join = |steps: &[InputStep]| InputStep {
+        records: steps.iter().flat_map(|step| step.records.clone()).collect(),
+        ..steps[steps.len() - 1].clone()
+    };
+    steps.split_inclusive(|step| !step.holds_watermarks).map(join).collect()
+}
+
 /// Returns a case in the form of the recordings of Flink in `tests/golden/flink-jobs`.
-pub fn recorded_case(script: &Script, text: &str, finding: &CheckFinding) -> Json {
+pub fn recorded_case(script: &Script, text: &str, found: &CheckCase) -> Json {
     let mut case = json!({ "script": text, "order": "per-key", "inputs": {} });
-    let (steps, sources) = (&finding.steps, script.sources());
+    let (steps, sources) = (joined_steps(&found.disturbed.schedule.steps), script.sources());
     let numbered = steps.iter().enumerate();
     let records = numbered.flat_map(|(at, step)| std::iter::repeat(at).zip(&step.records));
-    let closing = (steps.len()..).zip(&finding.closing);
+    let closing = (steps.len()..).zip(&found.closing);
     for (step, StepRecord { table, record, .. }) in records.chain(closing) {
         let Some(table) = sources.iter().find(|source| source.name == *table) else { continue };
         let (mut key, mut value) = (text_of(record.key()), text_of(record.value()));
@@ -50,10 +59,10 @@ pub fn recorded_case(script: &Script, text: &str, finding: &CheckFinding) -> Jso
         }
     }
     for (number, step) in steps.iter().enumerate().skip(1) {
-        if finding.is_paced {
+        if found.is_paced {
             case["step_at_ms"][number.to_string()] = (step.clock - steps[1].clock).into();
         }
-        if step.crashes {
+        if step.end == StepEnd::Crash {
             case["crash_after_step"] = number.into();
         }
     }

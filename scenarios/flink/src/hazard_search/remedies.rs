@@ -1,23 +1,20 @@
-//! Changes to the text of a script that may cure a hazard. Each is tried on the case that shows it.
+//! Changes to the text of a script that may cure a hazard. Each is tried on the case that shows it,
+//! and then on the other cases.
 
 use regex_lite::{Captures, Regex};
 use stormglass_flink_rules::HazardKind;
-use stormglass_sql::{Script, ScriptOptions};
+use stormglass_sql::Script;
 use stormglass_sql_formats::table::description::{
     ChangelogMode, ColumnOrigin, TableConnector, TableDescription,
 };
 
 use super::case::Case;
-use super::subject::Subject;
+use super::finding::{CheckFinding, TriedRemedy};
+use super::subject::{Comparison, Subject};
+use super::trial::CheckTrial;
 
-/// A changed script.
-#[derive(Clone, Debug)]
-pub struct TriedRemedy {
-    /// The changes, in words.
-    pub changes: Vec<String>,
-    /// The whole script with these changes.
-    pub script: String,
-}
+/// Number of seeds of each trial on which a remedy is tried.
+const REMEDY_SEEDS: u64 = 40;
 
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("the pattern is valid")
@@ -90,9 +87,10 @@ fn duration_above(millis: i64) -> String {
 }
 
 impl Subject<'_> {
-    fn candidates(&self, text: &str, kind: HazardKind, case: &Case) -> Vec<TriedRemedy> {
+    /// `duration` is that of the longest case in milliseconds.
+    fn candidates(&self, text: &str, kind: HazardKind, duration: i64) -> Vec<TriedRemedy> {
         use HazardKind::*;
-        let edit = || TriedRemedy { changes: Vec::new(), script: text.to_string() };
+        let edit = || TriedRemedy { changes: Vec::new(), script: text.to_string(), holds: false };
         let normalize =
             |remedy: TriedRemedy| remedy.set("table.exec.source.cdc-events-duplicate", "true");
         let materialize = |mode| {
@@ -107,7 +105,7 @@ impl Subject<'_> {
             [normalize(edit())].into_iter().chain(keyed.clone()).chain(keyed.map(normalize));
         match kind {
             Ttl => {
-                let ttl = duration_above(case.duration());
+                let ttl = duration_above(duration);
                 let raise = |remedy: TriedRemedy| remedy.set("table.exec.state.ttl", &ttl);
                 vec![edit().hints(&ttl), raise(edit()), raise(edit().hints(&ttl))]
             }
@@ -131,17 +129,62 @@ impl Subject<'_> {
         }
     }
 
-    /// Returns the first change of the script with which the case is right.
-    pub(super) fn remedy(&self, text: &str, kind: HazardKind, case: &Case) -> Option<TriedRemedy> {
-        let options = ScriptOptions {
-            flink_version: self.script.job.version,
-            reader: self.script.options.reader.clone(),
-            functions: Vec::new(),
-        };
-        let is_right = |remedy: &TriedRemedy| {
-            let script = Script::parse(&remedy.script, &options).ok()?.only(&self.insert().sink)?;
-            Some(Subject::new(&script).ok()?.compare(case).ok()?.wrong.is_empty())
-        };
-        self.candidates(text, kind, case).into_iter().find(|remedy| is_right(remedy) == Some(true))
+    /// Returns the cases that a remedy for a hazard has to get right: those that are right now,
+    /// and those that are wrong only by this hazard.
+    fn other_cases(&self, found_by: CheckTrial, kind: HazardKind) -> Vec<Case> {
+        let mut cases = Vec::new();
+        for (trial, is_default) in self.trials() {
+            let seeds = (0..REMEDY_SEEDS).filter(|_| is_default || trial == found_by);
+            cases.extend(seeds.filter_map(|seed| self.draw(trial, seed).into_iter().next()));
+        }
+        let plain = cases.iter().filter(|case| case.trial == CheckTrial::Changes);
+        cases.extend(Vec::from_iter(plain.filter_map(|case| self.in_two_shards(case))));
+        cases.retain(|case| {
+            self.compare(case).is_ok_and(|comparison| {
+                let causes = self.causes(case.trial, case.struck_table(), &comparison);
+                let is_alike = case.trial == found_by && !causes.is_empty();
+                !comparison.is_wrong() || is_alike && causes.iter().all(|cause| cause.kind == kind)
+            })
+        });
+        cases
+    }
+
+    /// Returns the case with one more row, which has the key of a row of another shard.
+    fn in_two_shards(&self, case: &Case) -> Option<Case> {
+        let twin = case.events.iter().rev().find_map(|(event, _)| self.source.twin(event))?;
+        Some(Case { events: [&case.events[..], &[(twin, false)]].concat(), ..case.clone() })
+    }
+
+    /// Returns `None` unless a changed script gets `case` right. The meaning stays that of the
+    /// user's script.
+    fn try_remedy(&self, remedy: TriedRemedy, case: &Case, others: &[Case]) -> Option<TriedRemedy> {
+        let script =
+            Script::parse(&remedy.script, &self.script.options).ok()?.only(&self.sink.name)?;
+        let changed = Subject { reference: self.reference.clone(), ..Subject::new(&script).ok()? };
+        let is_right = |case| changed.compare(case).is_ok_and(|comparison| !comparison.is_wrong());
+        is_right(case).then(|| TriedRemedy { holds: others.iter().all(is_right), ..remedy })
+    }
+
+    /// Returns a change of the script with which the case is right, if possible one that holds.
+    fn remedy(&self, text: &str, kind: HazardKind, case: &Case) -> Option<TriedRemedy> {
+        self.candidates(text, kind, 0).first()?;
+        let others = self.other_cases(case.trial, kind);
+        let paced = others.iter().filter(|other| other.is_paced);
+        let duration = paced.map(Case::duration).fold(case.duration(), i64::max);
+        let candidates = self.candidates(text, kind, duration).into_iter();
+        let mut cures =
+            candidates.filter_map(|remedy| self.try_remedy(remedy, case, &others)).peekable();
+        let first = cures.peek().cloned();
+        cures.find(|remedy| remedy.holds).or(first)
+    }
+
+    /// Explains a wrong case. A cause whose remedy cures it goes before the others.
+    pub(super) fn explain(&self, text: &str, case: &Case, comparison: Comparison) -> CheckFinding {
+        let mut causes = self.causes(case.trial, case.struck_table(), &comparison);
+        causes.dedup_by_key(|cause| cause.kind);
+        let mut kinds = causes.iter().map(|cause| cause.kind);
+        let (kind, remedy) =
+            kinds.find_map(|kind| Some((kind, self.remedy(text, kind, case)?))).unzip();
+        CheckFinding { remedy, ..self.finding(self.save(case, &comparison), comparison, kind) }
     }
 }

@@ -1,15 +1,14 @@
 //! Chooses the trials for a sink, draws their cases, and shrinks those that are wrong.
 
-use std::collections::BTreeSet;
-
 use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::TableEvent;
-use stormglass_sql::relation::{Operator, Relation};
+use stormglass_sql::job::Job;
+use stormglass_sql::relation::upsert_keys::UpsertKeys;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
 
-use super::case::Case;
+use super::case::{Case, versioned_tables};
 use super::subject::{Comparison, Subject};
 use super::trial::CheckTrial;
 
@@ -18,18 +17,20 @@ const MAX_EVENTS: u64 = 16;
 /// A distance between events at which dates differ and caches expire.
 const LONG_GAP: i64 = DAY / 2;
 
-/// Returns the tables on the right side of temporal joins.
-fn versioned_tables(relation: &Relation) -> BTreeSet<usize> {
-    let mut tables: BTreeSet<usize> = relation.inputs.iter().flat_map(versioned_tables).collect();
-    if let Operator::Join { as_of: Some(_), .. } = relation.operator {
-        tables.extend(relation.inputs[1].scanned_tables());
-    }
-    tables
-}
-
 impl Subject<'_> {
     fn has_lookup_hazard(&self, kind: HazardKind) -> bool {
-        self.oracle.hazards.iter().any(|hazard| hazard.kind == kind && hazard.is_lookup)
+        self.hazards.iter().any(|hazard| hazard.kind == kind && hazard.is_lookup)
+    }
+
+    /// Whether different rows can meet under one key of the sink, with no `ON CONFLICT` for that.
+    fn can_lose_rows_by_key(&self) -> bool {
+        let Job { inserts, tables, .. } = &self.script.job;
+        let keys = UpsertKeys { tables, is_lenient: true }.of(&inserts[0].relation);
+        let can_meet = self.sink.upsert_key.as_ref().is_some_and(|sink_key| {
+            inserts.len() > 1 || !keys.iter().any(|key| key.iter().all(|at| sink_key.contains(at)))
+        });
+        can_meet
+            && inserts.iter().any(|insert| insert.target.is_some() && insert.on_conflict.is_none())
     }
 
     /// Returns the trials that apply, each with whether it is made without being asked for.
@@ -38,15 +39,16 @@ impl Subject<'_> {
         use HazardKind::*;
         let (insert, tables) = (self.insert(), &self.script.job.tables);
         let mut trials = vec![(Changes, true), (Reordering, true)];
+        trials.extend(self.can_lose_rows_by_key().then_some((SharedKeys, true)));
         if insert.settings.is_batch {
             return trials;
         }
         let mut add = |applies: bool, trial, is_default| {
             trials.extend(applies.then_some((trial, is_default)))
         };
-        let read = self.oracle.relation.scanned_tables();
-        let versioned = versioned_tables(&self.oracle.relation);
-        let is_keyed = self.oracle.upsert_key.is_some();
+        let read = self.sink.relation.scanned_tables();
+        let versioned = versioned_tables(&self.sink.relation);
+        let is_keyed = self.sink.upsert_key.is_some();
         add(self.plans(Ttl) || self.plans(NonDeterministic), Pauses, true);
         add(is_keyed && insert.settings.parallelism != Some(1), Races, true);
         add(true, Crash, is_keyed || self.is_transactional());
@@ -63,7 +65,7 @@ impl Subject<'_> {
             table.connector == TableConnector::Jdbc
                 && table.option("sink.buffer-flush.max-rows") == Some("1")
         });
-        add(is_keyed && self.oracle.has_updates, BriefDeletes, is_unbuffered);
+        add(is_keyed && self.sink.has_updates, BriefDeletes, is_unbuffered);
         for kind in [LateRows, Watermark] {
             add(!timed.is_empty(), FaultyRecord(kind), false);
         }
@@ -79,7 +81,7 @@ impl Subject<'_> {
     fn draw_gaps(&self, trial: CheckTrial, seed: u64, dice: &mut Dice) -> (Vec<i64>, bool) {
         let longest = *dice.pick(&[5, MAX_EVENTS, MAX_EVENTS]);
         let count = dice.between(2, longest);
-        let expiring = self.oracle.hazards.iter().filter_map(|hazard| hazard.state.as_ref());
+        let expiring = self.hazards.iter().filter_map(|hazard| hazard.state.as_ref());
         let ttls: Vec<i64> = expiring.map(|state| state.ttl.as_millis()).collect();
         if trial == CheckTrial::Pauses && !ttls.is_empty() {
             // The first seeds aim at the shortest time to live, which gives the shortest case.
@@ -107,7 +109,11 @@ impl Subject<'_> {
         let unit = if is_paced { LONG_GAP } else { *dice.pick(&units) };
         // Whole seconds stay different in columns without fractions.
         let unit = if period >= 10_000 { unit.max(1_000) } else { unit.max(1) };
-        ((0..count).map(|_| unit * dice.between(1, 3) as i64).collect(), is_paced)
+        // Equal times make ties in all sort keys that follow the time.
+        let has_ties = trial == CheckTrial::Reordering && seed % 2 == 1;
+        let gap =
+            |_| if has_ties && dice.below(4) > 0 { 0 } else { unit * dice.between(1, 3) as i64 };
+        ((0..count).map(gap).collect(), is_paced)
     }
 
     /// Returns one history, once for each event that the disturbance can strike, in random order.
@@ -115,8 +121,7 @@ impl Subject<'_> {
         let mut dice = Dice::new(seed, &[trial.hazard().map_or(0, |kind| kind as u64)]);
         let (gaps, is_paced) = self.draw_gaps(trial, seed, &mut dice);
         let history = self.source.draw(dice.below(u64::MAX), dice.between(1, 5), &gaps);
-        let (tables, versioned) =
-            (&self.script.job.tables, versioned_tables(&self.oracle.relation));
+        let (tables, versioned) = (&self.script.job.tables, versioned_tables(&self.sink.relation));
         let is_looked_up = |event: &TableEvent| self.script.is_looked_up(&tables[event.table].name);
         let replays_lookups =
             trial == CheckTrial::Crash && self.has_lookup_hazard(HazardKind::Recovery);
@@ -143,7 +148,7 @@ impl Subject<'_> {
                 _ if event.is_initial || is_looked_up(event) => false,
                 CheckTrial::Reordering => {
                     !is_late_at_the_end
-                        && case.events.last().is_some_and(|(last, _)| last.time > event.time)
+                        && case.events.last().is_some_and(|(last, _)| !std::ptr::eq(last, event))
                 }
                 CheckTrial::FaultyRecord(HazardKind::LateRows) => is_late_at_the_end,
                 CheckTrial::FaultyRecord(HazardKind::Watermark) => table.watermark.is_some(),

@@ -4,10 +4,10 @@ use stormglass_flink_rules::{StateGrowth, state_growth};
 use stormglass_generated_rows::history::HistorySource;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sql::Script;
+use stormglass_sql_reference::schedule::ScheduleDriver;
 
 use super::case::Case;
 use super::trial::CheckTrial;
-use crate::step_run::StepRun;
 
 /// Maximum number of records on which state is measured.
 pub const STATE_SAMPLE: usize = 120;
@@ -48,8 +48,9 @@ pub fn state_sizes(script: &Script) -> Result<Vec<OperatorSize>, SettingsError> 
     let gaps = [(source.period() / 20).max(1); STATE_SAMPLE];
     let events = source.draw(0, 30, &gaps).into_iter().map(|event| (event, false)).collect();
     let case = Case { trial: CheckTrial::Changes, seed: 0, events, is_paced: false };
-    let (steps, _) = case.render(&script.job.tables, &source).unwrap_or_default();
-    let mut job = StepRun::new(script, &planned.build()?);
+    let steps = case.render(script, &source).unwrap_or_default().schedule.steps;
+    let topology = planned.build()?;
+    let mut job = ScheduleDriver::new(&script.job, &topology);
     let states = state_growth(&planned);
     let mut samples = vec![vec![(0, 0)]; states.len()]; // Keys and bytes, by operator and step.
     for step in steps.iter().filter(|step| step.ended.is_empty()).take(1 + STATE_SAMPLE) {

@@ -1,10 +1,12 @@
 //! The circumstances in which a script is tried.
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use stormglass_flink_rules::HazardKind;
 
 /// One way to disturb a job. A case counts against a trial only if it is right without the
 /// disturbance, so the trial names the cause.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum CheckTrial {
     /// Inserts, updates and deletes in quick succession, without a disturbance.
     Changes,
@@ -12,7 +14,7 @@ pub enum CheckTrial {
     Pauses,
     /// Parallel tasks have different speeds.
     Races,
-    /// A row arrives after later ones, but not behind the watermark.
+    /// A row arrives after later or simultaneous ones, but not behind the watermark.
     Reordering,
     /// The job dies before a checkpoint.
     Crash,
@@ -24,8 +26,21 @@ pub enum CheckTrial {
     QuietTable(usize),
     /// The changes at a keyed sink are searched for a delete within an update.
     BriefDeletes,
+    /// The result is searched for rows that share a key of the sink.
+    SharedKeys,
     /// One record has this fault.
+    #[serde(serialize_with = "write_kind", deserialize_with = "read_kind")]
     FaultyRecord(HazardKind),
+}
+
+fn write_kind<S: Serializer>(kind: &HazardKind, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(kind.name())
+}
+
+fn read_kind<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HazardKind, D::Error> {
+    let name = String::deserialize(deserializer)?;
+    let kind = HazardKind::ALL.iter().copied().find(|kind| kind.name() == name);
+    kind.ok_or_else(|| de::Error::custom(format!("`{name}` is no hazard")))
 }
 
 impl CheckTrial {
@@ -40,6 +55,7 @@ impl CheckTrial {
             CheckTrial::VersionDeletes => HazardKind::VersionTime,
             CheckTrial::QuietTable(_) => HazardKind::StuckWatermark,
             CheckTrial::BriefDeletes => HazardKind::BriefDelete,
+            CheckTrial::SharedKeys => HazardKind::SinkKey,
             CheckTrial::FaultyRecord(kind) => kind,
         })
     }

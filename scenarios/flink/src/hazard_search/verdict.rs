@@ -8,6 +8,8 @@ use super::SinkCheck;
 /// The first of these that applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckVerdict {
+    /// An operator of Stormglass differs from its specification.
+    Broken,
     /// A case shows a hazard that is not allowed.
     Hazard,
     /// Rows are wrong, and no hazard explains them.
@@ -43,10 +45,13 @@ pub fn judge(
     if script.options.is_at_least_once() && !allowed.contains(&HazardKind::Recovery) {
         warnings.push(CheckWarning::AtLeastOnce);
     }
-    let causes = || sinks.iter().flat_map(|sink| &sink.findings).map(|finding| finding.kind());
+    let findings = || sinks.iter().flat_map(|sink| &sink.findings);
+    let causes = || findings().map(|finding| finding.kind());
     let mostly_fails =
         |sink: &SinkCheck| sink.failures.iter().any(|(.., failed)| *failed > sink.cases());
-    let verdict = if causes().flatten().any(|kind| !allowed.contains(&kind)) {
+    let verdict = if findings().any(|finding| finding.violation.is_some()) {
+        CheckVerdict::Broken
+    } else if causes().flatten().any(|kind| !allowed.contains(&kind)) {
         CheckVerdict::Hazard
     } else if causes().any(|kind| kind.is_none()) {
         CheckVerdict::Unexplained

@@ -3,13 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use stormglass_api::value::Value;
 use stormglass_sim::units::Names;
+pub use stormglass_sql_reference::schedule::SinkChanges;
 
 use self::StateEffect::*;
-
-/// Published changes by sink. Each begins with its kind, such as `+I`.
-pub type SinkChanges = BTreeMap<String, Vec<Vec<Value>>>;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
 pub enum RefusalPhase {
@@ -135,6 +132,9 @@ pub struct RestoreAttempt {
     pub sinks: Vec<StateFinding>,
     /// The sinks behind a finding, whose rows are expected to differ.
     pub affected_sinks: BTreeSet<String>,
+    /// For each sink that an uninterrupted job gets right: whether its final table after the
+    /// upgrade is what the new script means.
+    pub is_as_meant: BTreeMap<String, bool>,
     /// The final tables after the upgrade, and those of an uninterrupted job. Only for sinks with
     /// updates that differ at the stop: for the others, the changes tell all.
     pub tables: [SinkChanges; 2],
@@ -176,6 +176,9 @@ pub struct UpgradeFindings {
     pub restarted: Option<SinkChanges>,
     /// The errors of the old and of the new job on the records, without any upgrade.
     pub input_errors: [Option<String>; 2],
+    /// A difference from the specification of an operator or the meaning of a sink, without any
+    /// upgrade.
+    pub violation: Option<String>,
     /// Operators, connectors and settings for which no upgrade was recorded on a real Flink.
     pub unrecorded: Vec<String>,
     /// Whether the operators of the two jobs differ.

@@ -15,9 +15,9 @@ use super::graph::{
     upstream,
 };
 use super::input::{UpgradeInput, is_kafka, places};
-use super::run::{JobVersion, RunningJob};
 use super::sinks;
 use super::transfer::StateTransfer;
+use super::version::{JobVersion, RunningJob};
 
 /// The way in which the old job is stopped and the new one is started.
 #[derive(Clone, Copy, Debug, Default)]
@@ -120,8 +120,8 @@ pub(super) fn restore(
     options: UpgradeOptions,
     runs: bool,
 ) -> RestoreAttempt {
-    let (now, lag) = (stopped.now + options.pause, options.pause);
-    let new = RunningJob { now, lag, ..RunningJob::new(version) };
+    let mut new = RunningJob::new(version);
+    (new.now, new.lag) = (stopped.now + options.pause, options.pause);
     let UpgradeOptions { ignores_unclaimed, .. } = options;
     let attempt = RestoreAttempt { ignores_unclaimed, ..RestoreAttempt::default() };
     let mut restore = Restore { old: stopped, new, input, options, attempt, affected: [].into() };
@@ -410,7 +410,7 @@ impl Restore<'_> {
                 self.attempt.has_inexact_rows = true;
                 continue;
             }
-            let (watermark, mut keys) = self.old.harness.export_state(from.id);
+            let (watermark, mut keys) = self.old.driver.harness.export_state(from.id);
             if !is_pattern {
                 keys = keys.iter().flat_map(|key| transfer.convert(key)).collect();
             }
@@ -420,7 +420,7 @@ impl Restore<'_> {
 
             let watermark =
                 if is.kind.stores_watermark() && !is_drained { watermark } else { i64::MIN };
-            self.new.harness.import_state(to.id, watermark, &keys);
+            self.new.driver.harness.import_state(to.id, watermark, &keys);
         }
         let expired = (expired > 0).then_some((Expired, UpgradeCause::Pause(expired)));
         expired.into_iter().chain(is_drained.then_some((Split, UpgradeCause::Drain))).collect()

@@ -8,7 +8,7 @@ use stormglass_sql::physical::state_fields::meanings;
 use super::findings::StateEffect::{self, Lost, Outdated};
 use super::findings::{SinkChanges, UpgradeCause};
 use super::graph::{SinkLayout, differing, exclusive, rules_on_updates};
-use super::run::JobVersion;
+use super::version::JobVersion;
 
 /// Returns the sinks of a job, each with the index of its last operator.
 pub(super) fn sinks(version: &JobVersion) -> impl Iterator<Item = (usize, &SinkLayout)> {

@@ -8,11 +8,11 @@ use stormglass_sql::Script;
 
 use super::findings::{RefusalPhase, RestoreAttempt, SinkChanges, StateEffect, UpgradeFindings};
 
-const SAMPLE_ROWS: usize = 3;
-
 /// The first of these that applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StartVerdict {
+    /// Stormglass differs from its references in this way.
+    Broken(String),
     Refused(RefusalPhase),
     /// Flink reports no error, but state is harmed in these ways, of which not all are allowed.
     Wrong(Vec<StateEffect>),
@@ -31,12 +31,14 @@ pub enum StartVerdict {
     Stale,
     NoRows,
     EqualRows,
-    /// Rows differ only as after any restart.
+    /// Changes differ, but the final tables are what the script means.
+    AsMeant,
+    /// The rows are those after a restart of the unchanged new job.
     AsAfterRestart,
 }
 
 /// The changes that only the upgraded job writes to a sink, and those that it does not write.
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct SinkDifference {
     pub sink: String,
     /// Whether these are rows of the final table, which includes what the old job wrote.
@@ -46,7 +48,7 @@ pub struct SinkDifference {
     pub missing: ChangeSample,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct ChangeSample {
     pub count: usize,
     pub first: Vec<Vec<String>>,
@@ -61,7 +63,7 @@ fn surplus(sink: &str, own: &SinkChanges, others: &SinkChanges) -> ChangeSample 
     rows.retain(|row| *counts.entry(*row).and_modify(|left| *left -= 1).or_insert(-1) < 0);
     rows.sort_by_key(|row| row[0].as_str() == Some("-U"));
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), String::from);
-    let first = rows.iter().take(SAMPLE_ROWS).map(|row| row.iter().map(text).collect());
+    let first = rows.iter().map(|row| row.iter().map(text).collect());
     ChangeSample { count: rows.len(), first: first.collect() }
 }
 
@@ -93,17 +95,26 @@ impl UpgradeFindings {
         let tables = differences(new, upgraded, uninterrupted).into_iter();
         sinks.extend(tables.map(|table| SinkDifference { is_final_table: true, ..table }));
         let restarted = self.restarted.as_ref().and_then(against);
-        let unexplained = sinks.iter().find(|SinkDifference { sink, is_final_table, .. }| {
-            let is_as_restart =
-                restarted.as_ref().is_some_and(|diffs| diffs.iter().all(|diff| diff.sink != *sink));
-            !attempt.affected_sinks.contains(sink) && (*is_final_table || !is_as_restart)
+        let is_as_restart = |difference: &SinkDifference| {
+            let is_other = |other: &SinkDifference| other.sink != difference.sink;
+            !difference.is_final_table
+                && restarted.as_ref().is_some_and(|all| all.iter().all(is_other))
+        };
+        let is_as_meant =
+            |difference: &SinkDifference| attempt.is_as_meant.get(&difference.sink) == Some(&true);
+        let is_affected =
+            |difference: &SinkDifference| attempt.affected_sinks.contains(&difference.sink);
+        let (harmless, sinks): (Vec<_>, Vec<_>) = sinks.into_iter().partition(|difference| {
+            !is_affected(difference) && (is_as_meant(difference) || is_as_restart(difference))
         });
+        let unexplained = sinks.iter().find(|difference| !is_affected(difference));
         let states = attempt.states.iter().chain(&attempt.sinks);
         let effects = states.flat_map(|state| &state.effects).map(|(effect, _)| *effect);
         let effects = BTreeSet::from_iter(effects);
         let harms = Vec::from_iter(effects.iter().rev().copied().filter(|harm| harm.is_harmful()));
         let has_no_rows = self.uninterrupted.values().all(Vec::is_empty) && sinks.is_empty();
         let verdict = match attempt.refusal() {
+            _ if let Some(violation) = &self.violation => Broken(violation.clone()),
             Some(phase) => Refused(phase),
             None if harms.iter().any(|harm| !allowed.contains(harm)) => Wrong(harms),
             None if attempt.outputs.is_none() => NotRun,
@@ -114,7 +125,8 @@ impl UpgradeFindings {
             None if has_no_rows && self.is_changed => ChangedWithoutRows,
             None if effects.contains(&StateEffect::Stale) => Stale,
             None if has_no_rows => NoRows,
-            None if sinks.is_empty() => EqualRows,
+            None if sinks.is_empty() && harmless.is_empty() => EqualRows,
+            None if sinks.is_empty() && harmless.iter().all(is_as_meant) => AsMeant,
             None => AsAfterRestart,
         };
         (verdict, sinks)

@@ -9,12 +9,14 @@ use regex_lite::Regex;
 use serde_json::{Value as Json, json};
 use stormglass_api::component::{ComponentError, Record};
 use stormglass_api::ids::{Partition, Root};
-use stormglass_flink::step_run::{InputStep, StepOutputs, StepRecord, StepRun};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_generated_rows::generate;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{
     FlinkVersion, Script, ScriptError, ScriptPhase, TableConnector, TableDescription,
+};
+use stormglass_sql_reference::schedule::{
+    InputStep, ScheduleDriver, SinkChanges, StepEnd, StepRecord,
 };
 
 use super::defects;
@@ -108,7 +110,7 @@ fn inputs_of(case: &Json, script: &Script, table: &TableDescription) -> Vec<Inpu
 struct JobRun<'a> {
     case: &'a Json,
     script: &'a Script,
-    job: StepRun<'a>,
+    job: ScheduleDriver<'a>,
     /// The tables of a database come first, so that look-ups find their rows.
     sources: Vec<(&'a TableDescription, Vec<Input>)>,
     outputs: Outputs,
@@ -120,7 +122,8 @@ impl JobRun<'_> {
         let time = (0..=step).rev().find_map(|step| times[step.to_string()].as_i64());
         let time = time.unwrap_or(if times.is_null() { step as i64 * 1_000 } else { 0 });
         let crashes = self.case["crash_after_step"] == step;
-        let mut input = InputStep { clock: START_MS + time, crashes, ..InputStep::default() };
+        let end = if crashes { StepEnd::Crash } else { StepEnd::Checkpoint };
+        let mut input = InputStep { clock: START_MS + time, end, ..InputStep::default() };
         for (table, inputs) in &self.sources {
             for (_, position, record) in inputs.iter().filter(|input| input.0 == step).cloned() {
                 input.records.push(StepRecord { table: table.name.clone(), position, record });
@@ -132,7 +135,7 @@ impl JobRun<'_> {
         input
     }
 
-    fn write(&mut self, step: u64, published: StepOutputs<'_>) -> Result<(), ComponentError> {
+    fn write(&mut self, step: u64, published: SinkChanges) -> Result<(), ComponentError> {
         for (sink, tuples) in published {
             let table = self
                 .script
@@ -263,7 +266,7 @@ pub(super) fn run_script(case: &Json) -> JobResult {
             rows.map(|row| json!({ "value": row["value"] })).collect(),
         );
     }
-    let job = StepRun::new(&script, &topology);
+    let job = ScheduleDriver::new(&script.job, &topology);
     let mut job = JobRun { case, script: &script, job, sources, outputs };
     let error =
         job.run().map(|(step, why)| json!({ "phase": "run", "step": step, "message": why.0 }));

@@ -42,7 +42,7 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> String {
     out
 }
 
-fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal) -> String {
+pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal) -> String {
     let line = finding.line.map_or(String::new(), |line| format!(":{line}"));
     let mut out = terminal.paragraph(&format!("{script}{line}: {}.", finding.cause)) + "\n";
     let width = finding.input.iter().map(|(table, _)| columns(table)).max().unwrap_or(0);
@@ -74,9 +74,7 @@ fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal) -> String 
             total => add(label, style, vec![format!("({} more)", total - SHOWN_ROWS)]),
         }
     }
-    let label =
-        if finding.remedy_tried { "Remedy, tried on this case" } else { "Advice, not tried" };
-    let remedy = terminal.paragraph(&format!("{label}: {}.", finding.remedy));
+    let remedy = terminal.paragraph(&finding.remedy_sentence);
     format!("{out}\n{}\n{remedy}", table.render(2, terminal))
 }
 

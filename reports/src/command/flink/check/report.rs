@@ -5,15 +5,16 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use serde_json::Value as Json;
 use stormglass_api::value::Value;
+use stormglass_audit::specification::Rule;
 use stormglass_flink::hazard_search::{
-    CheckFinding, CheckTrial, CheckVerdict, CheckWarning, OperatorSize, SinkCheck, judge,
-    recorded_case, text_of,
+    CheckFinding, CheckTrial, CheckVerdict, CheckWarning, OperatorSize, SinkCheck, StepEffects,
+    judge, recorded_case, text_of,
 };
-use stormglass_flink::step_run::StepRecord;
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard};
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_sim::units::{Rate, Text as _};
 use stormglass_sql::{ScriptNoteKind, duration_text};
+use stormglass_sql_reference::schedule::{StepEnd, StepRecord};
 
 use crate::command::result::ExitStatus;
 use crate::text::words::{count, plural};
@@ -44,7 +45,7 @@ impl Load {
 #[derive(Serialize)]
 pub(super) struct CheckReport {
     pub(super) script: String,
-    /// `clear`, `warning`, `hazard` or `not judged`.
+    /// `clear`, `warning`, `hazard`, `broken` or `not judged`.
     pub(super) verdict: &'static str,
     pub(super) summary: String,
     #[serde(skip)]
@@ -79,8 +80,10 @@ pub(super) struct ReportedHazard {
     /// Retractions that match no row.
     pub(super) unmatched: Vec<Vec<String>>,
     pub(super) remedy: String,
-    /// Whether the case is right with the remedy.
+    /// Whether this case and the others are right with the remedy.
     pub(super) remedy_tried: bool,
+    #[serde(skip)]
+    pub(super) remedy_sentence: String,
     #[serde(skip)]
     pub(super) cured_script: Option<String>,
     /// The smallest case with exact records, for a real Flink.
@@ -110,6 +113,7 @@ pub(super) fn trial_words(trial: CheckTrial) -> &'static str {
         CheckTrial::VersionDeletes => "deleted versions",
         CheckTrial::QuietTable(_) => "a quiet table",
         CheckTrial::BriefDeletes => "brief deletes",
+        CheckTrial::SharedKeys => "shared keys",
         CheckTrial::FaultyRecord(kind) => kind.name(),
     }
 }
@@ -121,18 +125,45 @@ fn assumption(trial: CheckTrial) -> &'static str {
         CheckTrial::BriefDeletes => "an updated row may be absent for a moment",
         CheckTrial::QuietTable(_)
         | CheckTrial::FaultyRecord(HazardKind::LateRows | HazardKind::Watermark) => {
-            "rows keep coming, with different times, neither late nor from the future"
+            "rows keep coming, neither late nor from the future"
         }
         _ => "change events are complete, in order and not repeated",
     }
 }
 
-/// Returns the records and events of a case in their order.
-fn story(finding: &CheckFinding) -> Vec<(String, String)> {
-    let (mut lines, steps) = (Vec::new(), &finding.steps);
+fn cell_text(value: &Value) -> String {
+    match value {
+        Value::Null => "NULL".to_string(),
+        Value::Str(text) => text.to_string(),
+        other => other.to_string(),
+    }
+}
+
+fn effect_lines(sink: &str, effects: &StepEffects) -> Vec<String> {
+    let rules = effects.rules.iter().map(|(operator, rule)| {
+        let effect = match rule {
+            Rule::Expiry => "finds its state expired",
+            Rule::LateRow => "gets a row behind the watermark",
+            Rule::LateVersion => "gets a version behind the watermark",
+            Rule::UnknownRetraction => "finds no row for a retraction",
+            Rule::KeyConflict => "gets different rows with one key",
+            Rule::DroppedChange => "drops a change with a null",
+        };
+        format!("{} {effect}", operator.operator)
+    });
+    let changes = effects.changes.iter().map(|change| {
+        let cells = Vec::from_iter(change.iter().map(cell_text));
+        format!("{sink} gets {}[{}]", cells[0], cells[1..].join(", "))
+    });
+    rules.chain(changes).collect()
+}
+
+/// Returns the records and events of a case in their order, with the `effects` of its steps.
+pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(String, String)> {
+    let (mut lines, steps) = (Vec::new(), &finding.case.disturbed.schedule.steps);
     let event = |text: &str| (String::new(), text.to_string());
     for (number, step) in steps.iter().enumerate() {
-        if finding.is_paced && number > 1 && !step.records.is_empty() {
+        if finding.case.is_paced && number > 1 && !step.records.is_empty() {
             let pause = duration_text(step.clock - steps[number - 1].clock);
             lines.push(event(&format!("{pause} later")));
         }
@@ -144,77 +175,98 @@ fn story(finding: &CheckFinding) -> Vec<(String, String)> {
         if number == 0 && !step.records.is_empty() {
             lines.push(event("the job starts"));
         }
-        if step.crashes {
+        if step.end == StepEnd::Crash {
             lines.push(event("the job writes its output, and fails before the next checkpoint"));
         }
-        if number > 0 && steps[number - 1].crashes {
+        if number > 0 && steps[number - 1].end == StepEnd::Crash {
             lines.push(event("the job restarts, and reads all since its checkpoint"));
         }
         if !step.ended.is_empty() {
             let tables = step.ended.join(" and ");
             lines.push(event(&format!("later rows move the watermark of {tables}")));
         }
+        if let Some(effects) = effects.get(number) {
+            lines.extend(effect_lines(&finding.case.sink, effects).iter().map(|line| event(line)));
+        }
     }
-    let remark = match finding.trial {
+    let remark = match finding.case.trial {
         CheckTrial::Races => Some("with parallelism above 1, one task is faster than another"),
-        CheckTrial::Reordering if finding.is_against_control => {
+        CheckTrial::Reordering if finding.depends_on_order => {
             Some("another order of these records gives the expected rows")
         }
         CheckTrial::BriefDeletes => Some("the expected row is deleted, and then written again"),
-        _ => finding.is_against_control.then_some("the undisturbed job gives the expected rows"),
+        _ => None,
     };
     lines.extend(remark.map(event));
     lines
 }
 
+fn cause_text(finding: &CheckFinding) -> String {
+    match (&finding.violation, &finding.cause, &finding.operator) {
+        (Some(violation), ..) => format!("a defect of Stormglass in {violation}"),
+        (_, Some(cause), Some(at)) => format!("{} (operator: {})", cause.message, at.operator),
+        (_, Some(cause), None) => cause.message.clone(),
+        _ => "no known hazard fits, so this may be a defect of Stormglass".into(),
+    }
+}
+
+/// Returns the label and the text of the remedy.
+fn remedy_text(finding: &CheckFinding) -> (&'static str, String) {
+    const TRIED: &str = "Remedy, tried on this and other cases";
+    let advice = finding.cause.as_ref().map_or("please report it", |cause| &cause.remedy);
+    let Some(tried) = &finding.remedy else { return ("Advice, not tried", advice.into()) };
+    let changes = tried.changes.join(", and ");
+    match finding.kind() {
+        _ if !tried.holds => ("No remedy", format!("other cases are wrong if you {changes}")),
+        Some(HazardKind::Ttl) => (TRIED, format!("{advice}; these cases need: {changes}")),
+        _ => (TRIED, changes),
+    }
+}
+
 impl ReportedHazard {
-    fn new(
+    pub(super) fn new(
         parsed: &ScenarioScript,
         finding: &CheckFinding,
         allowed: &[HazardKind],
     ) -> ReportedHazard {
         let cause = finding.cause.as_ref();
-        let cell = |(value, (_, is_unstable)): (&Value, &(String, bool))| match value {
-            Value::Null if *is_unstable => "*".to_string(),
-            Value::Null => "NULL".to_string(),
-            Value::Str(text) => text.to_string(),
-            other => other.to_string(),
+        let cell = |(value, (_, is_unstable)): (&Value, &(String, bool))| {
+            if *is_unstable && finding.actual.values().all(|times| *times > 0) {
+                "*".to_string()
+            } else {
+                cell_text(value)
+            }
         };
         let cells = |row: &Vec<Value>| Vec::from_iter(row.iter().zip(&finding.columns).map(cell));
         let (mut expected, mut actual, mut unmatched) = (Vec::new(), Vec::new(), Vec::new());
         // A positive `times` counts surplus copies of a row, a negative one missing copies.
-        for wrong @ (row, times) in &finding.wrong {
+        for (row, times) in &finding.wrong {
             let rows = match times {
                 1.. => &mut actual,
-                _ if finding.actual.contains(wrong) => &mut unmatched,
+                _ if finding.actual.get(row) == Some(times) => &mut unmatched,
                 _ => &mut expected,
             };
             rows.extend((0..times.abs()).map(|_| cells(row)));
         }
-        let advice = cause.map_or("please report it", |cause| &cause.remedy);
-        let unknown = "no known hazard fits, so this may be a defect of Stormglass";
+        let (label, remedy) = remedy_text(finding);
+        let offered = finding.remedy.as_ref().filter(|remedy| remedy.holds);
         ReportedHazard {
             hazard: finding.kind().map_or("unexplained", HazardKind::name),
-            sink: finding.sink.clone(),
+            sink: finding.case.sink.clone(),
             allowed: finding.kind().is_some_and(|kind| allowed.contains(&kind)),
             line: cause.map(|cause| parsed.line(&cause.location)),
-            cause: cause.map_or(unknown, |cause| &cause.message).to_string(),
-            input: story(finding),
+            cause: cause_text(finding),
+            input: story(finding, &[]),
             correct: finding.correct.iter().map(cells).collect(),
             columns: finding.columns.iter().map(|(name, _)| name.clone()).collect(),
             expected,
             actual,
             unmatched,
-            remedy: match &finding.remedy {
-                Some(tried) if finding.kind() == Some(HazardKind::Ttl) => {
-                    format!("{advice}; this case needs: {}", tried.changes.join(", and "))
-                }
-                Some(tried) => tried.changes.join(", and "),
-                None => advice.to_string(),
-            },
-            remedy_tried: finding.remedy.is_some(),
-            cured_script: finding.remedy.as_ref().map(|remedy| remedy.script.clone()),
-            case: recorded_case(parsed.script(), parsed.text(), finding),
+            remedy_sentence: format!("{label}: {remedy}."),
+            remedy,
+            remedy_tried: offered.is_some(),
+            cured_script: offered.map(|remedy| remedy.script.clone()),
+            case: recorded_case(parsed.script(), parsed.text(), &finding.case),
         }
     }
 }
@@ -246,7 +298,7 @@ impl ReportedState {
 
 fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
     let mut notes = Vec::new();
-    for SinkCheck { sink, tried, undetermined, failures, unstable, .. } in sinks {
+    for SinkCheck { sink, tried, undetermined, failures, open, .. } in sinks {
         let trials = tried
             .iter()
             .map(|&(trial, cases)| format!("{} ({})", trial_words(trial), count(cases)));
@@ -254,10 +306,9 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
         notes.extend(undetermined.iter().map(|(why, cases)| {
             ("not compared", format!("{sink} in {}, because {why}", plural(*cases, "plain case")))
         }));
-        if !unstable.is_empty() {
-            let columns = unstable.join(", ");
-            notes.push(("not compared", format!("{columns} of {sink}, which each run has anew")));
-        }
+        notes.extend(open.iter().map(|(cause, cases)| {
+            ("left open", format!("values of {sink} in {}: {cause}", plural(*cases, "plain case")))
+        }));
         for (trial, why, cases) in failures {
             let (cases, trial) = (plural(*cases, "case"), trial_words(*trial));
             notes.push(("job can fail", format!("in {cases} with {trial}: {why}")));
@@ -269,9 +320,6 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
     let mut assumed = Vec::new();
     if !untried.is_empty() {
         assumed.push(Vec::from_iter(untried).join("; ") + " (--try all)");
-    }
-    for sink in sinks.iter().filter(|sink| sink.overwrites) {
-        assumed.push(format!("rows with one key may replace each other in {}", sink.sink));
     }
     if parsed.options.checkpoint_interval().is_none() && !parsed.script().settings().is_batch {
         assumed.push("the cluster enables checkpoints".into());
@@ -311,12 +359,14 @@ fn warning_text(parsed: &ScenarioScript, warning: &CheckWarning) -> String {
 fn summary(verdict: &CheckVerdict, sinks: &[SinkCheck], allowed: &[HazardKind]) -> String {
     let (mut accepted, mut open) = (Vec::new(), Vec::new());
     for finding in sinks.iter().flat_map(|sink| &sink.findings) {
-        let Some(kind) = finding.kind() else { continue };
-        let list = if allowed.contains(&kind) { &mut accepted } else { &mut open };
-        list.push(format!("{} in {}", kind.name(), finding.sink));
+        let is_allowed = finding.kind().is_some_and(|kind| allowed.contains(&kind));
+        let list = if is_allowed { &mut accepted } else { &mut open };
+        let name = finding.kind().map_or("unexplained", HazardKind::name);
+        list.push(format!("{name} in {}", finding.case.sink));
     }
     let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "case");
     let mut text = match verdict {
+        CheckVerdict::Broken => "an operator differs from its specification".into(),
         CheckVerdict::Hazard => open.join(", "),
         CheckVerdict::Unexplained => "rows are wrong for an unknown cause".into(),
         CheckVerdict::NoRows(sink) => format!("no case had rows in {sink} that could be compared"),
@@ -326,11 +376,6 @@ fn summary(verdict: &CheckVerdict, sinks: &[SinkCheck], allowed: &[HazardKind]) 
     };
     if !accepted.is_empty() {
         text += &format!("; allowed: {}", accepted.join(", "));
-    }
-    for sink in sinks {
-        if sink.cases() > 0 && sink.tried.contains(&(CheckTrial::Changes, 0)) {
-            text += &format!("; {} was compared only between runs", sink.sink);
-        }
     }
     if sinks.iter().any(|sink| !sink.failures.is_empty()) {
         text += "; some rows fail the job";
@@ -364,6 +409,7 @@ impl CheckReport {
             summary += &format!("; {}", plural(warnings.len() as u64, "warning"));
         }
         let (name, exit) = match verdict {
+            CheckVerdict::Broken => ("broken", ExitStatus::Broken),
             CheckVerdict::Hazard => ("hazard", ExitStatus::Broken),
             CheckVerdict::Warning => ("warning", ExitStatus::Holds),
             CheckVerdict::Clear => ("clear", ExitStatus::Holds),

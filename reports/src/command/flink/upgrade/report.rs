@@ -13,7 +13,9 @@ use stormglass_sql::ScriptNoteKind;
 use crate::command::result::ExitStatus;
 use crate::text::words::plural;
 
-#[derive(Debug, Serialize)]
+const SAMPLE_ROWS: usize = 3;
+
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct UpgradeReport {
     pub(super) old: String,
     pub(super) new: String,
@@ -26,7 +28,7 @@ pub(super) struct UpgradeReport {
     pub(super) notes: Vec<String>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct StartReport {
     pub(super) ignore_unclaimed_state: bool,
     pub(super) verdict: &'static str,
@@ -38,7 +40,7 @@ pub(super) struct StartReport {
     pub(super) exit: ExitStatus,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct StateReport {
     pub(super) operator: String,
     pub(super) states: Vec<&'static str>,
@@ -47,7 +49,7 @@ pub(super) struct StateReport {
     pub(super) effects: Vec<EffectReport>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct EffectReport {
     #[serde(skip)]
     pub(super) kind: StateEffect,
@@ -157,6 +159,9 @@ impl StartReport {
         use RefusalPhase::*;
         use StartVerdict::*;
         let (verdict, exit, sentence) = match verdict {
+            Broken(why) => {
+                ("broken", ExitStatus::Broken, format!("a defect of Stormglass in {why}"))
+            }
             Refused(Submission) => refused("Flink rejects the savepoint at submission"),
             Refused(TaskStart) => refused("the job is accepted, and fails at task start"),
             Refused(Running) => {
@@ -183,9 +188,10 @@ impl StartReport {
             Stale => restores("nothing is lost, but the change applies only to new records"),
             NoRows => restores("all state fits; the job wrote no rows to compare"),
             EqualRows => restores("the rows equal those of an uninterrupted job"),
-            AsAfterRestart => restores(
-                "rows differ only as after any restart (watermarks, clocks, random values)",
-            ),
+            AsMeant => restores("the final tables are what the script means"),
+            AsAfterRestart => {
+                restores("the rows equal those after a plain restart, which resets watermarks")
+            }
         };
         StartReport {
             ignore_unclaimed_state: attempt.ignores_unclaimed,
@@ -235,6 +241,15 @@ fn notes(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<Strin
 }
 
 impl UpgradeReport {
+    /// Keeps only the first of the rows that differ.
+    pub(super) fn with_samples(mut self) -> UpgradeReport {
+        for sink in self.starts.iter_mut().flat_map(|start| &mut start.sinks) {
+            sink.unexpected.first.truncate(SAMPLE_ROWS);
+            sink.missing.first.truncate(SAMPLE_ROWS);
+        }
+        self
+    }
+
     pub(super) fn new(
         scripts: [&ScenarioScript; 2],
         input: &UpgradeInput,

@@ -1,0 +1,76 @@
+//! The parts that the case files of `check` and of `upgrade` share.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Scenario;
+use stormglass_harness::case_file::{self, RUNS_FOLDER};
+use stormglass_studies::failure::case::Lines;
+
+use crate::command::result::{CommandResult, ExitStatus};
+use crate::command::to_json;
+use crate::{files, shell};
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SavedJob {
+    source: String,
+    scenario: Lines,
+    settings: Vec<String>,
+}
+
+impl SavedJob {
+    pub(super) fn new(scenario: &Scenario) -> SavedJob {
+        let (text, settings) = scenario.origin.text_and_settings().expect("it comes from a file");
+        let source = scenario.origin.source().into();
+        SavedJob { source, scenario: Lines(text.into()), settings: settings.into() }
+    }
+
+    /// Returns a scenario that has a script.
+    pub(super) fn load(&self) -> Result<Scenario, Diagnostic> {
+        with_script(Scenario::parse_with(&self.scenario, &self.source, &self.settings)?)
+    }
+}
+
+/// Refuses a scenario without a script.
+pub(super) fn with_script(scenario: Scenario) -> Result<Scenario, Diagnostic> {
+    if scenario.origin.script().is_some() {
+        return Ok(scenario);
+    }
+    let problem =
+        Diagnostic::new(scenario.origin.source(), "this scenario has no `topology.script`");
+    Err(problem.help("name a .sql file, or use `campaign`"))
+}
+
+/// Returns the default path of the case of a job's finding.
+pub(super) fn default_path(job: &Scenario, finding: &str) -> PathBuf {
+    Path::new(RUNS_FOLDER)
+        .join(format!("{}-{finding}.case.json", job.name).replace(['/', '\\'], "-"))
+}
+
+/// Writes a case, and notes the command that explains it.
+pub(super) fn write_case(path: &Path, case: &serde_json::Value, result: &mut CommandResult) {
+    let written = case_file::write(path, &to_json(case)).map_err(files::diagnostic);
+    if written.is_ok() {
+        let command = shell::command(&["explain".to_string(), path.display().to_string()]);
+        result.notes += &format!("case: {command}\n");
+    }
+    result.record_write_error(written);
+}
+
+/// The length of the page of a replayed finding.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Detail {
+    Finding,
+    AllSteps,
+}
+
+/// A finding that has run again.
+pub(super) struct Rerun {
+    pub(super) page: String,
+    pub(super) json: serde_json::Value,
+    pub(super) exit: ExitStatus,
+    /// The way in which the result differs from the recorded one.
+    pub(super) difference: Option<String>,
+}

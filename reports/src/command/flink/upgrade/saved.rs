@@ -1,0 +1,121 @@
+//! The case of an upgrade in a file.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
+use stormglass_api::ids::Root;
+use stormglass_flink::upgrade::{StateEffect, UpgradeInput, UpgradeOptions};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::Scenario;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sql_reference::schedule::StepRecord;
+
+use super::render;
+use super::report::UpgradeReport;
+use crate::command::flink::saved_job::{Detail, Rerun, SavedJob};
+use crate::page::Terminal;
+
+pub(super) const MAX_PAUSE: Span = Span::secs(3650 * 86_400);
+
+/// An upgrade with everything that decides its verdict.
+pub(super) struct UpgradeCase {
+    /// The old and the new job, each with a script.
+    pub(super) jobs: [Scenario; 2],
+    pub(super) input: UpgradeInput,
+    pub(super) options: UpgradeOptions,
+    pub(super) allowed: Vec<StateEffect>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::command::flink) struct SavedUpgrade {
+    old: SavedJob,
+    new: SavedJob,
+    before_stop: Vec<Arrival>,
+    after_stop: Vec<Arrival>,
+    pause_ns: u64,
+    drains: bool,
+    is_native: bool,
+    ignores_unclaimed: bool,
+    allowed: Vec<String>,
+    verdict: String,
+    sinks: Json,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Arrival {
+    at_ns: u64,
+    /// Its table is a place, such as `kafka:orders`.
+    record: StepRecord,
+}
+
+impl UpgradeCase {
+    /// Returns a report that has all rows that differ.
+    pub(super) fn run(&self) -> UpgradeReport {
+        let loaded = self.jobs.each_ref().map(|job| job.origin.script().expect("it has a script"));
+        let scripts = loaded.map(|parsed| parsed.script());
+        let findings = stormglass_flink::upgrade::upgrade(scripts, &self.input, self.options);
+        UpgradeReport::new(loaded, &self.input, &findings, &self.allowed)
+    }
+
+    /// Returns the contents of a case file. `report` has samples of rows.
+    pub(super) fn to_json(&self, report: &UpgradeReport) -> Json {
+        let mut arrivals = self.input.records.iter().cloned().map(|(table, record)| Arrival {
+            at_ns: record.arrival.nanos(),
+            record: StepRecord { table, position: Root(0), record },
+        });
+        let saved = SavedUpgrade {
+            old: SavedJob::new(&self.jobs[0]),
+            new: SavedJob::new(&self.jobs[1]),
+            before_stop: arrivals.by_ref().take(self.input.stop).collect(),
+            after_stop: arrivals.collect(),
+            pause_ns: self.options.pause.0,
+            drains: self.options.drains,
+            is_native: self.options.is_native,
+            ignores_unclaimed: self.options.ignores_unclaimed,
+            allowed: self.allowed.iter().map(|effect| effect.name().into()).collect(),
+            verdict: report.starts[0].verdict.into(),
+            sinks: json!(report.starts[0].sinks),
+        };
+        json!({ "finding": { "upgrade": saved } })
+    }
+}
+
+impl SavedUpgrade {
+    fn load(&self) -> Result<UpgradeCase, Diagnostic> {
+        let span = |nanos| Span::nanos(nanos).min(MAX_PAUSE);
+        let records =
+            self.before_stop.iter().chain(&self.after_stop).map(|Arrival { at_ns, record }| {
+                (record.table.clone(), record.record.arriving_at(Instant::ZERO + span(*at_ns)))
+            });
+        let SavedUpgrade { drains, is_native, ignores_unclaimed, .. } = *self;
+        let is_allowed =
+            |effect: &StateEffect| self.allowed.iter().any(|name| name == effect.name());
+        Ok(UpgradeCase {
+            jobs: [self.old.load()?, self.new.load()?],
+            input: UpgradeInput { records: records.collect(), stop: self.before_stop.len() },
+            options: UpgradeOptions {
+                pause: span(self.pause_ns),
+                drains,
+                is_native,
+                ignores_unclaimed,
+            },
+            allowed: StateEffect::SILENT.into_iter().filter(is_allowed).collect(),
+        })
+    }
+
+    pub(in crate::command::flink) fn rerun(&self, detail: Detail) -> Result<Rerun, Diagnostic> {
+        let whole = self.load()?.run();
+        let sampled = whole.clone().with_samples();
+        let start = &sampled.starts[0];
+        let is_same = start.verdict == self.verdict && json!(start.sinks) == self.sinks;
+        let shown = if detail == Detail::AllSteps { &whole } else { &sampled };
+        Ok(Rerun {
+            page: render::page(shown, Terminal::of_stdout()),
+            json: json!(shown),
+            exit: start.exit,
+            difference: (!is_same)
+                .then(|| format!("the case has recorded \"{}\" with other rows", self.verdict)),
+        })
+    }
+}

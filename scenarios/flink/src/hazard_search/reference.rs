@@ -1,0 +1,147 @@
+//! The meaning of a sink for the true changes of a case, and the rows that differ from it.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::component::ComponentError;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::value::Value;
+use stormglass_sql::job::Job;
+use stormglass_sql::physical::facts::PlannedJob;
+use stormglass_sql::relation::determinism::unstable_columns;
+use stormglass_sql::relation::upsert_keys::ColumnSet;
+use stormglass_sql_formats::table::description::TableConnector;
+use stormglass_sql_reference::meaning::{Meaning, NoMeaning, OpenCause, OpenPart, Row, RowCounts};
+use stormglass_sql_reference::naive::SinkQuery;
+use stormglass_sql_reference::schedule::StepRecord;
+use stormglass_sql_reference::stability::Instability;
+use stormglass_sql_reference::table_input::TableInput;
+
+use super::case::{ChangeKind, TrueChange};
+
+/// The reference of the only sink of a job.
+#[derive(Clone)]
+pub(super) struct SinkReference<'a> {
+    job: &'a Job,
+    query: SinkQuery,
+    /// Columns whose values come from the clock or from random numbers.
+    pub(super) unstable: ColumnSet,
+    /// Whether readers of the sink find a retracted row by all of its columns.
+    retracts_whole_rows: bool,
+}
+
+/// Returns a row with nulls in some columns.
+fn masked(row: &[Value], columns: &ColumnSet) -> Row {
+    let mut row = row.to_vec();
+    columns.iter().for_each(|at| row[*at] = Value::Null);
+    row
+}
+
+/// Adds up the counts of rows that differ only in the `ignored` columns.
+fn add_up<'a>(rows: impl Iterator<Item = (&'a Row, i64)>, ignored: &ColumnSet) -> RowCounts {
+    let mut sums = BTreeMap::<Row, RowCounts>::new();
+    for (row, times) in rows {
+        *sums.entry(masked(row, ignored)).or_default().entry(row.clone()).or_default() += times;
+    }
+    let remainder = |alike: RowCounts| {
+        let total: i64 = alike.values().sum();
+        let rows = alike.into_iter().filter(move |(_, times)| times.signum() == total.signum());
+        rows.scan(total.abs(), move |left, (row, times)| {
+            let taken = times.abs().min(*left);
+            *left -= taken;
+            (taken > 0).then_some((row, taken * total.signum()))
+        })
+    };
+    sums.into_values().flat_map(remainder).collect()
+}
+
+/// Returns the rows that `found` has more often than `other` (above 0), or less often.
+fn surplus(found: &RowCounts, other: &RowCounts, ignored: &ColumnSet) -> RowCounts {
+    let missing = other.iter().map(|(row, times)| (row, -times));
+    add_up(found.iter().map(|(row, times)| (row, *times)).chain(missing), ignored)
+}
+
+/// Whether the order of records decides a part of the result, and the query does not ask for it.
+pub(super) fn depends_on_order(part: &OpenPart) -> bool {
+    matches!(part.cause, OpenCause::Tie | OpenCause::ArrivalOrder)
+}
+
+impl<'a> SinkReference<'a> {
+    pub(super) fn new(job: &'a Job, planned: &PlannedJob) -> Self {
+        let sink = &planned.sinks[0];
+        let target = job.inserts[0].target.map(|at| &job.tables[at].description);
+        let instability = Instability::of(&sink.relation, &|at| unstable_columns(&job.tables[at]));
+        SinkReference {
+            job,
+            query: SinkQuery::new(planned, sink),
+            unstable: instability.columns,
+            retracts_whole_rows: target.is_none_or(|table| {
+                table.key.is_empty() && table.connector != TableConnector::Blackhole
+            }),
+        }
+    }
+
+    fn inputs(&self, changes: &[TrueChange]) -> Result<Vec<TableInput>, ComponentError> {
+        let empty = TableInput { in_order: true, ..TableInput::default() };
+        let mut inputs = vec![empty; self.job.tables.len()];
+        for (table, input) in self.job.tables.iter().zip(&mut inputs) {
+            for change in changes.iter().filter(|change| change.row.table == table.name) {
+                let (StepRecord { position, record, .. }, start) =
+                    (&change.row, input.changes.len());
+                input.push_record(table, record, *position, Some(change.arrival))?;
+                for decoded in &mut input.changes[start..] {
+                    decoded.kind = match change.kind {
+                        ChangeKind::New => decoded.kind,
+                        ChangeKind::Replaced => RowKind::UpdateBefore,
+                        ChangeKind::Deleted => RowKind::Delete,
+                    };
+                }
+            }
+        }
+        Ok(inputs)
+    }
+
+    /// Returns the meaning of the sink, if the changes arrive in their order.
+    pub(super) fn meaning(&self, changes: &[TrueChange]) -> Result<Meaning, NoMeaning> {
+        self.query.meaning(&self.inputs(changes).map_err(NoMeaning::Fails)?)
+    }
+
+    /// Returns the wrong rows of the sink. Retractions that differ from their rows only in the
+    /// clock or in random numbers are left out.
+    pub(super) fn wrong_values(&self, meaning: &Meaning, found: &RowCounts) -> RowCounts {
+        meaning.difference(&surplus(found, &RowCounts::new(), &self.unstable))
+    }
+
+    /// Returns the retractions that a reader cannot match, and the rows that they leave behind.
+    pub(super) fn unmatched(&self, found: &RowCounts) -> RowCounts {
+        let retractions = found.iter().filter(|(_, times)| **times < 0 && self.retracts_whole_rows);
+        let meant = Vec::from_iter(retractions.map(|(row, _)| masked(row, &self.unstable)));
+        let rows = found.iter().filter(|(row, _)| meant.contains(&masked(row, &self.unstable)));
+        rows.map(|(row, times)| (row.clone(), *times)).collect()
+    }
+
+    /// Compares the tables after two orders of the same changes. Returns the rows that differ
+    /// because an operator depends on the order, with that operator.
+    pub(super) fn order_dependence(
+        &self,
+        changes: &[TrueChange],
+        found: &RowCounts,
+        other: &RowCounts,
+    ) -> Option<(RowCounts, OpenPart)> {
+        let mut inputs = self.inputs(changes).ok().filter(|_| found != other)?;
+        let decoded = inputs.iter_mut().flat_map(|input| &mut input.changes);
+        // Within one step, the order of different rows is open.
+        decoded.for_each(|change| change.step = Some(0));
+        let meaning = self.query.meaning(&inputs).ok()?;
+        let (by_order, others): (Vec<_>, Vec<_>) =
+            meaning.openings().into_iter().partition(depends_on_order);
+        // The case proves nothing if another cause can decide which rows exist.
+        let ignored = others.iter().map(|part| part.column).collect::<Option<ColumnSet>>()?;
+        let ignored = &ignored | &self.unstable;
+        let wrong = surplus(found, other, &ignored);
+        let rows_left_without = |part: &OpenPart| {
+            surplus(found, other, &ignored.iter().copied().chain(part.column).collect()).len()
+        };
+        let cause = by_order.into_iter().min_by_key(rows_left_without)?;
+        (!wrong.is_empty() && meaning.key_conflicts().is_empty()).then_some((wrong, cause))
+    }
+}

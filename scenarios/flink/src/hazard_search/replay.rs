@@ -1,0 +1,64 @@
+//! Runs the case of a finding again.
+
+use stormglass_audit::specification::Rule;
+use stormglass_flink_rules::{HazardKind, StateGrowth};
+use stormglass_sql::Script;
+use stormglass_sql_reference::meaning::Row;
+use stormglass_sql_reference::schedule::{BoltRule, Schedule, ScheduleDriver};
+
+use super::finding::{CheckCase, CheckFinding};
+use super::subject::{Subject, Void};
+
+/// The effects of one step of a case.
+#[derive(Clone, Debug)]
+pub struct StepEffects {
+    /// The rules that act at an operator for the first time.
+    pub rules: Vec<(StateGrowth, Rule)>,
+    /// The changes that become visible in the sink.
+    pub changes: Vec<Row>,
+}
+
+impl Subject<'_> {
+    fn effects(&self, schedule: &Schedule) -> Vec<StepEffects> {
+        let mut driver = ScheduleDriver::new(&self.script.job, &self.topology);
+        schedule.race.inspect(|seed| driver.harness.race(*seed));
+        let at_operator = |rule: BoltRule| {
+            let operator = self.operators.iter().find(|state| state.component == rule.bolt)?;
+            Some((operator.clone(), rule.applied.rule))
+        };
+        let effects = schedule.steps.iter().map_while(|step| {
+            let earlier = driver.rules();
+            let changes = driver.step(step).ok()?.into_values().flatten().collect();
+            let new = driver.rules().into_iter().filter(|rule| !earlier.contains(rule));
+            Some(StepEffects { rules: new.filter_map(at_operator).collect(), changes })
+        });
+        effects.collect()
+    }
+}
+
+impl CheckCase {
+    /// Returns the finding, and the effects of each step. `kind` is the recorded hazard.
+    ///
+    /// # Errors
+    /// The reason why the case has no finding now.
+    pub fn replay(
+        &self,
+        script: &Script,
+        kind: Option<HazardKind>,
+    ) -> Result<(CheckFinding, Vec<StepEffects>), String> {
+        let sink = &self.sink;
+        let script = script.only(sink).ok_or(format!("the script has no sink `{sink}`"))?;
+        let subject = Subject::new(&script).map_err(|error| error.message)?;
+        let undisturbed = || Ok(self.undisturbed.clone());
+        match subject.compare_inputs(self.trial, self.disturbed.clone(), &undisturbed) {
+            Ok(comparison) if comparison.is_wrong() => {
+                let finding = subject.finding(self.clone(), comparison, kind);
+                Ok((finding, subject.effects(&self.disturbed.schedule)))
+            }
+            Ok(_) => Err(format!("the rows of `{sink}` are right")),
+            Err(Void::Unfit) => Err("rows are late, or wrong without the disturbance".into()),
+            Err(Void::Fails(error)) => Err(format!("the job fails: {error}")),
+            Err(Void::NoMeaning(why)) => Err(why.to_string()),
+        }
+    }
+}

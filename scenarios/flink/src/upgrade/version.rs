@@ -1,0 +1,196 @@
+//! One of the two jobs of an upgrade, and the schedule by which it reads the input.
+
+use std::collections::BTreeMap;
+
+use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::ids::Root;
+use stormglass_api::topology::Topology;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sql::SCRIPT_EPOCH;
+use stormglass_sql::Script;
+use stormglass_sql::job::Job;
+use stormglass_sql::physical::facts::PlannedSink;
+use stormglass_sql_formats::table::description::ColumnOrigin;
+use stormglass_sql_reference::meaning::Meaning;
+use stormglass_sql_reference::naive::SinkQuery;
+use stormglass_sql_reference::schedule::{
+    InputStep, ScheduleDriver, SinkChanges, StepEnd, StepRecord, visible_table,
+};
+use stormglass_sql_reference::table_input::TableInput;
+
+use super::graph::FlinkOperator;
+use super::input::{UpgradeInput, places};
+use super::planner;
+
+/// A job with our topology and Flink's operators.
+pub(super) struct JobVersion {
+    pub(super) job: Job,
+    pub(super) topology: Topology,
+    pub(super) graph: Vec<FlinkOperator>,
+    processing_window: Option<Span>,
+    pub(super) has_hazards: bool,
+    sinks: Vec<(PlannedSink, SinkQuery)>,
+}
+
+/// The meaning of a sink over the whole input.
+pub(super) struct SinkMeaning<'a> {
+    pub(super) sink: &'a PlannedSink,
+    meaning: Meaning,
+}
+
+impl SinkMeaning<'_> {
+    /// Whether the query leaves at most some values open, and not which rows exist.
+    pub(super) fn knows_all_rows(&self) -> bool {
+        self.meaning.openings().iter().all(|part| part.column.is_some())
+    }
+
+    /// Whether the table after these changes is one that the query allows.
+    pub(super) fn allows(&self, before: &SinkChanges, after: &SinkChanges) -> bool {
+        let PlannedSink { name, relation, upsert_key, .. } = self.sink;
+        let changes = before.get(name).into_iter().chain(after.get(name)).flatten();
+        changes.clone().all(|change| change.len() == 1 + relation.width())
+            && self.meaning.difference(&visible_table(changes, upsert_key.as_deref())).is_empty()
+    }
+}
+
+impl JobVersion {
+    pub(super) fn new(script: &Script, both: [&Script; 2]) -> Result<JobVersion, String> {
+        let mut job = script.job.clone();
+        // Our stored rows have columns that Flink prunes. A retraction finds its row only if both
+        // jobs fill the same ones.
+        for table in &mut job.tables {
+            let (own, mut used) = (&table.description, table.used.clone());
+            let tables = both.iter().flat_map(|version| &version.job.tables);
+            for other in tables.filter(|table| table.description.place == own.place) {
+                for (column, &is_read) in other.description.columns.iter().zip(&other.used) {
+                    let is_stored = is_read && column.origin != ColumnOrigin::Computed;
+                    for (own_column, is_used) in own.columns.iter().zip(&mut used) {
+                        *is_used |= is_stored && own_column == column;
+                    }
+                }
+            }
+            table.set_used_columns(used);
+        }
+        let planned = job.plan("job").map_err(|error| error.message)?;
+        let sinks = planned
+            .sinks
+            .iter()
+            .map(|sink| (sink.clone(), SinkQuery::new(&planned, sink)))
+            .collect();
+        let topology = planned.topology.build().map_err(|error| error.to_string())?;
+        let graph = planner::plan(&job, &topology, &both[0].job);
+        Ok(JobVersion {
+            job,
+            topology,
+            graph,
+            sinks,
+            has_hazards: !planned.caveats.is_empty(),
+            processing_window: script.processing_window(),
+        })
+    }
+}
+
+pub(super) struct RunningJob<'a> {
+    pub(super) version: &'a JobVersion,
+    pub(super) driver: ScheduleDriver<'a>,
+    /// The next offset, by table and place.
+    pub(super) offsets: BTreeMap<(usize, String), usize>,
+    /// The wall clock, as time since 1970.
+    pub(super) now: Span,
+    /// The time by which records are processed after their arrival.
+    pub(super) lag: Span,
+    steps: Vec<InputStep>,
+    /// The changes that were not taken yet.
+    changes: SinkChanges,
+}
+
+impl<'a> RunningJob<'a> {
+    pub(super) fn new(version: &'a JobVersion) -> Self {
+        let (job, mut offsets) = (&version.job, BTreeMap::new());
+        for at in job.inserts.iter().flat_map(|insert| insert.relation.scanned_tables()) {
+            if version.topology.find(&job.tables[at].name).is_some() {
+                offsets.extend(
+                    places(&job.tables[at].description).into_iter().map(|place| ((at, place), 0)),
+                );
+            }
+        }
+        let driver = ScheduleDriver::new(job, &version.topology);
+        let (lag, steps, changes) = Default::default();
+        RunningJob { version, driver, offsets, now: SCRIPT_EPOCH, lag, steps, changes }
+    }
+
+    fn step(&mut self, step: InputStep) -> Outcome {
+        let step = InputStep { clock: self.now.as_millis(), ..step };
+        for (sink, changes) in self.driver.step(&step)? {
+            self.changes.entry(sink).or_default().extend(changes);
+        }
+        self.steps.push(step);
+        Ok(())
+    }
+
+    /// Processes the unread records before `end`. Each is a step, and a checkpoint follows each
+    /// series of records of one place.
+    pub(super) fn read(&mut self, input: &UpgradeInput, end: usize) -> Outcome {
+        let (records, mut last_offsets) = (&input.records[..end], BTreeMap::new());
+        for (at, (place, record)) in records.iter().enumerate() {
+            let offset = *last_offsets.entry(place).and_modify(|last| *last += 1).or_insert(0);
+            let mut step = InputStep::default();
+            for ((table, table_place), next) in &mut self.offsets {
+                if table_place == place && offset >= *next {
+                    *next = offset + 1;
+                    let table = self.version.job.tables[*table].name.clone();
+                    let position = Root(offset as u64);
+                    step.records.push(StepRecord { table, position, record: record.clone() });
+                }
+            }
+            if at + 1 != input.stop && records.get(at + 1).is_some_and(|(next, _)| next == place) {
+                step.end = StepEnd::Nothing;
+            }
+            self.now = self.now.max(SCRIPT_EPOCH + record.arrival.since(Instant::ZERO) + self.lag);
+            self.step(step)?;
+        }
+        Ok(())
+    }
+
+    /// Sends the final watermark.
+    pub(super) fn drain(&mut self) -> Outcome {
+        let ended = self.version.job.tables.iter().map(|table| table.name.clone()).collect();
+        self.step(InputStep { ended, ..InputStep::default() })
+    }
+
+    /// Runs to the end of the input, and returns the changes that were not taken yet.
+    pub(super) fn finish(&mut self, input: &UpgradeInput) -> Result<SinkChanges, ComponentError> {
+        self.read(input, input.records.len())?;
+        self.now += self.version.processing_window.unwrap_or_default();
+        self.drain()?;
+        Ok(self.take_changes())
+    }
+
+    pub(super) fn take_changes(&mut self) -> SinkChanges {
+        std::mem::take(&mut self.changes)
+    }
+
+    /// Describes the first step of an operator that differs from its specification.
+    pub(super) fn violation(&self) -> Option<String> {
+        let violation = self.driver.violation()?;
+        Some(format!("{}: {violation}", self.version.topology.component(violation.component).name))
+    }
+
+    /// Returns the meanings that the sinks have for the records so far.
+    pub(super) fn meanings(&self) -> Result<Vec<SinkMeaning<'a>>, ComponentError> {
+        let mut inputs = Vec::new();
+        for table in &self.version.job.tables {
+            let mut input = TableInput { in_order: true, ..TableInput::default() };
+            for (number, step) in (0..).zip(&self.steps) {
+                for own in step.records.iter().filter(|record| record.table == table.name) {
+                    input.push_record(table, &own.record, own.position, Some(number))?;
+                }
+            }
+            inputs.push(input);
+        }
+        let meanings = self.version.sinks.iter().filter_map(|(sink, query)| {
+            Some(SinkMeaning { sink, meaning: query.meaning(&inputs).ok()? })
+        });
+        Ok(meanings.collect())
+    }
+}
