@@ -10,13 +10,14 @@ use stormglass_scenarios::outcome::{
     LateRecord, Quantiles, RunOutcome, Unjudged, Verdict,
 };
 use stormglass_sim::time::Span;
-use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
+use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Invariant};
 
 use crate::page::{Align, Style, Table, labelled, wrap};
 use crate::text::words::{self, count, plural};
 use crate::text::{self, rows};
 
+mod claim;
 pub mod failure;
 mod recovery;
 pub(crate) mod report;
@@ -87,8 +88,7 @@ impl Report<'_> {
             Verdict::Holds => {
                 let records = count(flow.records + upgrade.as_ref().map_or(0, |old| old.records));
                 let checked = format!("{}, {records} records checked", self.scenario.guarantee);
-                let remarks = words::unless_empty("; ", &self.caveats().join("; "), "");
-                (Style::Green, format!("{checked}, {}{remarks}", self.strongest_claim()))
+                (Style::Green, format!("{checked}, {}", self.claim()))
             }
             Verdict::Broken { violations } if self.misses_thresholds() => {
                 let names = self.names();
@@ -96,16 +96,13 @@ impl Report<'_> {
                 (Style::Red, missed.collect::<Vec<_>>().join("; "))
             }
             Verdict::Broken { violations } if verdict.is_hazard() => {
-                let hazards = violations.iter().filter_map(|violation| match &violation.finding {
-                    Finding::UpgradeHarmed { .. } => Some(self.names().finding(&violation.finding)),
-                    Finding::HazardOccurred { hazard, component, rows, .. } => {
-                        let sink = &self.topology.component(*component).name;
-                        let rows = plural(*rows, "row");
-                        Some(format!("{} leaves {rows} wrong in {sink}", hazard.0))
-                    }
-                    _ => None,
-                });
-                (Style::Red, hazards.collect::<Vec<_>>().join("; "))
+                let findings = violations.iter().map(|violation| &violation.finding);
+                let harms = findings.filter(|it| matches!(it, Finding::UpgradeHarmed { .. }));
+                let harms = harms.map(|harm| self.names().finding(harm)).collect();
+                (
+                    Style::Red,
+                    [harms, self.refused_hazards(), self.accepted_deviations()].concat().join("; "),
+                )
             }
             Verdict::Broken { violations } => {
                 let invariants: Vec<&str> =
@@ -127,65 +124,6 @@ impl Report<'_> {
                 (Style::Yellow, self.names().unjudged_reason(&unjudged.why))
             }
         }
-    }
-
-    /// Returns the strongest statement that the checks support, for a run that holds.
-    fn strongest_claim(&self) -> &'static str {
-        let outcome = self.outcome;
-        match self.scenario.guarantee {
-            Guarantee::ExactlyOnce if !outcome.checked(CheckKind::NoLoss) => "none duplicated",
-            Guarantee::ExactlyOnce if self.outcome.uncompared().is_some() => {
-                "none lost or duplicated"
-            }
-            Guarantee::ExactlyOnce if outcome.checked(CheckKind::Outputs) => {
-                "all equal to the oracle"
-            }
-            Guarantee::ExactlyOnce if outcome.checked(CheckKind::WholeInput) => {
-                "the result is that of the whole input"
-            }
-            Guarantee::ExactlyOnce => "none lost or duplicated",
-            _ if outcome.warnings.iter().any(is_damage) => "but rows lost or changed, as tolerated",
-            Guarantee::AtLeastOnce if outcome.duplicates.lost > 0 => {
-                "all processed, but state lost"
-            }
-            Guarantee::AtLeastOnce
-                if self.scenario.origin.script().is_some()
-                    && outcome.checked(CheckKind::WholeInput)
-                    && outcome.uncompared().is_none() =>
-            {
-                "none lost, and the result is what the script means"
-            }
-            Guarantee::AtLeastOnce => "none lost",
-            Guarantee::AtMostOnce => "none read twice",
-        }
-    }
-
-    /// Returns the caveats that the headline adds to a verdict that holds.
-    fn caveats(&self) -> Vec<String> {
-        let RunOutcome { flow, warnings, .. } = self.outcome;
-        let mut caveats = Vec::new();
-        let compared = [CheckKind::Outputs, CheckKind::WholeInput, CheckKind::ExpectedRows];
-        let [outputs, whole, expected] = compared.map(|check| self.outcome.checked(check));
-        let expects_comparison = self.scenario.guarantee == Guarantee::ExactlyOnce && !outputs;
-        let skips_expected = self.outcome.skipped(CheckKind::ExpectedRows).is_some();
-        caveats.extend(
-            skips_expected.then(|| "the result was not compared with `expected-rows`".to_string()),
-        );
-        match (self.outcome.uncompared().is_some(), whole || expected) {
-            _ if let Some(Skipped::HazardAllowed { hazard, .. }) = self.outcome.uncompared() => {
-                caveats.push(format!("the allowed hazard {} occurred", hazard.0))
-            }
-            _ if skips_expected => {}
-            (true, true) => caveats.push("a comparison of the result was left out".to_string()),
-            (is_uncompared, false) if is_uncompared || expects_comparison => {
-                caveats.push("the result was not compared".to_string())
-            }
-            _ => {}
-        }
-        caveats.extend(self.scenario.input_caveat());
-        caveats.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
-        caveats.extend((!warnings.is_empty()).then(|| plural(warnings.len() as u64, "warning")));
-        caveats
     }
 
     /// Returns labelled lines for the checks that ran, the skipped checks with reasons, and the

@@ -176,7 +176,7 @@ pub(crate) struct Checkers {
     common: Common,
     pub(crate) recovery: Recovery,
     pub(crate) audit: AuditCheck,
-    whole_input: WholeInputCheck,
+    pub(crate) whole_input: WholeInputCheck,
     late: LateReports,
     injected: FaultEffects,
     findings: Findings,
@@ -396,7 +396,7 @@ impl Checkers {
     pub(crate) fn compare_tables(&mut self, end: &RunEnd<'_>) {
         let late =
             self.recovery.oracle_results().map_or(&self.late.entries[..], |results| results.late);
-        self.whole_input.finish(&*self.recovery, late, end, &mut self.findings);
+        self.whole_input.finish(&*self.recovery, &self.audit, late, end, &mut self.findings);
     }
 
     /// Returns the checks that ran and those that were skipped.

@@ -27,12 +27,14 @@ use stormglass_verdict::finding::{
 use stormglass_verdict::pending::UnfinishedRun;
 
 use crate::outcome::recording::RunHistory;
+use crate::outcome::results::{Deviation, ResultFacts};
 use crate::outcome::rows::SinkRows;
 use crate::trace::Trace;
 
 pub(crate) mod overload;
 pub mod recording;
 mod recovery;
+pub mod results;
 pub mod rows;
 mod thresholds;
 mod upgrade;
@@ -104,6 +106,9 @@ pub struct RunOutcome {
     pub errors: Vec<ErrorFacts>,
     /// Duplicate and lost effects, where the guarantee allows them.
     pub duplicates: DuplicateFacts,
+    /// The SQL sinks that were compared with the meaning of their queries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub results: Vec<ResultFacts>,
     /// Windows that reopened after a restart because checkpoints do not include event time.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reopened: Vec<ReopenedWindow>,
@@ -230,6 +235,10 @@ named! {
     /// No fault of the plan took effect.
     NeverDisturbed = "never-disturbed":
         "no fault of the plan took effect",
+    /// No sink of a script has published a row.
+    NoRows { records: u64, sink: Name } = "no-rows":
+        "no sink got a row from {records:record}; check the formats, the filters and the \
+        watermarks, or expect that with `--set expected-rows.{sink}=none`",
     /// The operations of clients on a register have too many possible orders.
     TooManyOrders { register: u16, operations: u64 } = "too-many-orders":
         "{operations:operation} on register {register} have too many possible orders to check",
@@ -798,12 +807,20 @@ impl RunOutcome {
         let table_checks = [CheckKind::WholeInput, CheckKind::ExpectedRows];
         let results = self.checks.iter().filter(|result| table_checks.contains(&result.check));
         let mut skipped = results.filter_map(|result| result.skipped.as_ref());
-        skipped.find(|why| **why != Skipped::NoReference).or_else(|| {
-            let is_compared = table_checks.iter().any(|check| self.checked(*check));
-            let is_due =
-                |why: &&Skipped| !matches!(why, Skipped::NoOracle | Skipped::NotClaimed { .. });
-            self.skipped(CheckKind::Outputs).filter(is_due).filter(|_| !is_compared)
-        })
+        skipped
+            .find(|why| !matches!(why, Skipped::NoReference | Skipped::LargeInput { .. }))
+            .or_else(|| {
+                let is_compared = table_checks.iter().any(|check| self.checked(*check));
+                let is_due =
+                    |why: &&Skipped| !matches!(why, Skipped::NoOracle | Skipped::NotClaimed { .. });
+                self.skipped(CheckKind::Outputs).filter(is_due).filter(|_| !is_compared)
+            })
+    }
+    /// Returns the hazards that have left wrong rows in a run that holds.
+    pub fn allowed_hazards(&self) -> impl Iterator<Item = &Deviation> {
+        let deviations = self.results.iter().flat_map(|result| &result.deviations);
+        deviations
+            .filter(|deviation| deviation.hazard().is_some() && self.verdict == Verdict::Holds)
     }
     /// Returns why a check was skipped, for the first subject that skipped it.
     pub fn skipped(&self, check: CheckKind) -> Option<&Skipped> {

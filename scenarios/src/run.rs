@@ -33,6 +33,7 @@ use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::{Ended, World};
+use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 use stormglass_verdict::layout::ClusterLayout;
 use topology_run::TopologyRun;
@@ -107,7 +108,9 @@ impl Run {
             upgrade::hand_over(&mut setup, layout, at, outcome, savepoint);
         }
         let uses_checksums = setup.uses_checksums();
-        let origin = (uses_checksums || setup.upstream.is_some()).then(|| Arc::new(setup.clone()));
+        let expires = JobOracle::of(&setup.topology).is_some_and(JobOracle::has_expiring_state);
+        let origin = (uses_checksums || expires || setup.upstream.is_some())
+            .then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
         let mut run = if needs_baseline { Run::with_baseline(setup) } else { Run::start(setup) };
         if uses_checksums {
@@ -441,7 +444,7 @@ impl Run {
     /// Runs the final checks of all topologies. These execute user code again, which may panic.
     fn check_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
         let judged = catch_unwind(AssertUnwindSafe(|| {
-            let mut outcome = conclusion::final_checks(&mut self.first);
+            let mut outcome = conclusion::final_checks(&mut self.first, self.origin.as_deref());
             self.submitted.final_checks(&mut self.first.cluster, &mut outcome);
             outcome
         }));

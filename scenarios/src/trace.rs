@@ -50,7 +50,7 @@ pub struct Trace {
     pub values: BTreeMap<u64, Vec<Value>>,
     /// The first step that differs from the oracle's.
     pub divergence: Option<StepDivergence>,
-    /// The tables that were compared with a reference, upstream ones first.
+    /// The tables of sinks that differ from their references.
     pub tables: Vec<TableDifference>,
     pub gauges: Vec<GaugeSample>,
 }

@@ -74,7 +74,7 @@ mod tests;
 mod whole_input;
 
 pub use whole_input::{
-    HIDDEN_FIELD, ReadPartition, ReadRecord, RunHazard, TableChecksum, WholeInput, WholeRun,
+    HIDDEN_FIELD, ReadPartition, ReadRecord, TableChecksum, WholeInput, WholeRun,
 };
 
 /// Distribution of tuples over the tasks of a subscriber, modeled on Storm's `GrouperFactory` and

@@ -47,7 +47,11 @@ impl Names<'_> {
         let uncompared = outcome.uncompared().map(|why| {
             (why.name(), format!("the result was not compared: {}", self.skip_reason(why)))
         });
-        let named = of_job.chain(uncompared).filter(|_| outcome.verdict == Verdict::Holds);
+        let allowed = outcome.allowed_hazards().next().map(|deviation| {
+            ("hazard-allowed", format!("the allowed hazard {} occurred", deviation.cause.name()))
+        });
+        let named =
+            of_job.chain(uncompared).chain(allowed).filter(|_| outcome.verdict == Verdict::Holds);
         named.map(|(name, sentence)| (name.to_string(), sentence)).collect()
     }
 

@@ -4,6 +4,8 @@ use serde_json::{Value, json};
 
 use crate::program::Folder;
 
+mod results;
+
 /// Creates a folder with a scenario `q.toml` that runs `sql` over `records`.
 fn query(test: &str, sql: &str, records: &str) -> Folder {
     let folder = Folder::new(test);
@@ -20,20 +22,17 @@ fn flat(text: &str) -> String {
 }
 
 #[test]
-fn a_result_that_was_not_compared_is_not_called_equal() {
-    let sql = "CREATE TABLE t (k INT, v INT); SELECT k, FIRST_VALUE(v) FROM t GROUP BY k";
-    let folder = query("not_compared", sql, "1,1\n1,2\n");
+fn open_cells_are_counted() {
+    let sql = "CREATE TABLE t (k INT); SELECT k, RAND() FROM t";
+    let folder = query("open_cells", sql, "1\n");
     let page = flat(&folder.run(&["run", "q.toml", "--html", "q.html"]).out);
-    assert!(!page.contains("equal to the oracle") && page.contains("was not compared"), "{page}");
-    let campaign = flat(&folder.run(&["campaign", "q.toml", "--seeds", "2"]).out);
-    for text in [page, folder.read("q.html"), campaign] {
-        assert!(text.contains("depends on the order of arrival: FIRST_VALUE"), "{text}");
+    for text in [page, folder.read("q.html")] {
+        assert!(text.contains("the query leaves 1 of 2 cells open"), "{text}");
     }
     let all: Value = serde_json::from_str(&folder.run(&["run", "q.toml", "--json"]).out).unwrap();
     let checks = all["checks"].as_array().unwrap();
     assert!(checks.contains(&json!({ "check": "no-loss", "ran": true })), "{checks:?}");
-    let whole = checks.iter().find(|check| check["check"] == "whole-input").unwrap();
-    assert_eq!([&whole["ran"], &whole["reason"]], [&json!(false), &json!("abstained")]);
+    assert_eq!(all["results"][0]["open_cells"], 1);
 }
 
 #[test]

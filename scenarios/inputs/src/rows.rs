@@ -17,9 +17,12 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode, suggest};
 use stormglass_sim::time::Instant;
+use stormglass_sql::{SqlType, parse_type};
 
+use self::canonical::{NormalizedRow, normalize};
 use crate::file::Loader;
 
+mod canonical;
 #[cfg(test)]
 mod tests;
 
@@ -174,7 +177,8 @@ impl PublishedRow {
     /// Returns the normalized form used for comparison with expected rows.
     fn normalized(&self) -> NormalizedRow {
         let json = self.json();
-        normalize(&json::parse_with_nulls(&json).expect("rows are written as JSON"), &json)
+        let row = json::parse_with_nulls(&json).expect("rows are written as JSON");
+        normalize(&row, &json, &|name| type_of(&self.fields, name))
     }
 }
 
@@ -237,33 +241,10 @@ fn json_value(value: &Value) -> String {
     }
 }
 
-/// Non-null fields of a row by name, each value in canonical form.
-type NormalizedRow = BTreeMap<String, String>;
-
-fn normalize(row: &TreeNode, json: &str) -> NormalizedRow {
-    let fields =
-        row.entries().iter().map(|entry| (entry.key.clone(), canonical_text(&entry.value, json)));
-    fields.filter(|(_, value)| value != "null").collect()
-}
-
-/// Returns the canonical text of a JSON value, so that `2`, `2.0` and `2.00` compare equal.
-fn canonical_text(value: &TreeNode, json: &str) -> String {
-    let written = &json[value.span.clone()];
-    match &value.tree {
-        SettingsTree::Text(text) => quoted(text),
-        SettingsTree::Whole(number) => number.to_string(),
-        SettingsTree::Real(number) if *number == 0.0 => "0".to_string(),
-        SettingsTree::Real(number) if written.contains(['e', 'E']) => number.to_string(),
-        SettingsTree::Real(_) if written.contains('.') => {
-            written.trim_end_matches('0').trim_end_matches('.').to_string()
-        }
-        SettingsTree::List(all) => {
-            let items = Vec::from_iter(all.iter().map(|item| canonical_text(item, json)));
-            format!("[{}]", items.join(","))
-        }
-        SettingsTree::Table(_) if written != "null" => format!("{:?}", normalize(value, json)),
-        _ => written.to_string(),
-    }
+/// Returns the SQL type of a field; that of null if it has none.
+fn type_of(fields: &[RowField], name: &str) -> SqlType {
+    let text = fields.iter().find(|field| field.name == name).and_then(|it| it.sql_type.as_ref());
+    text.and_then(|text| parse_type(text).ok()).unwrap_or(SqlType::Null)
 }
 
 /// The value of `expected-rows` for a table that must be empty.
@@ -351,7 +332,8 @@ fn read_lines(
     sink: &Component,
 ) -> Result<BTreeMap<NormalizedRow, (String, i64)>, SettingsError> {
     let fields = sink.inputs.iter().flat_map(|input| RowField::for_input(topology, input));
-    let fields: Vec<String> = fields.map(|field| field.name).collect();
+    let fields = Vec::from_iter(fields);
+    let names = Vec::from_iter(fields.iter().map(|field| field.name.clone()));
     let (mut rows, mut start) = (BTreeMap::new(), 0);
     for line in text.split_inclusive('\n') {
         let offset = start;
@@ -359,13 +341,14 @@ fn read_lines(
         if line.trim().is_empty() {
             continue;
         }
-        let row = read_line(line.trim_end(), topology, sink, &fields).map_err(|mistake| {
+        let row = read_line(line.trim_end(), topology, sink, &names).map_err(|mistake| {
             let span = mistake.span.start + offset..mistake.span.end + offset;
             SettingsError { span, ..mistake }
         })?;
         if let Some(row) = row {
             let written = line[row.span.clone()].to_string();
-            rows.entry(normalize(&row, line)).or_insert((written, 0)).1 += 1;
+            let row = normalize(&row, line, &|name| type_of(&fields, name));
+            rows.entry(row).or_insert((written, 0)).1 += 1;
         }
     }
     Ok(rows)

@@ -50,19 +50,23 @@ pub fn compare(
 ) -> Result<(), Skipped> {
     let compares_outputs = dataflow.topology.has_commutative_outputs();
     if compares_outputs && dataflow.has_timers() {
-        let tables = || state.iter().flatten();
         if log.is_unbounded {
             return Err(Skipped::Endless);
-        } else if tables().any(|table| !table.refired_timers.is_empty()) {
-            return Err(Skipped::Reopened);
-        } else if tables().any(|table| table.has_late_timer_input) {
-            // Idle sources did not hold back the watermark, so results depend on when they resumed.
-            return Err(Skipped::Overtaken);
         }
-        let pass = ReorderedEvaluator::new(dataflow).like(results).by_event_time(log, watermarks);
+        let mut pass =
+            ReorderedEvaluator::new(dataflow).like(results).by_event_time(log, watermarks);
         pass.check_comparable()?;
+        let mut result = Ok(());
+        for sink in dataflow.topology.sinks() {
+            let tables = dataflow.upstream(sink).map(|bolt| &state[usize::from(bolt.id.0)]);
+            if let Some(why) = tables.flatten().find_map(|table| dependence_on_timing(table)) {
+                let at = usize::from(sink.id.0);
+                pass.results[at].clone_from(&results[at]);
+                result = Err(why);
+            }
+        }
         pass.compare_results(results, |again| again.run_by_event_time(log), findings);
-        return Ok(());
+        return result;
     }
     let reversed_finding = reversed.and_then(|pass| pass.compare_state(state));
     if !compares_outputs && reversed_finding.is_none() {
@@ -83,6 +87,15 @@ pub fn compare(
         None => pass.check_comparable()?,
     }
     Ok(())
+}
+
+/// Returns the reason why the outputs of a bolt depend on the timing of this run, if they do.
+fn dependence_on_timing(table: &OracleTable) -> Option<Skipped> {
+    if !table.refired_timers.is_empty() {
+        return Some(Skipped::EventTimeLost);
+    }
+    // Idle sources did not hold back the watermark, so results depend on when they resumed.
+    table.has_late_timer_input.then_some(Skipped::Overtaken)
 }
 
 /// Returns the first pair of rows in which two tables differ.

@@ -15,8 +15,10 @@ pub struct SinkResults {
     outputs: BTreeMap<u64, u64>,
     /// Rows by their fingerprint, if the outputs are changes to a table.
     rows: BTreeMap<u64, SmallVec<[CountedRow; 1]>>,
-    /// The row of each key, if the outputs are upserts.
-    upserted: BTreeMap<Vec<Value>, Vec<Value>>,
+    /// The row of each key, if the outputs are upserts; `None` after a retraction.
+    upserted: BTreeMap<Vec<Value>, Option<Vec<Value>>>,
+    /// Whether an output has retracted or replaced a row.
+    pub has_updates: bool,
     /// If set, it takes the place of `outputs`.
     pub(super) outputs_checksum: Option<TableChecksum>,
     /// If set, it takes the place of `rows`.
@@ -61,16 +63,19 @@ impl SinkResults {
     /// Applies an output to the table, as the change that it is to `reference`.
     pub fn apply_output(&mut self, reference: &dyn WholeInput, output: &[Value]) {
         let (delta, row) = reference.change(output);
+        self.has_updates |= delta < 0;
         if let Some(checksum) = &mut self.rows_checksum {
             return checksum.add(delta, fingerprint(row));
         }
         let Some(key) = reference.upsert_key() else { return self.apply_change(delta, row) };
         let key: Vec<Value> = key.iter().map(|column| row[*column].clone()).collect();
-        if let Some(replaced) = self.upserted.remove(&key) {
+        if let Some(replaced) =
+            self.upserted.insert(key, (delta > 0).then(|| row.to_vec())).flatten()
+        {
+            self.has_updates |= replaced != row;
             self.apply_change(-1, &replaced);
         }
         if delta > 0 {
-            self.upserted.insert(key, row.to_vec());
             self.apply_change(1, row);
         }
     }
@@ -99,6 +104,11 @@ impl SinkResults {
     /// Returns the multiplicity of each row.
     pub fn counts(&self) -> BTreeMap<Vec<Value>, i64> {
         self.rows.values().flatten().cloned().collect()
+    }
+
+    /// Returns the upsert keys whose last change is a retraction.
+    pub fn deleted_keys(&self) -> BTreeSet<Vec<Value>> {
+        self.upserted.iter().filter(|(_, row)| row.is_none()).map(|(key, _)| key.clone()).collect()
     }
 
     pub fn multiplicity(&self, row: &[Value]) -> i64 {

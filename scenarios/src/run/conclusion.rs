@@ -18,7 +18,8 @@ use super::{baseline, programs, sink_rows, upgrade, warnings};
 use crate::outcome::rows::RowRecording;
 use crate::outcome::{Cause, InputFacts, RunOutcome, Unjudged, Verdict, Why};
 
-pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
+/// Judges a run that has ended. `origin` is the setup that repeats it, if it has one.
+pub(super) fn final_checks(run: &mut TopologyRun, origin: Option<&Setup>) -> RunOutcome {
     if run.cluster.setup.cannot_start() {
         return outcome(run, Vec::new(), None);
     }
@@ -53,7 +54,7 @@ pub(super) fn final_checks(run: &mut TopologyRun) -> RunOutcome {
     inspect::inspect_database(cluster, faults, progress.complete_at.is_some());
     warnings::sample_watermarks(event_times, cluster);
     cluster.world.watcher_mut().checkers.finish();
-    sink_rows::compare_with_whole_input(cluster);
+    sink_rows::compare_with_whole_input(cluster, origin);
     inspect::inspect_leaks(cluster);
     let is_last = true;
     cluster.sample_gauges(is_last);
@@ -111,6 +112,7 @@ pub(super) fn outcome(
         components: observer.metrics.component_facts(&run.load),
         errors: observer.checkers.errors(),
         duplicates: observer.checkers.recovery.duplicates(),
+        results: observer.checkers.whole_input.results.clone(),
         reopened: observer.checkers.recovery.reopened_windows(),
         late,
         leaders: observer.metrics.leaders.facts(&observer.protocols.leadership),
@@ -166,6 +168,8 @@ pub(super) fn outcome(
     } else if let Some(violations) = sink_rows::check_expected_rows(cluster, progress, &mut outcome)
     {
         outcome.verdict = Verdict::Broken { violations };
+    } else if let Some(why) = sink_rows::lack_of_rows(cluster, &outcome) {
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
     } else if outcome.is_vacuous() {
         outcome.verdict = Verdict::CouldNotJudge(Unjudged::vacuous());
     } else {

@@ -6,7 +6,7 @@ use stormglass_api::component::Record;
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::{InputLog, PartitionEnd, PartitionLog};
 use stormglass_api::planted::PlantedBug;
-use stormglass_api::topology::Topology;
+use stormglass_api::topology::{ComponentKind, Topology};
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{Guarantee, InputSource, Metric, Scenario};
@@ -238,8 +238,14 @@ impl Setup {
         let hands_over = self.record.snapshots || !self.plan.operations.is_empty();
         self.log.len() >= MIN_RECORDS_FOR_CHECKSUMS
             && !(self.record.tables || hands_over || self.compares_visible_rows())
+            && !self.evaluates_queries()
             && self.savepoint.is_none()
             && self.upgrade.is_none()
+    }
+
+    /// Whether SQL sinks keep their rows, to be compared with their meaning.
+    fn evaluates_queries(&self) -> bool {
+        self.topology.is_sql() && (self.record.tables || self.scenario.audits_all(self.log.len()))
     }
 
     /// Whether all rows of at least one sink are needed.
@@ -272,7 +278,11 @@ impl Setup {
         // The upsert sink of a script can keep rows that a failed attempt wrote.
         let has_upserts = self.scenario.origin.script().is_some()
             && self.scenario.topology.sinks.values().any(|delivery| delivery.is_keyed());
-        self.topology.whole_input().is_some() && (!has_oracle || has_upserts)
+        let shows_replays = self.evaluates_queries()
+            && self.topology.sinks().any(|sink| {
+                matches!(sink.kind, ComponentKind::Sink(delivery) if !delivery.is_transactional())
+            });
+        self.topology.whole_input().is_some() && (!has_oracle || has_upserts || shows_replays)
     }
 
     /// Creates a recorder of the requested and expected rows; `None` if no rows are needed.

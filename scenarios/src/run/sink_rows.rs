@@ -1,6 +1,7 @@
 //! Compares the rows that the sinks of a run publish with the expected ones.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
@@ -8,21 +9,24 @@ use stormglass_api::value::Value;
 use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_connectors::kafka::joined::TopicContents;
 use stormglass_format::budget::Name;
-use stormglass_format::scenario::Guarantee;
-use stormglass_inputs::rows::{ExpectedRows, RowDifference, RowField};
+use stormglass_format::scenario::{AuditScope, Guarantee};
+use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowDifference, RowField};
 use stormglass_sim::node::NodeId;
+use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Subject, Violation};
 
+use super::Run;
 use super::cluster::SimulatedCluster;
-use super::setup::Setup;
+use super::setup::{RecordOptions, Setup};
 use super::termination::Progress;
 use crate::checkers::whole_input::RunEnd;
-use crate::outcome::RunOutcome;
+use crate::outcome::results::{DeviationCause, ResultFacts};
 use crate::outcome::rows::SinkRows;
+use crate::outcome::{RunOutcome, Why};
 
 /// Compares the tables of the sinks with those that the topology computes from the whole input.
-pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster) {
+pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster, origin: Option<&Setup>) {
     let Setup { topology, plan, savepoint, .. } = &*cluster.setup;
     let visible = cluster.setup.compares_visible_rows().then(|| cluster.rows());
     let outputs = |sink: &Component| visible_outputs(topology, sink, visible.as_ref()?);
@@ -35,7 +39,28 @@ pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster) {
         restarts: generations.saturating_sub(1).max(savepoint.is_some().into()),
         replayed: observer.metrics.flow_facts(kernel_events, late).replayed,
         outputs: &outputs,
+        without_expiry: &|| origin.and_then(results_without_expiry).unwrap_or_default(),
     });
+}
+
+fn results_without_expiry(origin: &Setup) -> Option<Vec<ResultFacts>> {
+    let lasting = JobOracle::of(&origin.topology)?.without_expiry(&origin.topology);
+    let record = RecordOptions { tables: true, ..RecordOptions::default() };
+    let mut setup =
+        Setup { topology: Arc::new(lasting), record, fail_fast: false, ..origin.clone() };
+    Arc::make_mut(&mut setup.scenario).audit = AuditScope::All;
+    Some(Run::start(setup).finish().results)
+}
+
+/// Returns the reason not to judge a script that has run to its end without a row for any sink.
+pub(super) fn lack_of_rows(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Option<Why> {
+    let Setup { scenario, topology, expected, savepoint, .. } = &*cluster.setup;
+    let is_whole_run =
+        savepoint.is_none() && outcome.skipped(CheckKind::WholeInput) != Some(&Skipped::Unfinished);
+    let is_silent = outcome.published.values().all(|rows| *rows == 0);
+    let sink = Name(topology.sinks().next()?.name.to_string());
+    (scenario.origin.script().is_some() && is_whole_run && is_silent && expected.is_empty())
+        .then_some(Why::NoRows { records: outcome.flow.records, sink })
 }
 
 /// Lists the checks of expected rows as skipped if the verdict was decided before them.
@@ -87,6 +112,11 @@ fn row_difference(
     let sink = cluster.setup.topology.find(&expected.sink).expect("the sink was checked");
     let rows = recorder.rows_of(sink.id).expect("each sink has a recorder");
     let mut difference = expected.compare(&rows.counts());
+    let result = outcome.results.iter().find(|result| result.sink == expected.sink);
+    if let Some(table) = result.and_then(|result| without_repeated_outputs(rows, result)) {
+        let (lasting, none) = (expected.compare(&table), RowDifference::default());
+        return Ok((difference != none && lasting != none).then_some(lasting));
+    }
     let RunOutcome { duplicates, flow, .. } = outcome;
     let guarantee = cluster.setup.scenario.guarantee;
     // A queue can receive a duplicate over a new connection, without any replay.
@@ -111,6 +141,29 @@ fn row_difference(
         }),
         false => Ok(Some(difference)),
     }
+}
+
+/// Returns the table of a SQL sink without the legal effects of replays, which the verdict names.
+/// `None` if these cannot be told from the other rows.
+fn without_repeated_outputs(
+    rows: &SinkRows,
+    result: &ResultFacts,
+) -> Option<BTreeMap<PublishedRow, i64>> {
+    let (mut table, fields) = (rows.counts(), Arc::from(&rows.fields[..]));
+    for deviation in &result.deviations {
+        match deviation.cause {
+            DeviationCause::InexactProcessing => return None,
+            DeviationCause::RepeatedOutputs => {
+                for (values, surplus) in &deviation.rows {
+                    let row =
+                        PublishedRow { values: values[..].into(), fields: Arc::clone(&fields) };
+                    *table.entry(row).or_default() -= surplus;
+                }
+            }
+            _ => {}
+        }
+    }
+    Some(table)
 }
 
 fn visible_outputs(

@@ -1,14 +1,13 @@
-//! Finds the first step and the first table that differ from the expected ones.
+//! Finds the first step that differs from the expected one.
 
 use std::collections::BTreeMap;
 
 use stormglass_api::ids::{Generation, TaskId};
-use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::step::{SnapshotScope, StepKind, TaskStep};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
-use stormglass_verdict::expectations::{Expectations, TableDifference};
+use stormglass_verdict::expectations::Expectations;
 
 /// A step in which a task differs from the oracle, though all its inputs so far were right.
 #[derive(Clone, Debug)]
@@ -141,28 +140,4 @@ pub(super) fn first_divergence(
 /// Whether the task decides to take the step. The oracle takes all others because the task did.
 const fn is_follow_up(step: &TaskStep) -> bool {
     matches!(step.kind, StepKind::Timer { .. } | StepKind::Advance { .. } | StepKind::Mark(_))
-}
-
-/// Compares the changes that bolts emitted in `steps` with their expected tables.
-pub(super) fn compare_stages(
-    topology: &Topology,
-    steps: &[&TaskStep],
-    expected: &Expectations,
-) -> Vec<TableDifference> {
-    let compare = |component: &Component| {
-        // By row: the expected and the actual number of copies.
-        let mut copies = BTreeMap::<Vec<Value>, [i64; 2]>::new();
-        for row in expected.stages.get(&component.id)? {
-            copies.entry(row.clone()).or_default()[0] += 1;
-        }
-        let own = steps.iter().filter(|step| topology.component_of(step.task).id == component.id);
-        let emitted = own.flat_map(|step| &step.emitted);
-        for (_, values) in emitted.filter(|(stream, _)| Some(*stream) == component.default_stream) {
-            let values = shown_values(topology, component, values);
-            let (delta, row) = RowKind::count(&values);
-            copies.entry(row.to_vec()).or_default()[1] += delta;
-        }
-        Some(TableDifference::new(component.id, copies))
-    };
-    topology.in_order().filter_map(compare).collect()
 }

@@ -261,16 +261,6 @@ impl TraceRecorder {
         let is_whole = trace.full_at.is_none();
         trace.divergence = difference::first_divergence(&steps, is_whole, expected)
             .or_else(|| difference::first_altered_restore(&steps));
-        if is_whole && !trace.is_resumed && expected.has_room() {
-            // Compare only steps that no restart has undone: the oracle's, or a first generation's.
-            if !expected.steps.is_empty() {
-                let lasting = Vec::from_iter(&expected.steps);
-                trace.tables.extend(difference::compare_stages(topology, &lasting, expected));
-            } else if steps.iter().all(|(_, step)| step.generation == Generation(1)) {
-                let lasting = Vec::from_iter(steps.iter().map(|(_, step)| *step));
-                trace.tables.extend(difference::compare_stages(topology, &lasting, expected));
-            }
-        }
         trace.tables.extend(expected.sinks.iter().cloned());
         let feeds_sink = |step: &&TaskStep| {
             let mut subscribers = topology.subscribers(topology.component_of(step.task).id);

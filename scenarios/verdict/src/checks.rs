@@ -26,8 +26,8 @@ pub enum CheckKind {
     AnyOrder,
     /// The table of a sink equals the one that is computed from the whole input without bolts.
     WholeInput,
-    /// The table also equals a naive evaluation of the query, which does not use the planner.
-    Definition,
+    /// The plan of a query gives its meaning in a control run: without expiry, late rows or faults.
+    Plan,
     /// The table of a sink equals the file of expected rows that the scenario names.
     ExpectedRows,
     /// The sinks of a job with child processes have the rows of the run without faults.
@@ -81,8 +81,6 @@ named! {
     AlreadyDecided = "already-decided": "the run is broken or not judged",
     /// The input is endless, so the final watermark never arrives.
     Endless = "endless": "the input is endless, so some results still wait for event time",
-    /// Windows opened again after a restart.
-    Reopened = "reopened": "windows opened again, because event time began anew after a restart",
     /// After a restart without event time, bolts cannot tell which records are late.
     EventTimeLost = "event-time-lost":
         "event time began anew after a restart (`checkpoint.event-time`), so late records may \
@@ -98,8 +96,10 @@ named! {
     InputRemoved = "input-removed": "a queue has removed records that the job may not have read",
     /// An upgrade has changed the job.
     Upgraded = "upgraded": "two different jobs have each processed a part of the input",
-    /// Compaction removed records that may have been late.
-    Compacted = "compacted": "it is unknown which of the compacted records would have been late",
+    /// The input has too many records for a naive evaluation, and nothing suggests wrong rows.
+    LargeInput { records: u64 } = "large-input":
+        "the input is large, so the plan was checked on its first {records:record}; `--audit all` \
+        compares all rows",
     /// Effects were repeated or lost, as the guarantee allows.
     EffectsRepeated { restarts: u64, replayed: u64 } = "effects-repeated":
         "after {restarts:restart} and {replayed:replayed record} the guarantee allows other \
@@ -114,9 +114,6 @@ named! {
         "the service lists no `rows`, so outputs that it drops after their commit are not found",
     /// A fault may have destroyed rows of the service.
     DiskDamaged = "disk-damaged": "a fault has damaged the disk of the service",
-    /// The table differs because of a hazard that the scenario allows.
-    HazardAllowed { hazard: Name, rows: u64 } = "hazard-allowed":
-        "the allowed hazard {hazard} made {rows:row} wrong",
     /// An operator has restored a state that no known inputs explain, as after an upgrade that
     /// changes it. Its other keys are audited.
     UnknownState { bolt: Name, key: OutputRow } = "unknown-state":

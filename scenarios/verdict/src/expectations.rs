@@ -1,6 +1,6 @@
 //! The steps and tables that the oracles expect, kept in a traced run to explain a difference.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use stormglass_api::ids::ComponentId;
 use stormglass_api::value::Value;
@@ -38,8 +38,6 @@ pub struct Expectations {
     bytes: u64,
     /// Expected outputs that a finding names by their fingerprints.
     pub outputs: Vec<Vec<Value>>,
-    /// The expected tables of bolts.
-    pub stages: BTreeMap<ComponentId, Vec<Vec<Value>>>,
     pub sinks: Vec<TableDifference>,
 }
 
@@ -59,7 +57,6 @@ impl Expectations {
 /// The difference of a table from its reference. Each copy of a row is listed.
 #[derive(Clone, Debug)]
 pub struct TableDifference {
-    /// A sink, or a bolt whose changes add up to the table.
     pub component: ComponentId,
     pub missing: Vec<Vec<Value>>,
     pub surplus: Vec<Vec<Value>>,

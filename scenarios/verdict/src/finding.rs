@@ -402,17 +402,19 @@ findings! {
         = "table-differs":
         "the changes that {component} published make another table than the whole input at once: \
         {rows:row} wrong, such as {example|one too many}",
-    /// The job agrees with its plan evaluated at once, but not with the query as it is written.
-    DefinitionDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> }
-        = "definition-differs":
-        "{component} published what the plan computes, but the query as it is written gives \
-        another table: {rows:row} wrong, such as {example|one too many}. This is a defect of \
-        Stormglass: please report it",
+    /// The control run of a query differs from its meaning.
+    PlanDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> } = "plan-differs":
+        "without expiry, late rows and faults, {component} gets another table than its query \
+        means: {rows:row} wrong, such as {example|one too many}. This is a defect of Stormglass: \
+        please report it",
 
     [OperatorEqualsSpecification]
     /// A step of a built-in operator differs from its specification.
     OperatorDiffers { task: TaskId, difference: UserText, root: Option<Root> } = "operator-differs":
         "{task} {difference}{root:, on a tuple of *|}",
+    /// An operator differs from its specification in the control run.
+    ControlStepDiffers { step: UserText } = "control-step-differs":
+        "in a run without expiry, late rows and faults, {step}",
 
     [Repeatable]
     /// A restarted bolt gives a different result than a copy that was not restarted.

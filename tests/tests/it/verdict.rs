@@ -13,6 +13,7 @@ use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
+use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
@@ -100,7 +101,7 @@ fn a_wrong_table_is_found_under_every_mechanism() {
 }
 
 #[test]
-fn after_repeated_records_only_a_job_without_state_is_compared() {
+fn after_repeated_records_the_control_run_checks_the_plan() {
     let records: String = (0..100).map(|n| format!("{}\n", n % 7)).collect();
     for settings in AT_LEAST_ONCE {
         let run = |select: &str| {
@@ -111,20 +112,19 @@ fn after_repeated_records_only_a_job_without_state_is_compared() {
         };
         assert!(run("SELECT k + 1 FROM t").checked(CheckKind::WholeInput), "{settings:?}");
         let counts = run("SELECT k, COUNT(*) FROM t GROUP BY k");
-        let skipped = counts.skipped(CheckKind::WholeInput);
-        assert!(matches!(skipped, Some(Skipped::EffectsRepeated { .. })), "{skipped:?}");
+        for deviation in &counts.results[0].deviations {
+            assert_eq!(deviation.cause, DeviationCause::InexactProcessing);
+            assert!(counts.checked(CheckKind::Plan), "{settings:?}");
+        }
     }
 }
 
 #[test]
-fn a_result_that_depends_on_the_order_of_arrival_says_so() {
+fn a_result_that_depends_on_the_order_of_arrival_is_compared() {
     let sql = "CREATE TABLE t (k INT, v INT); SELECT k, LAST_VALUE(v) FROM t GROUP BY k";
     let outcome = query(sql, "1,1\n1,2\n", &[], "", 0).run();
     assert_holds(&outcome);
-    let Some(Skipped::Abstained { reason }) = outcome.skipped(CheckKind::WholeInput) else {
-        panic!("{:?}", outcome.checks)
-    };
-    assert!(reason.0.contains("order of arrival: LAST_VALUE"), "{reason}");
+    assert_eq!((outcome.results[0].cells, &outcome.results[0].deviations[..]), (2, &[][..]));
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn disordered(seed: u64) -> String {
 }
 
 #[test]
-fn only_a_retraction_that_changes_a_session_prevents_the_comparison() {
+fn sessions_with_retractions_are_compared() {
     const SQL: &str = "
         CREATE TABLE a (k INT, v INT, t TIMESTAMP(3), WATERMARK FOR t AS t - INTERVAL '1' HOUR)
             WITH ('changelog-mode' = 'all');
@@ -200,25 +200,20 @@ fn only_a_retraction_that_changes_a_session_prevents_the_comparison() {
         SELECT k, window_start, window_end, SUM(v) FROM TABLE(SESSION(TABLE b PARTITION BY k,
             DESCRIPTOR(t), INTERVAL '5' SECOND)) GROUP BY k, window_start, window_end";
     // Key 1 has sessions with rows at 10 s and 12 s, and at 20 s.
-    for (key, value, second, is_compared) in [
-        (1, 1, 11, true),
-        (1, 1, 40, true),
-        (2, 1, 16, true),
-        (1, 0, 16, true),
-        (1, 1, 16, false),
-        (1, 1, 22, false),
-    ] {
+    for (key, value, second) in
+        [(1, 1, 11), (1, 1, 40), (2, 1, 16), (1, 0, 16), (1, 1, 16), (1, 1, 22)]
+    {
         let kept = [10, 12, 20].map(|at| format!("+I,1,1,2026-01-01 00:00:{at}\n")).concat();
         let row = format!("{key},{value},2026-01-01 00:00:{second}");
         let outcome = query(SQL, &format!("{kept}+I,{row}\n-D,{row}\n"), &[], "", 1).run();
         assert_holds(&outcome);
-        assert_eq!(outcome.checked(CheckKind::WholeInput), is_compared, "{row}");
+        assert!(outcome.checked(CheckKind::WholeInput), "{row}");
     }
 }
 
 /// `LATE_ROWS=100` tries more inputs.
 #[test]
-fn late_rows_are_left_out_of_the_comparison() {
+fn late_rows_explain_their_differences() {
     for seed in range_from_env("LATE_ROWS", 0..2) {
         for (number, select) in (seed as usize..).zip(TIMED_QUERIES) {
             let (sql, settings) =
@@ -428,15 +423,15 @@ fn expected_rows_are_among_the_checks() {
 }
 
 #[test]
-fn without_event_time_in_checkpoints_only_input_in_order_is_compared() {
+fn without_event_time_in_checkpoints_only_late_rows_change_the_result() {
     let sql = format!("{TIMED_TABLES}{}", TIMED_QUERIES[14]);
     let run =
         |records: &str| query(&sql, records, &["checkpoint.event-time=false"], CRASH, 0).run();
     let in_order: String = (10..60).map(|n| format!("a,1,{n},2026-01-01 00:00:{n}\n")).collect();
     let (ordered, late) = (run(&in_order), run(&disordered(0)));
     [&ordered, &late].into_iter().for_each(assert_holds);
-    assert!(ordered.checked(CheckKind::WholeInput), "{:?}", ordered.checks);
-    assert!(matches!(late.uncompared(), Some(Skipped::EventTimeLost | Skipped::Reopened)));
+    assert_eq!(ordered.results[0].deviations, []);
+    assert_eq!(late.results[0].deviations[0].cause, DeviationCause::LateRows);
 }
 
 /// Regression: a bolt that had lost the last watermark of a finished source published none of its

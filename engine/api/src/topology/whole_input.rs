@@ -1,8 +1,8 @@
 //! References that compute the table of a sink from the whole input.
 
-use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::any::Any;
 use core::fmt;
 
 use stormglass_sim::hash::Mixer;
@@ -11,13 +11,13 @@ use crate::component::Record;
 use crate::ids::{Partition, Root};
 use crate::log::PartitionLog;
 use crate::time::{BEGINNING, LateTuple};
-use crate::value::{Value, fingerprint};
+use crate::value::Value;
 
 /// Independent reference implementation of a topology: computes the published result from the whole
 /// input at once, without the bolts. The sink's outputs are treated as changes to a table.
 ///
 /// A run is broken if the tables differ, or if one of these methods panics.
-pub trait WholeInput: fmt::Debug + Send + Sync {
+pub trait WholeInput: Any + fmt::Debug + Send + Sync {
     /// Returns the change of a row's count that an output of the sink causes, and that row.
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]);
     /// Returns the key columns of the table if outputs are upserts: each then replaces or deletes
@@ -43,50 +43,18 @@ pub trait WholeInput: fmt::Debug + Send + Sync {
         run.with_records(|input| self.rows(input))
             .ok_or_else(|| "the topology's check returned no rows".to_string())
     }
-    /// Returns the same table by a naive evaluation, for a [`WholeInput::table`] that shares code
-    /// with the job. Both are compared. An error is the reason why it does not apply to this run.
-    fn by_definition(&self, _run: &WholeRun<'_>) -> Option<Result<Vec<Vec<Value>>, String>> {
-        None
-    }
-    /// Whether a [`WholeInput::checksum`] decides the comparison, because there is no upsert key
-    /// and [`WholeInput::wrong_rows`] finds none. A large run then does not keep its table.
+    /// Whether a [`TableChecksum`] can stand for the table, because there is no upsert key. A large
+    /// run then does not keep its rows.
     fn has_checksum(&self) -> bool {
         false
-    }
-    /// Returns the checksum of [`WholeInput::table`]. Override it to avoid holding all rows.
-    ///
-    /// # Errors
-    /// As [`WholeInput::table`].
-    fn checksum(&self, run: &WholeRun<'_>) -> Result<TableChecksum, String> {
-        let mut checksum = TableChecksum::default();
-        self.table(run)?.iter().for_each(|row| checksum.add(1, fingerprint(row)));
-        Ok(checksum)
     }
     /// Whether any sink's reference reads [`ReadRecord::watermark`], which takes memory per tuple.
     fn reads_watermarks(&self) -> bool {
         true
     }
-    /// Returns the rows that are certainly wrong in a table for which [`WholeInput::table`] has no
-    /// answer. `found` has the number of copies of each row.
-    fn wrong_rows(
-        &self,
-        _run: &WholeRun<'_>,
-        _found: &BTreeMap<Vec<Value>, i64>,
-    ) -> Vec<Vec<Value>> {
-        Vec::new()
-    }
-    /// Returns the table that the tuples of a spout or bolt must add up to, if that is known. An
-    /// explanation finds the first wrong component by it. Rows are as [`WholeInput::label`] shows.
-    fn table_of(&self, _component: &str, _run: &WholeRun<'_>) -> Option<Vec<Vec<Value>>> {
-        None
-    }
     /// Returns a field of a component's tuples as people know it: its name, and `value` formatted.
     fn label(&self, _component: &str, _field: usize, _value: &Value) -> Option<(&str, Value)> {
         None
-    }
-    /// Returns the causes in the job itself by which the table can be wrong in this run.
-    fn hazards(&self, _run: &WholeRun<'_>) -> Vec<RunHazard> {
-        Vec::new()
     }
     /// Returns the reference for one sink, if sinks differ in their columns or keys. The table of
     /// such a sink is computed, whatever [`WholeInput::sinks`] returns.
@@ -98,16 +66,6 @@ pub trait WholeInput: fmt::Debug + Send + Sync {
     fn sinks(&self) -> &[&str] {
         &[]
     }
-}
-
-/// A cause of wrong rows that lies in the way a SQL job is written, and not in the engine.
-#[derive(Clone, Debug)]
-pub struct RunHazard {
-    /// The name by which users allow it.
-    pub name: &'static str,
-    /// Position in the text of the job, in bytes.
-    pub offset: usize,
-    pub cause: String,
 }
 
 /// The input of a finished run, for a [`WholeInput`].

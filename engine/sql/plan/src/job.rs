@@ -78,6 +78,8 @@ pub struct Job {
     /// The settings at the last insert.
     pub settings: ScriptSettings,
     pub version: FlinkVersion,
+    /// Whether each time to live is longer than any run, to find the rows that expiry changes.
+    pub suspends_expiry: bool,
 }
 
 impl Insert {
@@ -95,8 +97,13 @@ impl Insert {
 impl Job {
     /// Returns the job of these inserts, with its tables fitted to their use.
     pub(crate) fn new(tables: &[Table], inserts: Vec<Insert>, version: FlinkVersion) -> Job {
-        let mut job =
-            Job { tables: tables.to_vec(), settings: merged_settings(&inserts), inserts, version };
+        let mut job = Job {
+            tables: tables.to_vec(),
+            settings: merged_settings(&inserts),
+            inserts,
+            version,
+            suspends_expiry: false,
+        };
         let used_columns = job.prune_columns();
         for (at, used) in used_columns.into_iter().enumerate() {
             job.fit_watermark(at);

@@ -136,7 +136,7 @@ impl Coverage for JobCoverage {
     fn caveats(&self, tally: &Tally) -> Vec<(u64, &'static str)> {
         let runs = |name: &&str| tally.warnings.get(*name).map_or(0, |warning| warning.seeds);
         let allowed = runs(&"hazard-allowed");
-        let uncompared = Skipped::NAMES.iter().map(runs).sum::<u64>() - allowed;
+        let uncompared = Skipped::NAMES.iter().map(runs).sum();
         vec![
             (uncompared, "with a result that was not compared"),
             (allowed, "with an allowed hazard"),

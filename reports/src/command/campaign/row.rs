@@ -83,7 +83,9 @@ pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, registry: &Regi
             proofs: unjudged.proofs.iter().map(describe_proof).collect(),
         }),
     };
-    let has_warnings = !outcome.warnings.is_empty() || outcome.uncompared().is_some();
+    let has_warnings = !outcome.warnings.is_empty()
+        || outcome.uncompared().is_some()
+        || outcome.allowed_hazards().next().is_some();
     let counts = serde_json::to_value(RunCounts::new(outcome)).and_then(serde_json::from_value);
     RunRow {
         scenario: outcome.scenario.clone(),

@@ -4,7 +4,6 @@ use std::collections::{BTreeSet, VecDeque};
 
 use serde::Serialize;
 use stormglass_api::ids::ComponentId;
-use stormglass_api::topology::HIDDEN_FIELD;
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::step::TaskStep;
 use stormglass_scenarios::trace::difference::StepDivergence;
@@ -67,26 +66,19 @@ pub(crate) fn paired(table: &TableDifference) -> Vec<[Option<&Vec<Value>>; 2]> {
 impl LifeWriter<'_> {
     /// Returns the wrong tables of sinks, and then the first component that differs.
     pub(crate) fn differences(&self) -> Vec<Difference> {
-        let tables = wrong_tables(self.trace, self.outcome);
-        let (sinks, bolts): (Vec<_>, Vec<_>) =
-            tables.iter().partition(|table| self.names.is_sink(table.component));
+        let sinks = wrong_tables(self.trace, self.outcome);
         let mut listed = Vec::from_iter(sinks.iter().map(|table| self.table(table)));
         if let Some(divergence) = &self.trace.divergence {
             listed.extend(self.divergence(divergence));
         } else if let Some(sink) = sinks.first() {
-            let wrong = bolts.first().unwrap_or(sink);
-            let mut first = Difference { sentence: self.first_wrong(wrong), ..self.table(wrong) };
-            // The rows of the sink are shown already.
-            if (&wrong.missing, &wrong.surplus) == (&sink.missing, &sink.surplus) {
-                first.pairs.clear();
-            }
-            listed.push(first);
+            let (sentence, pairs) = (self.origin_of_rows(sink), Vec::new());
+            listed.push(Difference { sentence, pairs, ..self.table(sink) });
         }
         listed
     }
 
-    /// Returns the bolts before a wrong table that were not compared with a table, last first.
-    fn uncompared_before(&self, table: &TableDifference) -> Vec<&str> {
+    /// Returns the bolts before a wrong table, last first.
+    fn bolts_before(&self, table: &TableDifference) -> Vec<&str> {
         let (topology, lineage) = (&self.trace.topology, &self.finder.lineage);
         // Of the inputs of a sink, only those count that have sent a wrong row.
         let writes = table.surplus.iter().flat_map(|row| lineage.writes_of(table.component, row));
@@ -97,10 +89,9 @@ impl LifeWriter<'_> {
             for input in &topology.component(id).inputs {
                 let from = topology.component(input.from);
                 let is_bolt = !from.inputs.is_empty();
-                let is_compared = self.trace.tables.iter().any(|table| table.component == from.id);
                 let is_sender =
                     id != table.component || senders.is_empty() || senders.contains(&from.id);
-                if is_bolt && is_sender && !is_compared && !bolts.contains(&from.name.as_str()) {
+                if is_bolt && is_sender && !bolts.contains(&from.name.as_str()) {
                     bolts.push(&from.name);
                     pending.push(from.id);
                 }
@@ -109,31 +100,24 @@ impl LifeWriter<'_> {
         bolts
     }
 
-    /// Names the components that can have made a table wrong: its own, and uncompared ones.
-    fn first_wrong(&self, table: &TableDifference) -> String {
-        let (wrong, unknown) = (table.component, self.uncompared_before(table));
+    /// Names the components that can have made a table wrong.
+    fn origin_of_rows(&self, table: &TableDifference) -> String {
+        let (wrong, unknown) = (table.component, self.bolts_before(table));
         let (name, others) = (self.names.component(wrong), unknown.join(", "));
         let has_no_origin = |row: &Vec<Value>| {
             self.trace.full_at.is_none() && self.finder.of_wrong_row(wrong, row).events.is_empty()
         };
-        match (self.names.is_sink(wrong), unknown.len()) {
-            (false, 0) => format!("{name} is the first component whose output differs."),
-            (false, _) => format!(
-                "{name} is the first component whose output is known to differ. Not compared \
-                 before it: {others}."
-            ),
-            (true, _)
-                if table.surplus.is_empty() && table.missing.first().is_some_and(has_no_origin) =>
-            {
+        match unknown.len() {
+            _ if table.surplus.is_empty() && table.missing.first().is_some_and(has_no_origin) => {
                 "No source has emitted the values of the first missing row.".to_string()
             }
-            (true, 0) => format!("No bolt before {name} differs from what the job defines."),
-            (true, 1) => format!("The rows come from {others}."),
-            (true, _) => format!("The rows come from these bolts, last first: {others}."),
+            0 => format!("No bolt before {name} differs from what the job defines."),
+            1 => format!("The rows come from {others}."),
+            _ => format!("The rows come from these bolts, last first: {others}."),
         }
     }
 
-    /// Returns the names of the columns of a sink's or a bolt's table.
+    /// Returns the names of the columns of a sink's table.
     fn columns(&self, component: ComponentId, row: &[Value]) -> Vec<String> {
         let name = self.names.component(component);
         // The inputs of a sink can have different fields.
@@ -143,18 +127,13 @@ impl LifeWriter<'_> {
             Some(same) => Some(&*same.fields),
             None => tables.find(|rows| rows.fields.len() == row.len()).map(|rows| &*rows.fields),
         };
-        let label = |at: usize| match sink {
-            Some(fields) => Some(fields[at].name.as_str()),
-            // Field 0 of a bolt's tuple is the kind of change.
-            None => Some(self.trace.topology.whole_input()?.label(name, at + 1, &Value::Null)?.0),
-        };
+        let label = |at: usize| sink.map(|fields| fields[at].name.as_str());
         (0..row.len()).map(|at| label(at).unwrap_or_default().to_string()).collect()
     }
 
     fn table(&self, table: &TableDifference) -> Difference {
         let row = |row: &Vec<Value>| {
             let cells = self.columns(table.component, row).into_iter().zip(row);
-            let cells = cells.filter(|(name, _)| name != HIDDEN_FIELD);
             let cell = |(name, value): (String, _)| {
                 format!("{name}{}{}", if name.is_empty() { "" } else { "=" }, self.value(value))
             };

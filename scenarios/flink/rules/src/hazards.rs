@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use stormglass_api::time::{LateKind, LateTuple};
 use stormglass_sim::units::Names;
 use stormglass_sql::physical::facts::{
     Caveat, CaveatKind, ExpiringState, PlannedJob, PlannedSink, StateContent,
@@ -274,17 +273,5 @@ impl PlanHazard {
         };
         let message = format!("in `{}`, {fault}", table.declared_name);
         PlanHazard::new(kind, sink, &table.location, &message, remedy)
-    }
-
-    /// Whether a run allows this cause: its operators must have reported expired state, and a table
-    /// that is looked up must have changed.
-    pub fn can_have_occurred(&self, reports: &[&LateTuple], changes_lookups: bool) -> bool {
-        (changes_lookups || !self.is_lookup)
-            && self.state.as_ref().is_none_or(|ExpiringState { bolt, content, .. }| {
-                let side = if let StateContent::JoinSide(side) = content { *side } else { 0 };
-                reports.iter().any(|report| {
-                    report.bolt == **bolt && report.kind == LateKind::ExpiredState(side as u8)
-                })
-            })
     }
 }

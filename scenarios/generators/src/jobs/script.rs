@@ -233,7 +233,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         };
         let has_key = sink.property == Property::HasKey;
         // Only with one row for each key does a sink with a key have one result.
-        if has_key && result == Fragment::NONE && draft.between(0, 2) > 0 {
+        let is_grouped = has_key && result == Fragment::NONE && draft.between(0, 2) > 0;
+        if is_grouped {
             query = draft
                 .expand("SELECT <<k, MAX(v)|MOD(k, 1000000), SUM(v)>>, 'x' FROM {r} GROUP BY k");
         }
@@ -250,6 +251,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
             false => (String::new(), Fragment::NONE),
         };
         hazards.extend([sink.hazard, result.hazard, conflict.hazard]);
+        hazards.extend((has_key && !is_grouped && clause.is_empty()).then_some("sink-key"));
         let columns = draft.expand("k INT, v <<INT|BIGINT>>, note <<STRING|VARCHAR(99)>>");
         script.statements.push(format!("CREATE TABLE s{number} ({columns}{rest});"));
         inserts += &format!("INSERT INTO s{number} {};\n", [query, clause].join(" ").trim_end());

@@ -1,4 +1,4 @@
-//! The part of a query that each component computes, for explanations.
+//! The columns that each component emits, for explanations.
 
 use stormglass_api::topology::HIDDEN_FIELD;
 use stormglass_api::value::Value;
@@ -12,27 +12,25 @@ use stormglass_sql_operators::stateless::Step;
 
 /// The rows that a component emits.
 #[derive(Clone, Debug)]
-pub struct Stage {
-    pub component: String,
-    pub relation: Relation,
+pub(crate) struct Stage {
+    pub(crate) component: String,
+    columns: Vec<Column>,
     /// Per column: whether it is no part of the query, such as an unread column of a table.
     hidden: Vec<bool>,
     /// Whether the values are formatted for a sink.
     is_formatted: bool,
-    /// Whether the changes add up to the relation, because none is left out.
-    pub adds_up: bool,
 }
 
 impl Stage {
     /// Returns the stage of a relation with the steps that the planner has added, unless their
     /// columns are unknown.
-    pub fn new(
+    pub(crate) fn new(
         component: &str,
         relation: &Relation,
         steps: &[Step],
         tables: &[Table],
     ) -> Option<Stage> {
-        let (mut relation, mut is_formatted, mut adds_up) = (relation.clone(), false, true);
+        let (mut relation, mut is_formatted) = (relation.clone(), false);
         for step in steps {
             let mut columns = relation.columns.clone();
             match step {
@@ -43,23 +41,25 @@ impl Stage {
                     columns.truncate(shown.len());
                     is_formatted = true;
                 }
-                Step::DropUpdateBefore => {
-                    adds_up = false;
-                    continue;
-                }
+                Step::DropUpdateBefore => continue,
                 Step::Filter(_) | Step::Enforce(_) => {}
                 _ => return None,
             }
             relation = relation.step(step.clone(), columns);
         }
         let hidden = if is_formatted { Vec::new() } else { hidden_columns(&relation, tables) };
-        Some(Stage { component: component.to_string(), hidden, relation, is_formatted, adds_up })
+        Some(Stage {
+            component: component.to_string(),
+            hidden,
+            columns: relation.columns,
+            is_formatted,
+        })
     }
 
     /// Returns the name and the formatted value of a field. The first is the kind of the change.
-    pub fn label(&self, field: usize, value: &Value) -> Option<(&str, Value)> {
+    pub(crate) fn label(&self, field: usize, value: &Value) -> Option<(&str, Value)> {
         let Some(at) = field.checked_sub(1) else { return Some(label_kind(value)) };
-        let (column, mut value) = (self.relation.columns.get(at)?, value.clone());
+        let (column, mut value) = (self.columns.get(at)?, value.clone());
         if !self.is_formatted {
             format_value(&mut value, column.ty);
         }

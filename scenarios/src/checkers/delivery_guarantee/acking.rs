@@ -734,8 +734,8 @@ impl RecoveryChecker for AckingChecker {
         Some(Pending::Acknowledgements { partition, done, records })
     }
 
-    fn has_removed_input(&self) -> bool {
-        self.has_dead_letters
+    fn has_removed_input(&self, spout: &Component) -> bool {
+        self.has_dead_letters && spout.source.kind == SourceKind::SharedQueue
     }
 
     fn in_flight(&self) -> u64 {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, CommitNumber, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
-use stormglass_api::topology::{ComponentKind, Delivery};
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
@@ -592,8 +592,8 @@ impl RecoveryChecker for BarrierChecker {
         self.oracle.is_upgraded
     }
 
-    fn has_removed_input(&self) -> bool {
-        self.oracle.has_removed_input()
+    fn has_removed_input(&self, spout: &Component) -> bool {
+        !self.oracle.removed[usize::from(spout.id.0)].is_empty()
     }
 
     fn has_finished(&self) -> bool {

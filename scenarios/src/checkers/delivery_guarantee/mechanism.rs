@@ -1,6 +1,7 @@
 //! Interface of the checkers for recovery mechanisms.
 
 use stormglass_api::ids::{CheckpointId, Partition};
+use stormglass_api::topology::Component;
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_reference::epochs::ReopenedWindow;
@@ -107,8 +108,8 @@ pub(crate) trait RecoveryChecker {
     fn is_upgraded(&self) -> bool {
         false
     }
-    /// Whether a queue has removed records that need not take effect, such as dead letters.
-    fn has_removed_input(&self) -> bool {
+    /// Whether the queue of a spout has removed records that need no effect, such as dead letters.
+    fn has_removed_input(&self, _spout: &Component) -> bool {
         false
     }
     /// Whether sources have read the whole input, and its effects are durable.

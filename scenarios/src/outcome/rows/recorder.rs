@@ -97,7 +97,7 @@ struct SinkRecorder {
     rows: SinkRows,
     delivery: Delivery,
     target: SinkTarget,
-    /// Positions of the key in the tuples, if a transactional sink gets upserts.
+    /// Positions of the key in the tuples, if the sink gets upserts.
     upsert_key: Option<Vec<u16>>,
     /// Maximum number of changes that are kept.
     limit: usize,
@@ -323,8 +323,7 @@ impl SinkRecorder {
         let upsert_key = topology.whole_input_of(sink).and_then(|whole| whole.upsert_key());
         SinkRecorder {
             // The first field of a tuple is the kind of the change.
-            upsert_key: (upsert_key.filter(|_| delivery.is_transactional()))
-                .map(|key| key.iter().map(|at| *at as u16 + 1).collect()),
+            upsert_key: upsert_key.map(|key| key.iter().map(|at| *at as u16 + 1).collect()),
             rows: SinkRows { sink: sink.name.to_string(), fields, ..SinkRows::default() },
             delivery,
             target,

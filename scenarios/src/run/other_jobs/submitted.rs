@@ -222,7 +222,10 @@ impl SubmittedRuns {
     pub(crate) fn final_checks(&mut self, first: &mut SimulatedCluster, outcome: &mut RunOutcome) {
         for (index, other) in self.0.iter_mut().enumerate() {
             let (submitted, killed) = other.with_world(first, index, |run| {
-                (conclusion::final_checks(run), run.cluster.world.watcher().checkers.killed_at())
+                (
+                    conclusion::final_checks(run, None),
+                    run.cluster.world.watcher().checkers.killed_at(),
+                )
             });
             let verdict = submitted.verdict.clone();
             outcome.children.add_run(&submitted.children);
@@ -271,6 +274,10 @@ impl SubmittedRun {
         };
         let named = |rows: SinkRows| SinkRows { sink: format!("{prefix}/{}", rows.sink), ..rows };
         outcome.rows.extend(submitted.rows.into_iter().map(named));
+        for mut result in submitted.results {
+            result.sink = format!("{prefix}/{}", result.sink);
+            outcome.results.push(result);
+        }
         // List only skipped checks: one that ran here would seem to cover the first topology.
         for facts in submitted.checks.into_iter().filter(|facts| facts.skipped.is_some()) {
             let part =

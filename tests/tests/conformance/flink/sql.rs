@@ -6,12 +6,15 @@ use serde_json::{Value as Json, json};
 use stormglass_api::component::Record;
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
-use stormglass_api::topology::{ReadPartition, WholeRun};
+use stormglass_api::topology::ReadPartition;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
 
 use crate::{Outcome, entries, ordered, root};
+use stormglass_sql_reference::run_oracle::JobOracle;
+use stormglass_sql_reference::schedule::visible_table;
+use stormglass_sql_reference::table_input::ReadOrder;
 use stormglass_sql_reference::with_reference;
 
 /// Intended deviations from Flink, as (text that identifies the query, rule). A rule applies only
@@ -181,7 +184,7 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         let values = row.iter().zip(&columns).map(|(value, (_, ty))| recorded_form(value, ty));
         [to_json(kind)].into_iter().chain(values).collect()
     };
-    let (mut changelog, mut read) = (Vec::new(), Vec::new());
+    let (mut changelog, mut outputs, mut read) = (Vec::new(), Vec::new(), Vec::new());
     let steps = order.len();
     let ends = (0..tables.len()).map(|at| (steps + 1, at, true));
     for (after, at, ends) in (1..).zip(order).map(|(n, at)| (n, at, false)).chain(ends) {
@@ -207,23 +210,21 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         result.map_err(|error| error.0)?;
         let published = harness.take_published();
         changelog.extend(published.iter().map(|row| (after, change(&row[0], &row[1..]))));
+        outputs.extend(published);
     }
     let input = topology.spouts().map(|spout| {
         let records =
             read.iter().filter(|entry| entry.0 == spout.name).map(|entry| entry.1.clone());
         ReadPartition::only(&spout.name, records)
     });
-    let (input, late) = (input.collect::<Vec<_>>(), harness.late());
-    let run = WholeRun { sink: "publish", input: &input, in_order: true, late: &late };
-    let batch_result = topology.whole_input().and_then(|whole| whole.table(&run).ok());
-    if let Some(rows) = batch_result {
-        let insert = |row: Vec<Value>| (0, change(&"+I".into(), &row));
-        let (batch, streamed) = (
-            materialize(&rows.into_iter().map(insert).collect::<Vec<_>>()),
-            materialize(&changelog),
-        );
-        if batch != streamed {
-            return Err(format!("all at once\n    got      {}", json!(batch)));
+    // The meaning knows no late rows.
+    if harness.late().is_empty() {
+        let query = &JobOracle::of(&topology).expect("it has a reference").sinks[0].query;
+        let meaning = query.meaning_of_run(&Vec::from_iter(input), ReadOrder::ByPartition);
+        let wrong =
+            meaning.map_err(|why| why.to_string())?.difference(&visible_table(&outputs, None));
+        if !wrong.is_empty() {
+            return Err(format!("the table differs from the meaning by {wrong:?}"));
         }
     }
     let columns = columns.iter().map(|(name, ty)| format!("{name} {ty}"));

@@ -60,6 +60,8 @@ pub struct PlannedSink {
     pub can_drop_updates: bool,
     /// Whether a replay with another order or timing of its inputs can write other keys.
     pub replay_can_differ: bool,
+    /// Whether the plan proves that no two rows share the upsert key.
+    pub has_unique_key: bool,
 }
 
 /// The rows that a component emits: those of a relation, after further steps.

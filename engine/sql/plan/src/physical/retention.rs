@@ -13,6 +13,8 @@ use super::PhysicalPlanner;
 use super::facts::{CaveatKind, ExpiringState, StateContent};
 use crate::relation::{Operator, Relation};
 
+const TEN_YEARS: Span = Span::secs(3_650 * 86_400);
+
 /// Whether an operator of the query can drop rows that a mini-batch holds behind the watermark.
 fn has_deadlines(relation: &Relation) -> bool {
     relation.any(&|part| match &part.operator {
@@ -44,7 +46,7 @@ impl PhysicalPlanner<'_> {
         let state = ExpiringState { bolt: String::new(), content, ttl, is_hint: hint.is_some() };
         self.add_caveat(CaveatKind::Expiry(state), location);
         self.is_order_sensitive = true;
-        Some(ttl)
+        Some(if self.job.suspends_expiry { ttl.max(TEN_YEARS) } else { ttl })
     }
 
     /// Names the bolt of the state that got a time to live since the last bolt was added.

@@ -180,6 +180,7 @@ impl<'a> PhysicalPlanner<'a> {
             has_updates,
             can_drop_updates,
             replay_can_differ,
+            has_unique_key: is_unique,
         }
     }
 }

@@ -11,7 +11,7 @@ use super::sinks::SinkInput;
 use crate::job::{Insert, Job};
 
 /// Builds the one topology that runs all inserts of a job.
-pub(crate) fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
+pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
     let Some(first) = job.inserts.first() else {
         return fail_at(&(0..0), "there is no INSERT and no query", "end with INSERT or SELECT");
     };

@@ -1,14 +1,17 @@
-//! Operators and the batch evaluation agree on inputs that are long enough for them to split their
-//! pages, settle rows, and find that they have settled some too early.
+//! Operators agree with their references on inputs that are long enough to split their pages.
 
 use stormglass_api::component::Record;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
-use stormglass_api::topology::{ReadPartition, TableChecksum, WholeRun};
+use stormglass_api::topology::{ReadPartition, TableChecksum};
 use stormglass_api::value::{Value, fingerprint};
+use stormglass_audit::auditor::SharedAuditor;
 use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
+use stormglass_sql_reference::run_oracle::JobOracle;
+use stormglass_sql_reference::schedule::visible_table;
+use stormglass_sql_reference::table_input::ReadOrder;
 use stormglass_sql_reference::with_reference;
 
 const ROWS: i64 = 6_000;
@@ -21,6 +24,7 @@ fn check(query: &str, is_late: bool) {
     let plan = SqlPlan::read(&format!("{table}; {query}")).unwrap();
     let topology = plan.plan("long").map(with_reference).unwrap().build().unwrap();
     let (mut harness, mut records) = (TopologyHarness::new(&topology), Vec::new());
+    let auditor = SharedAuditor::attach(&mut harness, stormglass_sql_audit::specification);
     for n in 0..ROWS {
         let delay = match is_late {
             true if n % 97 == 0 => 15_001,
@@ -35,19 +39,19 @@ fn check(query: &str, is_late: bool) {
         records.push(Record::new(Instant::ZERO, text));
     }
     harness.watermark("t", END).unwrap();
-    let oracle = topology.whole_input_of(topology.find("publish").unwrap()).unwrap();
-    let mut published = TableChecksum::default();
-    for (copies, row) in harness.take_published().iter().map(|tuple| oracle.change(tuple)) {
-        published.add(copies, fingerprint(row));
+    assert!(auditor.get().violation().is_none(), "{query}, late: {is_late}");
+    let published = visible_table(&harness.take_published(), None);
+    assert!(!published.is_empty(), "{query}");
+    if !is_late {
+        let (oracle, input) =
+            (JobOracle::of(&topology).unwrap(), [ReadPartition::only("t", records)]);
+        let meaning = oracle.sinks[0].query.meaning_of_run(&input, ReadOrder::ByPartition).unwrap();
+        assert_eq!(meaning.difference(&published), [].into(), "{query}");
     }
-    let (input, late) = ([ReadPartition::only("t", records)], harness.late());
-    let run = WholeRun { sink: "publish", input: &input, in_order: true, late: &late };
-    assert_ne!(published, TableChecksum::default(), "{query}");
-    assert_eq!(oracle.checksum(&run), Ok(published), "{query}, late: {is_late}");
 }
 
 #[test]
-fn settling_changes_no_result() {
+fn long_inputs_change_no_result() {
     let tumble = "TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' SECOND))";
     let hop = "TABLE(HOP(TABLE t, DESCRIPTOR(ts), INTERVAL '4' SECOND, INTERVAL '20' SECOND))";
     let grouped = |from| {

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
 use stormglass_api::test_driver::TopologyHarness;
-use stormglass_api::topology::{ReadPartition, WholeRun};
-use stormglass_api::value::Value;
+use stormglass_api::topology::ReadPartition;
 use stormglass_flink_rules::explanations;
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Instant;
 use stormglass_sql::{FlinkVersion, Script};
+use stormglass_sql_reference::run_oracle::JobOracle;
+use stormglass_sql_reference::schedule::visible_table;
+use stormglass_sql_reference::table_input::ReadOrder;
 use stormglass_sql_reference::with_reference;
 
 const TABLES: &str = "
@@ -105,7 +107,7 @@ const QUERIES: [&str; 14] = [
     "SELECT id, r, v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY v) r FROM a) WHERE r <= 2",
 ];
 
-/// Checks that a keyed sink ends with the rows of the batch evaluation.
+/// Checks that a keyed sink ends with the meaning of its query.
 fn check_sink(script: &Script, seed: u64) -> Result<(), String> {
     let topology = script.plan("job").map(with_reference).unwrap().build().unwrap();
     let (mut harness, records) = (TopologyHarness::new(&topology), changes(seed));
@@ -125,15 +127,10 @@ fn check_sink(script: &Script, seed: u64) -> Result<(), String> {
         }
     }
     harness.flush().unwrap();
-    let mut rows = BTreeMap::new();
-    for tuple in harness.take_published() {
-        let adds = tuple[0].as_str().is_some_and(|kind| kind.starts_with('+'));
-        rows.insert(tuple[1].clone(), adds.then(|| tuple[1..].to_vec()));
-    }
-    let rows: Vec<Vec<Value>> = rows.into_values().flatten().collect();
-    let run = WholeRun { sink: "keyed", input: &input, in_order: true, late: &[] };
-    let expected = topology.whole_input().unwrap().table(&run)?;
-    if rows == expected { Ok(()) } else { Err(format!("{rows:?}, not {expected:?}")) }
+    let rows = visible_table(&harness.take_published(), Some(&[0]));
+    let query = &JobOracle::of(&topology).unwrap().sinks[0].query;
+    let wrong = query.meaning_of_run(&input, ReadOrder::ByPartition).unwrap().difference(&rows);
+    if wrong.is_empty() { Ok(()) } else { Err(format!("{rows:?} differs by {wrong:?}")) }
 }
 
 #[test]

@@ -1,12 +1,10 @@
-//! Sliced windows give the rows of the general path, and the oracle agrees with both.
+//! Sliced windows give the rows of the general path, and the audit accepts both.
 
-use stormglass_api::component::Record;
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
-use stormglass_api::topology::{ReadPartition, WholeRun};
 use stormglass_api::value::Value;
+use stormglass_audit::auditor::SharedAuditor;
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_sim::time::Instant;
 use stormglass_sql::Script;
 use stormglass_sql_reference::with_reference;
 
@@ -23,7 +21,8 @@ fn run(query: &str, format: &str, start: i64) -> (Vec<Vec<Value>>, usize) {
     );
     let script = Script::parse(&text, &FlinkOptions::default().for_script()).unwrap();
     let topology = script.plan("slices").map(with_reference).unwrap().build().unwrap();
-    let (mut harness, mut records) = (TopologyHarness::new(&topology), Vec::new());
+    let mut harness = TopologyHarness::new(&topology);
+    let auditor = SharedAuditor::attach(&mut harness, stormglass_sql_audit::specification);
     let now = |n: i64| start + (n + n / 250 * 200) * MINUTE;
     let row = |n: i64| {
         let ms = now(n) - if n % 5 == 0 { n * n % 97 } else { -(n % 23) } * MINUTE;
@@ -37,20 +36,14 @@ fn run(query: &str, format: &str, start: i64) -> (Vec<Vec<Value>>, usize) {
         };
         harness.record("t", &text).unwrap();
         harness.watermark("t", now(n)).unwrap();
-        records.push(Record::new(Instant::ZERO, text));
     }
     harness.watermark("t", END).unwrap();
     let sink = script.outputs()[0].sink;
     let mut rows =
         Vec::from_iter(harness.take_published_by(sink).iter().map(|row| row[1..].to_vec()));
-    let (input, late) = ([ReadPartition::only("t", records)], harness.late());
-    let oracle = topology.whole_input_of(topology.find(sink).unwrap()).unwrap();
-    let mut meant =
-        oracle.table(&WholeRun { sink, input: &input, in_order: true, late: &late }).unwrap();
+    assert!(auditor.get().violation().is_none(), "{query}");
     rows.sort();
-    meant.sort();
-    assert_eq!(rows, meant, "{query}");
-    (rows, late.len())
+    (rows, harness.late().len())
 }
 
 #[test]

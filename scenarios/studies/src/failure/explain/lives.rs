@@ -123,15 +123,7 @@ pub fn wrong_tables(trace: &Trace, outcome: &RunOutcome) -> Vec<TableDifference>
             difference.unexpected.iter().chain(&difference.repeated).map(|text| row(text, -1));
         Some(TableDifference::new(trace.topology.find(&sink.0)?.id, missing.chain(surplus)))
     };
-    let compared = trace.tables.iter().filter(|table| !table.is_empty());
-    // Bolts can differ for good reasons, such as expired state, that the sink does not show.
-    let has_wrong_sink =
-        compared.clone().any(|table| trace.topology.sinks().any(|sink| sink.id == table.component));
-    compared
-        .filter(|_| has_wrong_sink)
-        .cloned()
-        .chain(outcome.violations().iter().filter_map(from_file))
-        .collect()
+    trace.tables.iter().cloned().chain(outcome.violations().iter().filter_map(from_file)).collect()
 }
 
 fn parse_row(json: &str, fields: &[RowField]) -> Vec<Value> {

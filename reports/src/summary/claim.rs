@@ -1,0 +1,148 @@
+//! The first line of a report: the claim that the checks have established, and its limits.
+
+use stormglass_format::scenario::Guarantee;
+use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::results::DeviationCause;
+use stormglass_verdict::checks::{CheckKind, Skipped};
+
+use super::{Report, is_damage};
+use crate::text::words::{count, plural};
+
+/// The rows of all sinks that differ for one cause.
+struct CauseTotal<'a> {
+    cause: &'a DeviationCause,
+    rows: u64,
+    sinks: Vec<&'a str>,
+}
+
+impl Report<'_> {
+    /// Returns the strongest statement that the checks support, for a run that holds.
+    pub(super) fn claim(&self) -> String {
+        let mut claim = self.delivery_claim().to_string();
+        claim.extend(self.result_claim().map(|result| format!(", and {result}")));
+        [vec![claim], self.accepted_deviations(), self.caveats()].concat().join("; ")
+    }
+
+    fn delivery_claim(&self) -> &'static str {
+        let outcome = self.outcome;
+        match self.scenario.guarantee {
+            Guarantee::ExactlyOnce if !outcome.checked(CheckKind::NoLoss) => "none duplicated",
+            Guarantee::ExactlyOnce => "none lost or duplicated",
+            _ if outcome.warnings.iter().any(is_damage) => "but rows lost or changed, as tolerated",
+            Guarantee::AtLeastOnce if outcome.duplicates.lost > 0 => {
+                "all processed, but state lost"
+            }
+            Guarantee::AtLeastOnce => "none lost",
+            Guarantee::AtMostOnce => "none read twice",
+        }
+    }
+
+    fn result_claim(&self) -> Option<&'static str> {
+        let RunOutcome { results, duplicates, .. } = self.outcome;
+        let check = CheckKind::WholeInput;
+        if !self.outcome.checked(check) || self.outcome.skipped(check).is_some() {
+            return None;
+        }
+        if !self.topology.is_sql() {
+            let is_exact =
+                self.scenario.guarantee == Guarantee::ExactlyOnce && duplicates.outputs == 0;
+            return is_exact.then_some("the result is that of the whole input");
+        }
+        let is_established = results.iter().all(|result| {
+            result.deviations.is_empty() && (result.open_cells < result.cells || result.cells == 0)
+        });
+        is_established.then_some("the result is what the script means")
+    }
+
+    fn totals_by_cause(&self) -> Vec<CauseTotal<'_>> {
+        let mut totals: Vec<CauseTotal<'_>> = Vec::new();
+        for result in &self.outcome.results {
+            for deviation in &result.deviations {
+                let (cause, rows) = (&deviation.cause, deviation.count);
+                match totals.iter_mut().find(|total| total.cause.name() == cause.name()) {
+                    Some(total) => {
+                        total.rows += rows;
+                        total.sinks.push(&result.sink);
+                    }
+                    None => totals.push(CauseTotal { cause, rows, sinks: vec![&result.sink] }),
+                }
+            }
+        }
+        totals
+    }
+
+    /// Describes each hazard that has occurred and is not allowed.
+    pub(super) fn refused_hazards(&self) -> Vec<String> {
+        let describe = |CauseTotal { cause, rows, sinks }| {
+            let (name, rows, sinks) = (cause.name(), plural(rows, "row"), sinks.join(", "));
+            (matches!(cause, DeviationCause::Hazard(_)) && !self.scenario.allows(name))
+                .then(|| format!("{name} leaves {rows} wrong in {sinks}"))
+        };
+        self.totals_by_cause().into_iter().filter_map(describe).collect()
+    }
+
+    /// Describes the visible rows that differ from the meaning for a legal or allowed cause.
+    pub(super) fn accepted_deviations(&self) -> Vec<String> {
+        let guarantee = self.scenario.guarantee;
+        let describe = |CauseTotal { cause, rows, sinks }| {
+            let (name, sinks) = (cause.name(), sinks.join(", "));
+            let differ = format!("make {} of {sinks} differ", plural(rows, "visible row"));
+            match cause {
+                DeviationCause::Hazard(_) => self.scenario.allows(name).then(|| {
+                    format!(
+                        "the allowed hazard {name} leaves {} wrong in {sinks}",
+                        plural(rows, "row")
+                    )
+                }),
+                DeviationCause::LateRows => {
+                    Some(format!("late rows {differ}, as watermarks allow"))
+                }
+                DeviationCause::RepeatedOutputs => {
+                    Some(format!("replays {differ}, as a sink without transactions allows"))
+                }
+                DeviationCause::InexactProcessing => {
+                    let effects =
+                        if guarantee == Guarantee::AtMostOnce { "losses" } else { "replays" };
+                    let late = if self.outcome.flow.late > 0 { " or late rows" } else { "" };
+                    Some(format!("{effects}{late} {differ}, as {guarantee} allows"))
+                }
+                DeviationCause::Unexplained => None,
+            }
+        };
+        self.totals_by_cause().into_iter().filter_map(describe).collect()
+    }
+
+    fn caveats(&self) -> Vec<String> {
+        let RunOutcome { flow, warnings, results, duplicates, .. } = self.outcome;
+        let mut caveats = Vec::from_iter(self.missing_comparison().map(String::from));
+        if let Some(Skipped::LargeInput { records }) = self.outcome.skipped(CheckKind::WholeInput) {
+            caveats.push(format!("the plan was checked on {}", plural(*records, "record")));
+            let has_repeats = duplicates.outputs > 0 || duplicates.updates > 0;
+            caveats.extend(has_repeats.then(|| "replays can make visible rows differ".into()));
+        }
+        let open: u64 = results.iter().map(|result| result.open_cells).sum();
+        if open > 0 {
+            let cells = plural(results.iter().map(|result| result.cells).sum(), "cell");
+            caveats.push(format!("the query leaves {} of {cells} open", count(open)));
+        }
+        caveats.extend(self.scenario.input_caveat());
+        caveats.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
+        caveats.extend((!warnings.is_empty()).then(|| plural(warnings.len() as u64, "warning")));
+        caveats
+    }
+
+    fn missing_comparison(&self) -> Option<&'static str> {
+        let outcome = self.outcome;
+        let lacks_outputs = self.scenario.guarantee == Guarantee::ExactlyOnce
+            && !outcome.checked(CheckKind::Outputs);
+        if outcome.skipped(CheckKind::ExpectedRows).is_some() {
+            Some("the result was not compared with `expected-rows`")
+        } else if outcome.checked(CheckKind::WholeInput) || outcome.checked(CheckKind::ExpectedRows)
+        {
+            outcome.uncompared().and(Some("a comparison of the result was left out"))
+        } else {
+            (outcome.uncompared().is_some() || lacks_outputs)
+                .then_some("the result was not compared")
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! The verdict of a script is about the table that a reader of its sink sees.
+
+use serde_json::{Value, json};
+
+use super::flat;
+use crate::program::Folder;
+
+const MEANS: &str = "the result is what the script means";
+const KAFKA: &str = "WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json')";
+const JDBC: &str = "WITH ('connector' = 'jdbc')";
+const TTL: &str = "SET 'table.exec.state.ttl' = '5 s';";
+const COUNTS: &str = "SELECT c, COUNT(*) FROM (SELECT k, COUNT(*) c FROM t GROUP BY k) GROUP BY c";
+
+fn script(test: &str, text: &str) -> Folder {
+    let folder = Folder::new(test);
+    folder.write("job.sql", text);
+    folder
+}
+
+/// Writes a script that inserts `query` over generated rows into `o`, which `sink` declares.
+fn insert(test: &str, settings: &str, sink: &str, query: &str) -> Folder {
+    let source = format!("CREATE TABLE t (k INT, v INT, price DOUBLE) {KAFKA};");
+    script(test, &format!("{settings} {source} CREATE TABLE o {sink}; INSERT INTO o {query};"))
+}
+
+/// Adds `job.toml`, which reads one record a second from `t.jsonl`.
+fn add_records(folder: &Folder, records: impl IntoIterator<Item = Value>, more: &str) {
+    folder.write("t.jsonl", &String::from_iter(records.into_iter().map(|row| format!("{row}\n"))));
+    let topic = "topics.t = { rate = '1/s', partitions = 1, jsonl.file = 't.jsonl' }";
+    folder
+        .write("job.toml", &format!("name = 'job'\ntopology.script = 'job.sql'\n{topic}\n{more}"));
+}
+
+/// Runs a job, checks its exit code and a text of its report, and returns the report.
+#[track_caller]
+fn expect(folder: &Folder, arguments: &str, code: i32, text: &str) -> String {
+    let output = folder.shell(&format!("stormglass run {arguments}"));
+    let page = flat(&output.out);
+    assert!(output.code == Some(code) && page.contains(text), "{}{}", output.out, output.err);
+    page
+}
+
+fn differing_rows(folder: &Folder, arguments: &str) -> Value {
+    let output = folder.shell(&format!("stormglass run {arguments} --json"));
+    let report: Value = serde_json::from_str(&output.out).expect(&output.err);
+    report["results"][0]["differing_rows"].clone()
+}
+
+fn time(second: u32) -> String {
+    format!("2026-01-01 00:{:02}:{:02}", second / 60, second % 60)
+}
+
+#[test]
+fn an_open_cell_hides_no_wrong_row() {
+    let sink = format!("(c BIGINT PRIMARY KEY NOT ENFORCED, n BIGINT, p DOUBLE) {JDBC}");
+    for (inner, outer) in [("SUM(price)", "SUM"), ("LAST_VALUE(v)", "MAX")] {
+        let groups = format!("SELECT k, COUNT(*) c, {inner} p FROM t GROUP BY k");
+        let query = format!("SELECT c, COUNT(*), {outer}(p) FROM ({groups}) GROUP BY c");
+        let folder = insert("open_cell", "", &sink, &query);
+        expect(&folder, "job.sql", 0, MEANS);
+        let planted = "job.sql --bug retraction-ignored";
+        assert!(expect(&folder, planted, 1, "group-2").starts_with("broken"));
+        assert!(differing_rows(&folder, planted)["unexplained"].as_u64() > Some(30));
+    }
+}
+
+#[test]
+fn a_time_to_live_excuses_only_its_own_rows() {
+    let sink = format!("(c BIGINT PRIMARY KEY NOT ENFORCED, n BIGINT) {JDBC}");
+    let folder = insert("ttl_rows", TTL, &sink, COUNTS);
+    expect(&folder, "job.sql", 1, "hazard: ttl leaves 2 rows wrong in o");
+    let allowed = expect(&folder, "job.sql --allow ttl", 0, "allowed hazard ttl leaves 2 rows");
+    assert!(!allowed.contains(MEANS));
+    for allow in ["", "--allow ttl"] {
+        let page =
+            expect(&folder, &format!("job.sql --bug retraction-ignored {allow}"), 1, "group-2");
+        assert!(page.starts_with("broken") && !page.contains("Hazard: ttl"), "{page}");
+    }
+}
+
+#[test]
+fn replays_into_a_plain_sink_are_named_and_excuse_no_expected_row() {
+    let folder = insert("replays", "", "(c BIGINT, n BIGINT) WITH ('connector' = 'print')", COUNTS);
+    let page = expect(&folder, "job.sql", 0, "of o differ, as a sink without transactions allows");
+    assert!(!page.contains(MEANS));
+    expect(&folder, "job.sql --set fault=[] --rows rows.jsonl --final", 0, MEANS);
+    let compared = "job.sql --set expected-rows.o=rows.jsonl";
+    assert!(!expect(&folder, compared, 0, "replays make").contains("not compared"));
+    folder.write("rows.jsonl", folder.read("rows.jsonl").split_once('\n').unwrap().1);
+    expect(&folder, compared, 1, "broken");
+}
+
+#[test]
+fn rows_under_one_key_are_a_hazard_unless_the_script_chooses() {
+    let sink = format!("(k INT PRIMARY KEY NOT ENFORCED, v INT) {JDBC}");
+    for (clause, code, text) in
+        [("", 1, "sink-key leaves 2 rows wrong"), ("ON CONFLICT DO DEDUPLICATE", 0, MEANS)]
+    {
+        let folder = insert("sink_key", "", &sink, &format!("SELECT k, v FROM t {clause}"));
+        let rows = [(1, 1), (1, 2), (1, 3), (2, 1), (2, 1)];
+        add_records(&folder, rows.map(|(k, v)| json!({ "k": k, "v": v })), "");
+        expect(&folder, "job.toml", code, text);
+    }
+}
+
+/// Key 1 expires, keys 2 and 3 come late, and key 4 has four rows.
+#[test]
+fn each_of_several_causes_has_its_own_rows() {
+    let text = format!(
+        "{TTL} CREATE TABLE t (k INT, v INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) {KAFKA};
+         CREATE TABLE o (k INT PRIMARY KEY NOT ENFORCED, v INT, n BIGINT) {JDBC};
+         CREATE TABLE p (k INT, v INT, n BIGINT) WITH ('connector' = 'print');
+         CREATE VIEW totals AS SELECT k, v, SUM(n) FROM (SELECT k, v, COUNT(*) n FROM t
+           GROUP BY k, v, TUMBLE(ts, INTERVAL '1' SECOND)) GROUP BY k, v;
+         INSERT INTO o SELECT * FROM totals; INSERT INTO p SELECT * FROM totals;"
+    );
+    let folder = script("several_causes", &text);
+    let record = |second| match second {
+        0 | 12 => json!({ "k": 1, "v": 0, "ts": time(second) }),
+        2 | 3 => json!({ "k": second, "v": 0, "ts": time(0) }),
+        4..8 => json!({ "k": 4, "v": second, "ts": time(second) }),
+        _ => json!({ "k": 100 + second, "v": 0, "ts": time(second) }),
+    };
+    let crash = "checkpoint.interval = '10s'\nfault = [{ at = '27s', crash = { who = 'worker' } }]";
+    add_records(&folder, (0..30).map(record), crash);
+    let expected = json!({ "ttl": 1, "late-rows": 2, "sink-key": 3 });
+    assert_eq!(differing_rows(&folder, "job.toml"), expected);
+    expect(&folder, "job.toml --allow ttl", 1, "hazard: sink-key leaves 3 rows wrong in o;");
+    expect(&folder, "job.toml --allow sink-key", 1, "hazard: ttl leaves 3 rows wrong in o, p;");
+    let page = expect(&folder, "job.toml --allow ttl --allow sink-key", 0, "replays make");
+    assert!(page.contains("late rows make 4 visible rows of o, p differ"), "{page}");
+}
+
+#[test]
+fn a_stale_row_from_a_late_version_is_not_the_meaning() {
+    let text = format!(
+        "CREATE TABLE t (k INT, rate INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) {KAFKA};
+         CREATE VIEW rates AS SELECT k, rate, ts FROM (SELECT *, ROW_NUMBER() OVER
+           (PARTITION BY k ORDER BY ts DESC) n FROM t WHERE rate > 0) WHERE n = 1;
+         SELECT t.k, r.rate FROM t JOIN rates FOR SYSTEM_TIME AS OF t.ts r ON t.k = r.k
+         WHERE t.rate = 0;"
+    );
+    let folder = script("late_version", &text);
+    let rows = [(1, 5, 1), (1, 0, 10), (2, 7, 20), (2, 8, 21), (1, 6, 5)];
+    add_records(
+        &folder,
+        rows.map(|(k, rate, at)| json!({"k": k, "rate": rate, "ts": time(at)})),
+        "",
+    );
+    assert!(!expect(&folder, "job.toml", 0, "late rows make 1 visible row").contains(MEANS));
+}
+
+#[test]
+fn a_script_without_rows_is_judged_only_if_none_are_expected() {
+    let folder = insert(
+        "no_rows",
+        "",
+        "(k INT) WITH ('connector' = 'print')",
+        "SELECT k FROM t WHERE v > 0",
+    );
+    add_records(&folder, [json!({ "k": 1, "w": 1 })], "");
+    expect(&folder, "job.toml", 2, "not judged: no sink got a row");
+    expect(&folder, "job.toml --set expected-rows.o=none", 0, MEANS);
+}
+
+#[test]
+fn an_unused_processing_time_changes_nothing() {
+    let text = format!(
+        "CREATE TABLE t (ts TIMESTAMP(3), pt AS PROCTIME(),
+           WATERMARK FOR ts AS ts - INTERVAL '5' SECOND) {KAFKA};
+         SELECT window_start, COUNT(*) FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts),
+           INTERVAL '1' MINUTE)) GROUP BY window_start, window_end;"
+    );
+    let page = expect(&script("unused_proctime", &text), "job.sql", 0, "whole-input");
+    assert!(!page.contains("not compared") && !page.contains("cells open"), "{page}");
+}
+
+#[test]
+fn shards_that_share_a_key_are_not_merged_in_silence() {
+    let deduplicate = "SET 'table.exec.source.cdc-events-duplicate' = 'true';";
+    for (setting, code, verdict) in [("", 0, MEANS), (deduplicate, 1, "source-key leaves 1 row")] {
+        let text = format!(
+            "{setting} CREATE TABLE t (db STRING METADATA FROM 'database_name' VIRTUAL,
+               id INT PRIMARY KEY NOT ENFORCED, name STRING) WITH ('connector' = 'mysql-cdc');
+             CREATE TABLE o (db STRING, id INT, name STRING, PRIMARY KEY (db, id) NOT ENFORCED)
+             {JDBC}; INSERT INTO o SELECT * FROM t;"
+        );
+        let folder = script("shards", &text);
+        let event = |db| json!({"source": {"db": db}, "after": {"id": 1, "name": db}, "op": "c"});
+        add_records(&folder, ["shard_1", "shard_2"].map(event), "");
+        expect(&folder, "job.toml", code, verdict);
+    }
+}
+
+#[test]
+fn expected_rows_are_compared_by_value() {
+    let query = "SELECT TIMESTAMP '2026-01-01 08:05:00.000', TIME '08:05:00', SUM(price),
+        ARRAY[CAST(1.5 AS DECIMAL(4, 2))], TO_TIMESTAMP_LTZ(0, 3) FROM t";
+    let sink = "(ts TIMESTAMP(3), clock TIME, total DOUBLE, parts ARRAY<DECIMAL(4, 2)>,
+        instant TIMESTAMP_LTZ(3)) WITH ('connector' = 'print')";
+    let folder = insert("by_value", "", sink, query);
+    let prices = [0.1, 0.2].map(|price| json!({ "price": price }));
+    add_records(&folder, prices, "expected-rows.o = 'rows.jsonl'");
+    for (ts, code) in [(" 08:05:00", 0), ("T08:05:00.0", 0), (" 08:05:00.001", 1)] {
+        let row = json!({ "ts": format!("2026-01-01{ts}"), "clock": "08:05:00.000", "total": 0.3,
+            "parts": [1.5], "instant": "1970-01-01T01:00:00+01:00" });
+        folder.write("rows.jsonl", &row.to_string());
+        expect(&folder, "job.toml", code, "expected-rows");
+    }
+}
+
+#[test]
+#[ignore = "slow: more than 100,000 records"]
+fn a_large_input_is_evaluated_only_for_a_reason() {
+    let sql = "CREATE TABLE t (ms BIGINT, ts AS TO_TIMESTAMP_LTZ(ms, 3), WATERMARK FOR ts AS ts);
+        SELECT COUNT(*) FROM t GROUP BY TUMBLE(ts, INTERVAL '10' SECOND)";
+    let punctual = String::from_iter((0..=100_000).map(|ms| format!("{ms}\n")));
+    for (last, text) in [("", "the plan was checked on 2,000"), ("5\n", "late rows make 1 visible")]
+    {
+        let folder = super::query("large_input", sql, &format!("{punctual}{last}"));
+        assert!(!expect(&folder, "q.toml --set input.rate=10k/s", 0, text).contains(MEANS));
+    }
+}

@@ -1,0 +1,348 @@
+//! Compares the table of a sink with the meaning of its query, and finds the cause of each
+//! differing row by turning the engine's rules off.
+//!
+//! The time to live is off in a second run of the same seed. All rules are off in the *control
+//! run*: one task per operator, no failure, a clock that stands still, and watermarks at the end.
+//! A row belongs to the rule without which it is right.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_api::topology::{ReadPartition, Topology, WholeInput};
+use stormglass_audit::specification::{AppliedRule, Rule};
+use stormglass_flink_rules::{HazardKind, PlanHazard};
+use stormglass_sql::physical::build_job;
+use stormglass_sql::physical::facts::{ExpiringState, StateContent};
+
+use super::deviations::{Attribution, Deviation, DeviationCause, FinalTable, subtract};
+use super::source_keys::{BrokenKeys, records};
+use super::{JobOracle, SinkOracle};
+use crate::meaning::{Meaning, RowCounts};
+use crate::naive::SinkQuery;
+use crate::schedule::{BoltRule, InputStep, Schedule, ScheduleResult, StepRecord};
+use crate::table_input::ReadOrder;
+
+/// The wall clock of the control run in milliseconds: the start of 2026.
+const CONTROL_CLOCK: i64 = 1_767_225_600_000;
+/// Milliseconds after which the control run fires the timers of processing time.
+const TIMER_HORIZON: i64 = 366 * 86_400_000;
+
+/// The number of times that the records of a run have taken effect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Processing {
+    ExactlyOnce,
+    /// Stateless operators have processed some inserts again.
+    RepeatsRows,
+    /// Stateless operators have missed some inserts.
+    LosesRows,
+    /// Repeated or lost records have reached state or retractions, and can change any row.
+    Inexact,
+}
+
+/// The facts of a run about one sink.
+#[derive(Debug)]
+pub struct SinkRun {
+    pub table: FinalTable,
+    /// The rules that have acted upstream.
+    pub rules: Vec<BoltRule>,
+    pub processing: Processing,
+}
+
+/// The result of the control run for one sink.
+#[derive(Debug)]
+pub struct PlanCheck {
+    pub deviations: Vec<Deviation>,
+    /// Describes the first step of an operator that differs from its specification.
+    pub wrong_step: Option<String>,
+}
+
+/// The comparisons of a job's sinks over one input. Errors are the reasons to abstain.
+#[derive(Debug)]
+pub struct InputComparison<'a> {
+    oracle: &'a JobOracle,
+    topology: &'a Topology,
+    input: Vec<ReadPartition<'a>>,
+    order: ReadOrder,
+    /// By table.
+    broken_keys: Vec<BrokenKeys>,
+    control: OnceCell<Result<ScheduleResult, String>>,
+}
+
+impl<'a> InputComparison<'a> {
+    pub fn new(
+        oracle: &'a JobOracle,
+        topology: &'a Topology,
+        input: Vec<ReadPartition<'a>>,
+        order: ReadOrder,
+    ) -> Self {
+        let tables = oracle.job.tables.iter();
+        let broken_keys = tables.map(|table| BrokenKeys::find(table, &input)).collect();
+        InputComparison { oracle, topology, input, order, broken_keys, control: OnceCell::new() }
+    }
+
+    /// Returns the comparison over about `records` first records. Tables that the job has loaded
+    /// for look-ups stay whole.
+    #[must_use]
+    pub fn prefix(&self, records: usize) -> Self {
+        let (mut input, tables) = (self.input.clone(), &self.oracle.job.tables);
+        let filled = input.iter().filter(|partition| !partition.log.is_empty()).count();
+        for partition in &mut input {
+            if tables.iter().all(|table| table.name != partition.spout || table.initial.is_none()) {
+                let length = records.div_ceil(filled.max(1));
+                partition.log = partition.log.records().take(length).collect();
+            }
+        }
+        InputComparison::new(self.oracle, self.topology, input, self.order)
+    }
+
+    pub fn record_count(&self) -> u64 {
+        self.input.iter().map(|partition| partition.log.len()).sum()
+    }
+
+    pub fn meaning(&self, sink: &SinkOracle) -> Result<Meaning, String> {
+        sink.query.meaning_of_run(&self.input, self.order).map_err(|why| why.to_string())
+    }
+
+    /// Whether a sink can have wrong rows although no rule has acted.
+    pub fn is_hazardous(&self, sink: &SinkOracle) -> bool {
+        let has = |kind| sink.hazard(kind).is_some();
+        has(HazardKind::Disorder)
+            || has(HazardKind::NonDeterministic)
+            || has(HazardKind::SinkKey) && !sink.plan.has_unique_key
+            || sink
+                .plan
+                .relation
+                .scanned_tables()
+                .iter()
+                .any(|at| self.broken_keys[*at].kind.is_some())
+    }
+
+    /// Returns the rows in which a run differs from the meaning, by their causes.
+    ///
+    /// The two functions are called only if rows differ. They return the deviations of the same
+    /// seed without expiry, if it can be run, and those of the control run.
+    pub fn deviations(
+        &self,
+        sink: &SinkOracle,
+        meaning: &Meaning,
+        run: &SinkRun,
+        without_expiry: impl FnOnce() -> Option<Vec<Deviation>>,
+        control: impl FnOnce() -> Vec<Deviation>,
+    ) -> Vec<Deviation> {
+        let mut rows = Attribution::new(sink, meaning, &run.table);
+        if rows.is_done() {
+            return Vec::new();
+        }
+        let expiry = expiry_hazard(sink, &run.rules);
+        let persistent = expiry.as_ref().and_then(|_| without_expiry()).unwrap_or_else(|| {
+            take_by_processing(&mut rows, sink, meaning, run);
+            control()
+        });
+        persistent.iter().for_each(|other| rows.take_alike(&other.cause, &other.rows));
+        if let Some(cause) = expiry.or_else(|| self.cause_outside_control(sink, run)) {
+            rows.take_rest(&cause);
+        }
+        rows.finish()
+    }
+
+    /// Returns the cause of the rows that are wrong in a run, and right in the control run.
+    fn cause_outside_control(&self, sink: &SinkOracle, run: &SinkRun) -> Option<DeviationCause> {
+        if run.processing == Processing::Inexact {
+            Some(DeviationCause::InexactProcessing)
+        } else if has_acted(&run.rules, Rule::LateRow) || has_acted(&run.rules, Rule::LateVersion) {
+            Some(DeviationCause::LateRows)
+        } else {
+            self.input_hazard(sink).or_else(|| planned(sink, HazardKind::NonDeterministic))
+        }
+    }
+
+    /// Compares the control run with the meaning.
+    pub fn check_plan(&self, sink: &SinkOracle, meaning: &Meaning) -> Result<PlanCheck, String> {
+        let result = self.control.get_or_init(|| self.run_control()).as_ref()?;
+        let table = control_table(sink, result);
+        let upstream = upstream_names(self.topology, &sink.plan.name);
+        let mut rules = result.rules.clone();
+        rules.retain(|rule| upstream.contains(rule.bolt.as_str()));
+        let mut rows = Attribution::new(sink, meaning, &table);
+        take_planned_hazards(&mut rows, sink, &rules);
+        if let Some(cause) = sink.upsert_key().and(planned(sink, HazardKind::NonDeterministic)) {
+            // A retraction with another key leaves its row behind.
+            rows.take(&cause, |_, copies| copies.max(0));
+        }
+        if let Some(cause) = self.input_hazard(sink).filter(|_| !rows.is_done()) {
+            let sound = self.without_broken_keys();
+            let check = sound.check_plan(sink, &sound.meaning(sink)?)?;
+            if check.deviations.iter().any(|other| other.cause == DeviationCause::Unexplained) {
+                return Ok(check);
+            }
+            rows.take_rest(&cause);
+        }
+        let wrong_step = result.violation.as_ref().map(ToString::to_string);
+        Ok(PlanCheck { deviations: rows.finish(), wrong_step })
+    }
+
+    fn run_control(&self) -> Result<ScheduleResult, String> {
+        let mut all = Vec::new();
+        for partition in &self.input {
+            all.extend(records(partition).map(|(record, position)| StepRecord {
+                table: partition.spout.to_string(),
+                position,
+                record,
+            }));
+        }
+        all.sort_by_key(|step| step.record.arrival);
+        let mut schedule = Schedule::control(&self.oracle.job, CONTROL_CLOCK, all);
+        schedule.steps.push(InputStep {
+            clock: CONTROL_CLOCK + TIMER_HORIZON,
+            holds_watermarks: true,
+            ..InputStep::default()
+        });
+        let result = schedule.run(&self.oracle.job, &self.oracle.without_expiry(self.topology));
+        result.map_err(|error| format!("the job fails in the control run: {}", error.0))
+    }
+
+    fn is_normalized(&self, sink: &SinkOracle, table: usize) -> bool {
+        let job = &self.oracle.job;
+        let mut inserts = job.inserts.iter().filter(|insert| insert.sink == sink.plan.name);
+        inserts.all(|insert| insert.settings.normalizes(&job.tables[table]))
+    }
+
+    fn table_hazard(&self, kind: HazardKind, sink: &SinkOracle, table: usize) -> DeviationCause {
+        let table = &self.oracle.job.tables[table].description;
+        DeviationCause::Hazard(PlanHazard::of_table(kind, &sink.plan.name, table))
+    }
+
+    /// Returns the hazard of the first table whose events break its key.
+    fn input_hazard(&self, sink: &SinkOracle) -> Option<DeviationCause> {
+        let tables = sink.plan.relation.scanned_tables().into_iter();
+        let mut tables = tables.filter(|at| !self.is_normalized(sink, *at));
+        tables.find_map(|at| Some(self.table_hazard(self.broken_keys[at].kind?, sink, at)))
+    }
+
+    fn without_broken_keys(&self) -> Self {
+        let mut input = self.input.clone();
+        for (table, keys) in self.oracle.job.tables.iter().zip(&self.broken_keys) {
+            keys.remove_from(table, &mut input);
+        }
+        InputComparison::new(self.oracle, self.topology, input, self.order)
+    }
+
+    /// Returns the rows that a key of the sink or of a source has replaced, although they should
+    /// exist beside the others. The meaning itself allows that.
+    pub fn replaced_rows(
+        &self,
+        sink: &SinkOracle,
+        meaning: &Meaning,
+        found: &RowCounts,
+    ) -> Vec<Deviation> {
+        let in_sink = planned(sink, HazardKind::SinkKey).and_then(|cause| {
+            let mut lost = RowCounts::new();
+            for mut rivals in meaning.key_conflicts() {
+                rivals.remove(rivals.iter().position(|row| found.contains_key(row)).unwrap_or(0));
+                lost.extend(rivals.into_iter().map(|row| (row, -1)));
+            }
+            Deviation::new(sink, cause, lost)
+        });
+        in_sink.into_iter().chain(self.merged_shards(sink, meaning)).collect()
+    }
+
+    /// Returns the difference that `cdc-events-duplicate` makes, if shards share a key.
+    fn merged_shards(&self, sink: &SinkOracle, meaning: &Meaning) -> Option<Deviation> {
+        let merges =
+            |at: &usize| self.broken_keys[*at].spans_shards && self.is_normalized(sink, *at);
+        let table = sink.plan.relation.scanned_tables().into_iter().find(merges)?;
+        let mut job = self.oracle.job.clone();
+        job.inserts.iter_mut().for_each(|insert| insert.settings.cdc_events_duplicate = false);
+        let query = SinkQuery::new(&build_job("", &job).ok()?, &sink.plan);
+        let separate = query.meaning_of_run(&self.input, self.order).ok()?;
+        let rows = subtract(&example_table(meaning), &example_table(&separate));
+        Deviation::new(sink, self.table_hazard(HazardKind::SourceKey, sink, table), rows)
+    }
+}
+
+fn example_table(meaning: &Meaning) -> RowCounts {
+    let mut table = RowCounts::new();
+    meaning.rows().into_iter().for_each(|row| *table.entry(row).or_default() += 1);
+    table
+}
+
+fn has_acted(rules: &[BoltRule], rule: Rule) -> bool {
+    rules.iter().any(|acted| acted.applied.rule == rule)
+}
+
+fn planned(sink: &SinkOracle, kind: HazardKind) -> Option<DeviationCause> {
+    sink.hazard(kind).cloned().map(DeviationCause::Hazard)
+}
+
+/// Returns the hazard of the first state that has expired.
+fn expiry_hazard(sink: &SinkOracle, rules: &[BoltRule]) -> Option<DeviationCause> {
+    let has_expired = |state: &ExpiringState| {
+        rules.iter().any(|BoltRule { bolt, applied: AppliedRule { rule, side } }| {
+            let is_other_side =
+                matches!(state.content, StateContent::JoinSide(own) if own != usize::from(*side));
+            *rule == Rule::Expiry && *bolt == state.bolt && !is_other_side
+        })
+    };
+    let hazard = sink.hazards.iter().find(|hazard| hazard.state.as_ref().is_some_and(has_expired));
+    hazard.cloned().map(DeviationCause::Hazard)
+}
+
+/// Takes the rows whose cause shows in the table itself.
+fn take_by_processing(
+    rows: &mut Attribution<'_>,
+    sink: &SinkOracle,
+    meaning: &Meaning,
+    run: &SinkRun,
+) {
+    let inexact = &DeviationCause::InexactProcessing;
+    match run.processing {
+        Processing::ExactlyOnce => take_planned_hazards(rows, sink, &run.rules),
+        Processing::RepeatsRows => {
+            // The copy of a row can have other values in its open cells.
+            let is_open = !meaning.is_exact();
+            rows.take(inexact, |row, copies| {
+                let is_meant = run.table.rows.get(row).is_some_and(|found| *found > copies);
+                if is_meant || is_open { copies.max(0) } else { 0 }
+            });
+        }
+        Processing::LosesRows => rows.take(inexact, |_, copies| copies.min(0)),
+        Processing::Inexact => {}
+    }
+}
+
+/// Takes the rows of the hazards that need neither a clock nor a watermark.
+fn take_planned_hazards(rows: &mut Attribution<'_>, sink: &SinkOracle, rules: &[BoltRule]) {
+    if let Some(cause) = planned(sink, HazardKind::Disorder) {
+        rows.take_deleted_keys(&cause);
+    }
+    if let Some(cause) = planned(sink, HazardKind::NonDeterministic) {
+        rows.take_unmatched_retractions(&cause);
+        if has_acted(rules, Rule::UnknownRetraction) {
+            rows.take_rest(&cause);
+        }
+    }
+}
+
+fn control_table(sink: &SinkOracle, result: &ScheduleResult) -> FinalTable {
+    let name = &sink.plan.name;
+    let outputs = result.changes.iter().filter_map(|step| step.get(name)).flatten();
+    let changes = outputs.map(|output| sink.change(output));
+    let mut last = BTreeMap::new();
+    last.extend(changes.filter_map(|(copies, row)| Some((sink.key_of(row)?, copies))));
+    last.retain(|_, copies| *copies < 0);
+    FinalTable {
+        rows: result.table(name, sink.upsert_key()),
+        deleted_keys: last.into_keys().collect(),
+    }
+}
+
+fn upstream_names<'a>(topology: &'a Topology, sink: &'a str) -> BTreeSet<&'a str> {
+    let mut names = BTreeSet::from([sink]);
+    for component in topology.in_order().rev() {
+        if names.contains(component.name.as_str()) {
+            names
+                .extend(component.inputs.iter().map(|input| &*topology.component(input.from).name));
+        }
+    }
+    names
+}

@@ -1,0 +1,184 @@
+//! Divides the rows in which a sink differs from the meaning of its query among their causes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_api::value::Value;
+use stormglass_flink_rules::{HazardKind, PlanHazard};
+
+use super::SinkOracle;
+use crate::meaning::{Meaning, OpenCause, Row, RowCounts};
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum DeviationCause {
+    Hazard(PlanHazard),
+    /// Rows or versions have arrived behind the watermark. This is legal.
+    LateRows,
+    /// Outputs of a failed attempt stay visible, or were written twice. This is legal.
+    RepeatedOutputs,
+    /// Records have taken effect twice or never, as the guarantee allows. The rows include those
+    /// that late rows have changed in the same run.
+    InexactProcessing,
+    /// A defect of the engine.
+    Unexplained,
+}
+
+impl DeviationCause {
+    pub fn name(&self) -> &'static str {
+        match self {
+            DeviationCause::Hazard(hazard) => hazard.kind.name(),
+            DeviationCause::LateRows => HazardKind::LateRows.name(),
+            DeviationCause::RepeatedOutputs => "repeated-outputs",
+            DeviationCause::InexactProcessing => "inexact-processing",
+            DeviationCause::Unexplained => "unexplained",
+        }
+    }
+}
+
+/// The rows of a sink that differ for one cause.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Deviation {
+    pub cause: DeviationCause,
+    /// Surplus copies count above 0, and missing ones below.
+    pub rows: RowCounts,
+    /// Number of rows. One with a wrong value is both missing and surplus, and counts once.
+    pub count: u64,
+}
+
+impl Deviation {
+    /// Returns `None` if there are no rows.
+    pub fn new(sink: &SinkOracle, cause: DeviationCause, rows: RowCounts) -> Option<Deviation> {
+        let mut balances = BTreeMap::<Option<Row>, (i64, i64)>::new();
+        for (row, copies) in &rows {
+            let (surplus, missing) = balances.entry(sink.key_of(row)).or_default();
+            *(if *copies > 0 { surplus } else { missing }) += copies.abs();
+        }
+        let count: i64 =
+            balances.into_values().map(|(surplus, missing)| surplus.max(missing)).sum();
+        (count > 0).then_some(Deviation { cause, rows, count: count.unsigned_abs() })
+    }
+
+    pub fn hazard(&self) -> Option<HazardKind> {
+        let DeviationCause::Hazard(hazard) = &self.cause else { return None };
+        Some(hazard.kind)
+    }
+}
+
+/// The final table of a sink.
+#[derive(Clone, Debug, Default)]
+pub struct FinalTable {
+    pub rows: RowCounts,
+    /// The keys whose last change is a retraction.
+    pub deleted_keys: BTreeSet<Row>,
+}
+
+/// Returns the copies that `found` has more (above 0) or less than `expected`.
+pub fn subtract(found: &RowCounts, expected: &RowCounts) -> RowCounts {
+    let mut surplus = found.clone();
+    for (row, copies) in expected {
+        *surplus.entry(row.clone()).or_default() -= copies;
+    }
+    surplus.retain(|_, copies| *copies != 0);
+    surplus
+}
+
+/// The differing rows of a table, of which each cause takes its own.
+pub(super) struct Attribution<'a> {
+    sink: &'a SinkOracle,
+    table: &'a FinalTable,
+    /// The columns that have other values in each run.
+    unstable: BTreeSet<usize>,
+    remaining: RowCounts,
+    taken: Vec<(DeviationCause, RowCounts)>,
+}
+
+impl<'a> Attribution<'a> {
+    pub(super) fn new(sink: &'a SinkOracle, meaning: &Meaning, table: &'a FinalTable) -> Self {
+        use OpenCause::{ChangingLookup, Clock, ProcessingTime, Random, Watermark};
+        let unstable = meaning.openings().into_iter().filter(|part| {
+            matches!(part.cause, Clock | Random | ProcessingTime | Watermark | ChangingLookup)
+        });
+        let unstable = unstable.filter_map(|part| part.column).collect();
+        let remaining = meaning.difference(&table.rows);
+        Attribution { sink, table, unstable, remaining, taken: Vec::new() }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.remaining.is_empty()
+    }
+
+    /// Gives rows to a cause. `share` gets each row with its surplus, and returns the cause's part.
+    pub(super) fn take(&mut self, cause: &DeviationCause, mut share: impl FnMut(&Row, i64) -> i64) {
+        let known = self.taken.iter().position(|(other, _)| other == cause);
+        let mut rows = known.map(|at| self.taken.remove(at).1).unwrap_or_default();
+        self.remaining.retain(|row, copies| {
+            let part = share(row, *copies);
+            if part != 0 {
+                *rows.entry(row.clone()).or_default() += part;
+                *copies -= part;
+            }
+            *copies != 0
+        });
+        self.taken.push((cause.clone(), rows));
+    }
+
+    pub(super) fn take_rest(&mut self, cause: &DeviationCause) {
+        self.take(cause, |_, copies| copies);
+    }
+
+    /// Takes the rows that differ as `rows` do, which can come from another run.
+    pub(super) fn take_alike(&mut self, cause: &DeviationCause, rows: &RowCounts) {
+        let unstable = self.unstable.clone();
+        let likeness = |row: &Row, copies: i64| (stable_part(row, &unstable), copies.signum());
+        let mut available = BTreeMap::<_, i64>::new();
+        for (row, copies) in rows {
+            *available.entry(likeness(row, *copies)).or_default() += copies.abs();
+        }
+        self.take(cause, |row, copies| {
+            let Some(left) = available.get_mut(&likeness(row, copies)) else { return 0 };
+            withdraw(left, copies.abs()) * copies.signum()
+        });
+    }
+
+    /// Takes the missing rows whose key a retraction has deleted.
+    pub(super) fn take_deleted_keys(&mut self, cause: &DeviationCause) {
+        let Attribution { sink, table, .. } = *self;
+        let is_deleted =
+            |row: &Row| sink.key_of(row).is_some_and(|key| table.deleted_keys.contains(&key));
+        self.take(cause, |row, copies| if is_deleted(row) { copies } else { 0 });
+    }
+
+    /// Takes the retractions that have found no row in the sink, and for each one row that stays:
+    /// if possible, one that equals it in the stable columns.
+    pub(super) fn take_unmatched_retractions(&mut self, cause: &DeviationCause) {
+        let retractions = self.table.rows.iter().filter(|(_, copies)| **copies < 0);
+        let missed = RowCounts::from_iter(retractions.map(|(row, copies)| (row.clone(), -copies)));
+        let balance: i64 = self.remaining.values().sum();
+        self.take(cause, |row, copies| missed.get(row).map_or(0, |own| copies.clamp(-own, 0)));
+        self.take_alike(cause, &missed);
+        let mut unpaired = (self.remaining.values().sum::<i64>() - balance).max(0);
+        self.take(cause, |_, copies| withdraw(&mut unpaired, copies.max(0)));
+    }
+
+    pub(super) fn finish(mut self) -> Vec<Deviation> {
+        self.take_rest(&DeviationCause::Unexplained);
+        let taken = self.taken.into_iter();
+        taken.filter_map(|(cause, rows)| Deviation::new(self.sink, cause, rows)).collect()
+    }
+}
+
+/// Subtracts at most `wanted` from `available`, and returns that amount.
+fn withdraw(available: &mut i64, wanted: i64) -> i64 {
+    let amount = wanted.min(*available);
+    *available -= amount;
+    amount
+}
+
+/// Returns the values that two runs share: no unstable ones, and no last digits of a double.
+fn stable_part(row: &Row, unstable: &BTreeSet<usize>) -> Row {
+    let stable = row.iter().enumerate().filter(|(at, _)| !unstable.contains(at));
+    let rounded = |value: &Value| match value {
+        Value::Float(number) => Value::Float(f64::from(*number as f32)),
+        other => other.clone(),
+    };
+    stable.map(|(_, value)| rounded(value)).collect()
+}

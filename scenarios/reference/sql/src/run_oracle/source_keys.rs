@@ -1,0 +1,88 @@
+//! Finds the change events that break the primary key of their table, on which Flink's plans rely.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_api::component::Record;
+use stormglass_api::ids::Root;
+use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::ReadPartition;
+use stormglass_flink_rules::HazardKind;
+use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
+use stormglass_sql_functions::environment::FixedEnvironment;
+
+use crate::meaning::Row;
+
+/// The keys of a table whose events do not describe one row.
+#[derive(Debug, Default)]
+pub(super) struct BrokenKeys {
+    /// The first way in which an event breaks a key.
+    pub(super) kind: Option<HazardKind>,
+    /// Whether a key was inserted while a row from another database or table had it.
+    pub(super) spans_shards: bool,
+    keys: BTreeSet<Row>,
+}
+
+impl BrokenKeys {
+    pub(super) fn find(table: &Table, input: &[ReadPartition<'_>]) -> BrokenKeys {
+        let (mut broken, mut shards) = (BrokenKeys::default(), BTreeMap::new());
+        let is_flink_table = table.description.connector != TableConnector::Scenario;
+        if table.mode != ChangelogMode::All || table.key.is_empty() || !is_flink_table {
+            return broken;
+        }
+        let partitions = input.iter().filter(|partition| partition.spout == table.name);
+        for (record, position) in partitions.flat_map(records) {
+            let changes = decode(table, &record, position);
+            if let [(RowKind::UpdateBefore, old), (_, new)] = &changes[..]
+                && key_of(table, old) != key_of(table, new)
+            {
+                broken.kind.get_or_insert(HazardKind::KeyChange);
+                broken.keys.extend([key_of(table, old), key_of(table, new)]);
+            }
+            for (kind, row) in changes {
+                let (key, shard) = (key_of(table, &row), shard_of(table, &row));
+                let live = match kind.adds() {
+                    true => shards.insert(key.clone(), shard.clone()),
+                    false => shards.remove(&key),
+                };
+                if live.is_some() == kind.adds() {
+                    broken.kind.get_or_insert(HazardKind::Duplicates);
+                    broken.spans_shards |= live.is_some_and(|other| other != shard);
+                    broken.keys.insert(key);
+                }
+            }
+        }
+        broken
+    }
+
+    pub(super) fn remove_from(&self, table: &Table, input: &mut [ReadPartition<'_>]) {
+        let is_sound = |(record, position): &(Record, Root)| {
+            let changes = decode(table, record, *position);
+            changes.iter().all(|(_, row)| !self.keys.contains(&key_of(table, row)))
+        };
+        for partition in input.iter_mut().filter(|partition| partition.spout == table.name) {
+            partition.log = records(partition).filter(is_sound).map(|(record, _)| record).collect();
+        }
+    }
+}
+
+/// Returns the records of a partition with their positions in the topic.
+pub(super) fn records(partition: &ReadPartition<'_>) -> impl Iterator<Item = (Record, Root)> {
+    partition.log.records().zip((0..).map(|offset| Root::new(partition.in_topic, offset)))
+}
+
+/// Returns the changes of a record; none if it is invalid.
+fn decode(table: &Table, record: &Record, position: Root) -> Vec<(RowKind, Row)> {
+    let mut changes = Vec::new();
+    let result = table.decode(record, position, &FixedEnvironment, &mut changes);
+    if result.is_ok() { changes } else { Vec::new() }
+}
+
+fn key_of(table: &Table, row: &Row) -> Row {
+    table.key.iter().map(|at| row[*at].clone()).collect()
+}
+
+/// Returns the metadata that names the database, the schema or the table of a change event.
+fn shard_of(table: &Table, row: &Row) -> Row {
+    (0..row.len()).filter(|at| table.is_shard_column(*at)).map(|at| row[at].clone()).collect()
+}

@@ -1,0 +1,95 @@
+//! Compares a sink with the exact rows that the [`WholeInput`] of a Rust topology computes.
+
+use std::collections::BTreeSet;
+
+use stormglass_api::topology::{Component, TableChecksum, Topology, WholeInput, WholeRun};
+use stormglass_api::value::{Value, fingerprint};
+use stormglass_inputs::rows::RowField;
+use stormglass_reference::dataflow::last_write_wins;
+use stormglass_sql_reference::meaning::RowCounts;
+use stormglass_sql_reference::run_oracle::comparison::Processing;
+use stormglass_verdict::checks::Skipped;
+use stormglass_verdict::finding::{Finding, OutputRow};
+use stormglass_verdict::report::Findings;
+
+use super::finished_run::{FinishedRun, RunEnd, abstained, keep_difference};
+
+/// Reports the wrong rows of a sink. Sets `needs_tables` instead if only checksums are known.
+pub(super) fn judge(
+    run: &FinishedRun<'_>,
+    sink: &Component,
+    findings: &mut Findings,
+) -> Result<(), Skipped> {
+    let topology = &*run.dataflow.topology;
+    let reference = topology.whole_input_of(sink).ok_or(Skipped::NoReference)?;
+    run.check_table_is_final(sink)?;
+    if run.dataflow.upstream(sink).any(|bolt| run.has_lost_event_time(bolt)) {
+        return Err(Skipped::EventTimeLost);
+    }
+    let (lasting, visible) = (run.oracle_table(sink), run.visible_table(reference, sink));
+    let table = lasting.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
+    let processing = run.processing(sink, table);
+    if processing == Processing::Inexact {
+        let RunEnd { restarts, replayed, .. } = *run.end;
+        return Err(Skipped::EffectsRepeated { restarts, replayed });
+    }
+    let rows = expected_rows(run, reference, sink)?;
+    if let Some(checksum) = table.rows_checksum {
+        let mut expected = TableChecksum::default();
+        rows.iter().for_each(|row| expected.add(1, fingerprint(row)));
+        findings.needs_tables |= expected != checksum;
+        return Ok(());
+    }
+    let found = table.counts();
+    let mut wrong = wrong_rows(rows, &found, processing);
+    if lasting.is_none() && reference.upsert_key().is_none() {
+        remove_overwritten(topology, sink, &found, &mut wrong);
+    }
+    if let Some(row) = wrong.keys().next() {
+        keep_difference(findings, sink, &wrong, &found);
+        let (rows, example) = (wrong.len() as u64, Some(OutputRow(row.clone())));
+        let finding = Finding::TableDiffers { component: sink.id, rows, example };
+        findings.report(run.dataflow.subject_of(sink.id), finding, []);
+    }
+    Ok(())
+}
+
+fn expected_rows(
+    run: &FinishedRun<'_>,
+    reference: &dyn WholeInput,
+    sink: &Component,
+) -> Result<Vec<Vec<Value>>, Skipped> {
+    let (input, in_order) = (&run.partitions(), run.is_in_order());
+    let late = &Vec::from_iter(run.late.iter().map(|entry| &entry.1));
+    reference.table(&WholeRun { sink: &sink.name, input, in_order, late }).map_err(abstained)
+}
+
+/// Returns the surplus of each row whose number differs by more than the guarantee allows.
+fn wrong_rows(expected: Vec<Vec<Value>>, found: &RowCounts, processing: Processing) -> RowCounts {
+    let mut wrong = found.clone();
+    expected.into_iter().for_each(|row| *wrong.entry(row).or_default() -= 1);
+    wrong.retain(|row, surplus| match processing {
+        Processing::RepeatsRows => *surplus < 0 || found.get(row) == Some(surplus),
+        Processing::LosesRows => *surplus > 0,
+        Processing::ExactlyOnce | Processing::Inexact => *surplus != 0,
+    });
+    wrong
+}
+
+/// Accepts a missing row if a distributed table has shown another row of its key. There the later
+/// timestamp wins, so a write need never be visible.
+fn remove_overwritten(
+    topology: &Topology,
+    sink: &Component,
+    found: &RowCounts,
+    wrong: &mut RowCounts,
+) {
+    let input = &sink.inputs[0];
+    if last_write_wins(topology, sink) && !RowField::has_changes(topology, input) {
+        let key = |row: &Vec<Value>| {
+            Vec::from_iter(input.key.iter().map(|at| row.get(usize::from(*at)).cloned()))
+        };
+        let visible = BTreeSet::from_iter(found.keys().map(key));
+        wrong.retain(|row, surplus| *surplus > 0 || !visible.contains(&key(row)));
+    }
+}

@@ -1,0 +1,229 @@
+//! The input and the tables of a run that has ended.
+
+use std::sync::Arc;
+
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::log::InputLog;
+use stormglass_api::time::{BEGINNING, WatermarkSource};
+use stormglass_api::topology::{
+    Component, ComponentKind, Delivery, ReadPartition, SourceKind, WholeInput,
+};
+use stormglass_api::value::Value;
+use stormglass_audit::auditor::Auditor;
+use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_reference::dataflow::Dataflow;
+use stormglass_reference::event_time::LateEntry;
+use stormglass_reference::order_free::event_times;
+use stormglass_reference::results::SinkResults;
+use stormglass_sql_reference::meaning::RowCounts;
+use stormglass_sql_reference::run_oracle::comparison::Processing;
+use stormglass_verdict::checks::Skipped;
+use stormglass_verdict::expectations::TableDifference;
+use stormglass_verdict::finding::UserText;
+use stormglass_verdict::report::Findings;
+
+use crate::checkers::delivery_guarantee::mechanism::RecoveryChecker;
+use crate::outcome::DuplicateFacts;
+use crate::outcome::results::ResultFacts;
+
+/// The facts about a finished run that only its driver knows.
+pub(crate) struct RunEnd<'a> {
+    pub(crate) seed: u64,
+    /// Number of generations after the first.
+    pub(crate) restarts: u64,
+    /// Number of records that were read again.
+    pub(crate) replayed: u64,
+    /// Returns the visible outputs of a sink; `None` if they were not kept because the oracle has
+    /// them.
+    pub(crate) outputs: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,
+    /// Runs the seed again with state that does not expire. Returns no results if it cannot.
+    pub(crate) without_expiry: &'a dyn Fn() -> Vec<ResultFacts>,
+}
+
+pub(super) struct FinishedRun<'a> {
+    pub(super) scenario: &'a Scenario,
+    pub(super) dataflow: &'a Arc<Dataflow>,
+    pub(super) input: &'a InputLog,
+    pub(super) recovery: &'a dyn RecoveryChecker,
+    pub(super) auditor: &'a Auditor,
+    pub(super) late: &'a [LateEntry],
+    pub(super) end: &'a RunEnd<'a>,
+}
+
+impl FinishedRun<'_> {
+    /// Returns the table without the outputs of failed attempts, if the oracle has evaluated the run.
+    pub(super) fn oracle_table(&self, sink: &Component) -> Option<&SinkResults> {
+        Some(&self.recovery.oracle_results()?.results[usize::from(sink.id.0)])
+    }
+
+    /// Returns the table that readers see. `None` if it was not recorded, or if the check `outputs`
+    /// demands that it is the oracle's.
+    pub(super) fn visible_table(
+        &self,
+        reference: &dyn WholeInput,
+        sink: &Component,
+    ) -> Option<SinkResults> {
+        let is_direct =
+            matches!(sink.kind, ComponentKind::Sink(Delivery::Plain | Delivery::Idempotent));
+        if !is_direct && self.oracle_table(sink).is_some() {
+            return None;
+        }
+        let mut table = SinkResults::default();
+        (self.end.outputs)(sink)?.iter().for_each(|output| table.apply_output(reference, output));
+        Some(table)
+    }
+
+    /// Checks that a sink has its final table, and returns the reason to skip it otherwise.
+    pub(super) fn check_table_is_final(&self, sink: &Component) -> Result<(), Skipped> {
+        if !self.recovery.has_finished() {
+            Err(Skipped::Unfinished)
+        } else if self.recovery.is_upgraded() {
+            Err(Skipped::Upgraded)
+        } else if self.dataflow.upstream(sink).any(|spout| self.recovery.has_removed_input(spout)) {
+            Err(Skipped::InputRemoved)
+        } else if self.input.is_unbounded && self.dataflow.upstream(sink).any(has_event_time) {
+            Err(Skipped::Endless)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether anything has happened that can repeat or lose an effect.
+    pub(super) fn is_disturbed(&self) -> bool {
+        (self.end.restarts, self.end.replayed) != (0, 0)
+            || self.recovery.duplicates() != DuplicateFacts::default()
+    }
+
+    pub(super) fn processing(&self, sink: &Component, table: &SinkResults) -> Processing {
+        let Scenario { recovery, guarantee, .. } = self.scenario;
+        let has_changelogs = !recovery.uses_acking() && !recovery.takes_checkpoints();
+        if has_changelogs || self.oracle_table(sink).is_some() || !self.is_disturbed() {
+            Processing::ExactlyOnce
+        } else if table.has_updates || self.dataflow.upstream(sink).any(depends_on_state) {
+            Processing::Inexact
+        } else if *guarantee == Guarantee::AtMostOnce {
+            Processing::LosesRows
+        } else {
+            Processing::RepeatsRows
+        }
+    }
+
+    /// Whether the records of each partition were read in order.
+    pub(super) fn is_in_order(&self) -> bool {
+        self.dataflow.topology.spouts().all(|spout| spout.source.kind != SourceKind::SharedQueue)
+    }
+
+    pub(super) fn follows_wrong_operator(&self, sink: &Component) -> bool {
+        let wrong = self.auditor.violation().map(|violation| violation.component);
+        self.dataflow.upstream(sink).any(|bolt| Some(bolt.id) == wrong)
+    }
+
+    /// Whether timers can send rows to a sink after the last checkpoint, where the oracle stops.
+    pub(super) fn follows_timers(&self, sink: &Component) -> bool {
+        let mut upstream = self.dataflow.upstream(sink);
+        upstream.any(|bolt| bolt.timing.has_processing_timers && !bolt.timing.flushes)
+    }
+
+    /// Whether a bolt can have taken late records for punctual ones, because its event time began
+    /// anew after a restart.
+    pub(super) fn has_lost_event_time(&self, bolt: &Component) -> bool {
+        let begins_anew = self.end.restarts > 0 && !self.scenario.checkpoint.event_time;
+        self.recovery.reopened_windows().iter().any(|window| window.component == bolt.name)
+            || begins_anew
+                && has_event_time(bolt)
+                && self.dataflow.upstream(bolt).any(|spout| self.can_be_late(spout))
+    }
+
+    /// Whether a record can be behind the watermark: because it is out of order by more than its
+    /// spout allows, or because its partition can become idle.
+    fn can_be_late(&self, spout: &Component) -> bool {
+        let Some(WatermarkSource { strategy, .. }) = spout.timing.source else { return false };
+        let has_late = |times: &Vec<i64>| {
+            let mut highest = BEGINNING;
+            times.iter().any(|time| {
+                highest = highest.max(*time);
+                *time < highest.saturating_sub(strategy.disorder.as_millis())
+            })
+        };
+        strategy.idle.is_some()
+            || event_times(self.dataflow, self.input, spout).iter().any(has_late)
+    }
+
+    /// Returns the partitions of each spout, with the watermarks that their records saw.
+    pub(super) fn partitions(&self) -> Vec<ReadPartition<'_>> {
+        let watermarks = self.watermarks_seen();
+        let mut read = Vec::new();
+        for spout in self.dataflow.topology.components().iter().filter(|c| c.inputs.is_empty()) {
+            let partitions = (0..=u16::MAX).zip(self.input.partitions.iter());
+            for (id, log) in partitions.filter(|(id, _)| spout.partitions.contains(id)) {
+                read.push(ReadPartition {
+                    spout: &spout.name,
+                    partition: Partition(id),
+                    in_topic: spout.position_of(Root::new(Partition(id), 0)).partition(),
+                    log: log.clone(),
+                    watermarks: watermarks[usize::from(id)].clone(),
+                });
+            }
+        }
+        read
+    }
+
+    /// Returns the highest watermark that each record saw, by partition and offset. Only bolts next
+    /// to spouts count: further downstream, watermarks depend on the speed of bolts.
+    fn watermarks_seen(&self) -> Vec<Vec<i64>> {
+        let topology = &*self.dataflow.topology;
+        let mut watermarks = vec![Vec::new(); self.input.partitions.len()];
+        if !topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks()) {
+            return watermarks;
+        }
+        let mut raise = |root: Root, watermark: i64| {
+            let (partition, offset) = (usize::from(root.partition().0), root.offset() as usize);
+            if let Some(highest) = watermarks.get_mut(partition).filter(|_| !root.is_timer()) {
+                highest.resize(highest.len().max(offset + 1), BEGINNING);
+                highest[offset] = highest[offset].max(watermark);
+            }
+        };
+        for bolt in topology.components() {
+            if !bolt.inputs.iter().any(|input| topology.component(input.from).inputs.is_empty()) {
+                continue;
+            }
+            if let Some(results) = self.recovery.oracle_results() {
+                for seen in &results.watermarks[usize::from(bolt.id.0)] {
+                    raise(seen.root, seen.watermark);
+                }
+            }
+            let entries = self.late.iter().map(|entry| &**entry);
+            for (root, tuple) in entries.filter(|(_, tuple)| tuple.bolt == bolt.name) {
+                raise(*root, tuple.watermark);
+            }
+        }
+        watermarks
+    }
+}
+
+pub(super) fn has_event_time(component: &Component) -> bool {
+    component.timing.watermark_slot.is_some()
+}
+
+fn depends_on_state(component: &Component) -> bool {
+    component.has_state() || !component.reads.is_empty()
+}
+
+pub(super) fn abstained(reason: String) -> Skipped {
+    Skipped::Abstained { reason: UserText(reason) }
+}
+
+/// Keeps the expected and the actual count of each wrong row, if a trace needs them.
+pub(super) fn keep_difference(
+    findings: &mut Findings,
+    sink: &Component,
+    surplus: &RowCounts,
+    found: &RowCounts,
+) {
+    let Some(kept) = &mut findings.expected else { return };
+    let copies = surplus.iter().map(|(row, surplus)| {
+        let actual = found.get(row).copied().unwrap_or(0);
+        (row.clone(), [actual - surplus, actual])
+    });
+    kept.sinks.push(TableDifference::new(sink.id, copies));
+}

@@ -1,0 +1,231 @@
+//! Judges the table that a reader of a SQL sink sees against the meaning of its query.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+use stormglass_api::time::LateKind;
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
+use stormglass_audit::specification::{AppliedRule, Rule};
+use stormglass_flink_rules::{HazardKind, PlanHazard};
+use stormglass_format::budget::Name;
+use stormglass_reference::results::SinkResults;
+use stormglass_sql_reference::meaning::{Meaning, RowCounts};
+use stormglass_sql_reference::run_oracle::comparison::{InputComparison, PlanCheck, SinkRun};
+use stormglass_sql_reference::run_oracle::deviations::{
+    Deviation, DeviationCause, FinalTable, subtract,
+};
+use stormglass_sql_reference::run_oracle::{JobOracle, SinkOracle};
+use stormglass_sql_reference::schedule::BoltRule;
+use stormglass_sql_reference::table_input::ReadOrder;
+use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
+use stormglass_verdict::finding::{Finding, OutputRow, UserText};
+use stormglass_verdict::report::Findings;
+
+use super::finished_run::{FinishedRun, abstained, keep_difference};
+use crate::outcome::results::ResultFacts;
+
+/// Number of records on which the plan of a large run is checked.
+const PREFIX_RECORDS: usize = 2_000;
+const LATE_ROW: AppliedRule = AppliedRule { rule: Rule::LateRow, side: 0 };
+
+pub(super) struct SqlCheck<'a> {
+    run: &'a FinishedRun<'a>,
+    oracle: &'a JobOracle,
+    whole: InputComparison<'a>,
+    /// Set if the input is too large to be evaluated without a reason.
+    prefix: Option<InputComparison<'a>>,
+    without_expiry: OnceCell<Vec<ResultFacts>>,
+}
+
+impl<'a> SqlCheck<'a> {
+    pub(super) fn new(run: &'a FinishedRun<'a>, oracle: &'a JobOracle) -> Self {
+        let order = if run.is_in_order() { ReadOrder::ByPartition } else { ReadOrder::Unknown };
+        let whole = InputComparison::new(oracle, &run.dataflow.topology, run.partitions(), order);
+        let is_large = !run.scenario.audits_all(run.input.len());
+        let prefix = is_large.then(|| whole.prefix(PREFIX_RECORDS));
+        SqlCheck { run, oracle, whole, prefix, without_expiry: OnceCell::new() }
+    }
+
+    /// Judges the table of a sink. If that is skipped, the control run still checks the plan.
+    pub(super) fn judge(
+        &self,
+        sink: &Component,
+        findings: &mut Findings,
+    ) -> Result<ResultFacts, Skipped> {
+        let oracle = self.oracle.sink(&sink.name).ok_or(Skipped::NoReference)?;
+        let result = self.compare(sink, oracle, findings);
+        let is_skipped = !matches!(result, Ok(_) | Err(Skipped::Abstained { .. }));
+        if is_skipped && findings.violations().is_empty() {
+            let input = self.prefix.as_ref().unwrap_or(&self.whole);
+            let check =
+                input.meaning(oracle).and_then(|meaning| input.check_plan(oracle, &meaning));
+            self.report_plan(sink, check, findings);
+        }
+        result
+    }
+
+    fn compare(
+        &self,
+        sink: &Component,
+        oracle: &SinkOracle,
+        findings: &mut Findings,
+    ) -> Result<ResultFacts, Skipped> {
+        self.run.check_table_is_final(sink)?;
+        let visible = self.run.visible_table(oracle, sink);
+        // The oracle's table lacks the outputs of failed attempts, which are judged separately.
+        let lasting = self.run.oracle_table(sink);
+        let lasting = lasting.filter(|_| visible.is_none() || self.run.is_disturbed());
+        let table = lasting.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
+        let replayed = visible.as_ref().filter(|visible| !visible.differing_rows(table).is_empty());
+        let rules = self.rules_before(sink);
+        if let Some(prefix) = &self.prefix {
+            let can_differ =
+                !rules.is_empty() || replayed.is_some() || self.whole.is_hazardous(oracle);
+            if !can_differ || table.rows_checksum.is_some() {
+                findings.needs_tables |= can_differ;
+                return Err(Skipped::LargeInput { records: prefix.record_count() });
+            }
+        }
+        let meaning = self.whole.meaning(oracle).map_err(abstained)?;
+        let run = SinkRun {
+            processing: self.run.processing(sink, table),
+            table: FinalTable { rows: table.counts(), deleted_keys: table.deleted_keys() },
+            rules,
+        };
+        let mut plan = None;
+        let mut deviations = self.explain(sink, oracle, &meaning, &run, &mut plan);
+        let replayed = replayed.map(SinkResults::counts);
+        let seen = replayed.as_ref().unwrap_or(&run.table.rows);
+        deviations.extend(self.whole.replaced_rows(oracle, &meaning, seen));
+        if replayed.is_some() {
+            let rows = match self.run.follows_timers(sink) {
+                true => subtract(&meaning.difference(seen), &meaning.difference(&run.table.rows)),
+                false => subtract(seen, &run.table.rows),
+            };
+            deviations.extend(Deviation::new(oracle, self.cause_of_replayed(sink, oracle), rows));
+        }
+        deviations.iter().for_each(|deviation| self.report(sink, deviation, seen, findings));
+        plan.into_iter().for_each(|check| self.report_plan(sink, check, findings));
+        let (cells, open_cells) = (meaning.cell_count(), meaning.open_cell_count());
+        Ok(ResultFacts { sink: sink.name.to_string(), cells, open_cells, deviations })
+    }
+
+    /// Finds the causes of the differing rows. Sets `plan` if that takes the control run.
+    fn explain(
+        &self,
+        sink: &Component,
+        oracle: &SinkOracle,
+        meaning: &Meaning,
+        run: &SinkRun,
+        plan: &mut Option<Result<PlanCheck, String>>,
+    ) -> Vec<Deviation> {
+        // An operator that breaks its specification can have changed any row.
+        if self.run.follows_wrong_operator(sink) {
+            let rows = meaning.difference(&run.table.rows);
+            return Vec::from_iter(Deviation::new(oracle, DeviationCause::Unexplained, rows));
+        }
+        let without_expiry = || {
+            let results = self.without_expiry.get_or_init(self.run.end.without_expiry);
+            let same_sink = results.iter().find(|result| result.sink == oracle.plan.name)?;
+            Some(same_sink.deviations.iter().filter(|it| arises_in_job(it)).cloned().collect())
+        };
+        let control = || {
+            let check = plan.insert(self.whole.check_plan(oracle, meaning));
+            check.as_ref().map_or(Vec::new(), |check| check.deviations.clone())
+        };
+        self.whole.deviations(oracle, meaning, run, without_expiry, control)
+    }
+
+    /// Returns the rules that have acted upstream of a sink. The reports of operators add those of
+    /// the keys that were not audited.
+    fn rules_before(&self, sink: &Component) -> Vec<BoltRule> {
+        let mut rules = Vec::new();
+        for bolt in self.run.dataflow.upstream(sink) {
+            let reports = self.run.late.iter().map(|entry| &entry.1);
+            let reported =
+                reports.filter(|report| report.bolt == bolt.name).map(|report| match report.kind {
+                    LateKind::ExpiredState(side) => AppliedRule { rule: Rule::Expiry, side },
+                    _ => LATE_ROW,
+                });
+            let mut applied = BTreeSet::from_iter(reported);
+            applied.extend(self.run.auditor.rules(bolt.id));
+            applied.extend(self.run.has_lost_event_time(bolt).then_some(LATE_ROW));
+            let at_bolt = |applied| BoltRule { bolt: bolt.name.to_string(), applied };
+            rules.extend(applied.into_iter().map(at_bolt));
+        }
+        rules
+    }
+
+    /// The upsert sink of a script promises a right table also after a replay.
+    fn cause_of_replayed(&self, sink: &Component, oracle: &SinkOracle) -> DeviationCause {
+        let takes_upserts = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
+        if !takes_upserts || self.run.scenario.origin.script().is_none() {
+            return DeviationCause::RepeatedOutputs;
+        }
+        let hazard = oracle.hazard(HazardKind::Recovery).cloned();
+        hazard.map_or(DeviationCause::Unexplained, DeviationCause::Hazard)
+    }
+
+    /// Reports a deviation unless it is legal or allowed.
+    fn report(
+        &self,
+        sink: &Component,
+        deviation: &Deviation,
+        seen: &RowCounts,
+        findings: &mut Findings,
+    ) {
+        let (component, rows, example) = (sink.id, deviation.count, example(deviation));
+        let finding = match &deviation.cause {
+            DeviationCause::Unexplained => Finding::TableDiffers { component, rows, example },
+            DeviationCause::Hazard(hazard) if !self.run.scenario.allows(hazard.kind.name()) => {
+                let (cause, hazard) = (self.describe(hazard), Name(hazard.kind.name().into()));
+                Finding::HazardOccurred { hazard, component, rows, example, cause }
+            }
+            _ => return,
+        };
+        keep_difference(findings, sink, &deviation.rows, seen);
+        findings.report(self.run.dataflow.subject_of(component), finding, []);
+    }
+
+    fn describe(&self, hazard: &PlanHazard) -> UserText {
+        let PlanHazard { kind, location, message, remedy, .. } = hazard;
+        let place = match self.run.scenario.origin.script() {
+            Some(script) => format!("{}:{}", script.file, script.line(location)),
+            None => "The query".to_string(),
+        };
+        let name = kind.name();
+        UserText(format!("{place}: {message}. Remedy: {remedy}. `--allow {name}` accepts it"))
+    }
+
+    fn report_plan(
+        &self,
+        sink: &Component,
+        check: Result<PlanCheck, String>,
+        findings: &mut Findings,
+    ) {
+        let result = check.map_err(abstained).map(|PlanCheck { deviations, wrong_step }| {
+            let defect = deviations.iter().find(|it| it.cause == DeviationCause::Unexplained);
+            let finding = match (wrong_step, defect) {
+                (Some(step), _) => Finding::ControlStepDiffers { step: UserText(step) },
+                (None, Some(defect)) => {
+                    let (rows, example) = (defect.count, example(defect));
+                    Finding::PlanDiffers { component: sink.id, rows, example }
+                }
+                (None, None) => return,
+            };
+            findings.report(self.run.dataflow.subject_of(sink.id), finding, []);
+        });
+        findings.checks.push(CheckFacts::new(CheckKind::Plan, result).with_subject(&sink.name));
+    }
+}
+
+/// Whether a deviation is part of the difference between the job's own table and the meaning.
+fn arises_in_job(deviation: &Deviation) -> bool {
+    use HazardKind::{Recovery, SinkKey, SourceKey};
+    deviation.cause != DeviationCause::RepeatedOutputs
+        && !matches!(deviation.hazard(), Some(Recovery | SinkKey | SourceKey))
+}
+
+fn example(deviation: &Deviation) -> Option<OutputRow> {
+    deviation.rows.keys().next().cloned().map(OutputRow)
+}

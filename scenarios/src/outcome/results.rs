@@ -1,0 +1,20 @@
+//! The result of comparing each SQL sink with the meaning of its query.
+
+use serde::{Serialize, Serializer};
+pub use stormglass_sql_reference::run_oracle::deviations::{Deviation, DeviationCause};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ResultFacts {
+    pub sink: String,
+    /// Number of cells that were compared, including the open ones.
+    pub cells: u64,
+    /// Number of cells for which the query allows more than one value.
+    pub open_cells: u64,
+    /// Empty if a reader of the sink sees what the query means.
+    #[serde(rename = "differing_rows", serialize_with = "count_by_cause")]
+    pub deviations: Vec<Deviation>,
+}
+
+fn count_by_cause<S: Serializer>(deviations: &[Deviation], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_map(deviations.iter().map(|deviation| (deviation.cause.name(), deviation.count)))
+}
