@@ -27,6 +27,7 @@ impl Report<'_> {
         let outcome = self.outcome;
         match self.scenario.guarantee {
             Guarantee::ExactlyOnce if !outcome.checked(CheckKind::NoLoss) => "none duplicated",
+            Guarantee::ExactlyOnce if self.rows_of_failed_attempts() > 0 => "none lost",
             Guarantee::ExactlyOnce => "none lost or duplicated",
             _ if outcome.warnings.iter().any(is_damage) => "but rows lost or changed, as tolerated",
             Guarantee::AtLeastOnce if outcome.duplicates.lost > 0 => {
@@ -35,6 +36,12 @@ impl Report<'_> {
             Guarantee::AtLeastOnce => "none lost",
             Guarantee::AtMostOnce => "none read twice",
         }
+    }
+
+    /// Number of rows that exactly-once leaves in a sink of a topology, as in one of late tuples.
+    fn rows_of_failed_attempts(&self) -> u64 {
+        let applies = self.scenario.guarantee == Guarantee::ExactlyOnce && !self.topology.is_sql();
+        if applies { self.outcome.duplicates.outputs } else { 0 }
     }
 
     fn result_claim(&self) -> Option<&'static str> {
@@ -124,6 +131,9 @@ impl Report<'_> {
         if open > 0 {
             let cells = plural(results.iter().map(|result| result.cells).sum(), "cell");
             caveats.push(format!("the query leaves {} of {cells} open", count(open)));
+        }
+        if let rows @ 1.. = self.rows_of_failed_attempts() {
+            caveats.push(format!("failed attempts leave {}", plural(rows, "extra row")));
         }
         caveats.extend(self.scenario.input_caveat());
         caveats.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
