@@ -31,6 +31,7 @@ use crate::outcome::results::{Deviation, ResultFacts};
 use crate::outcome::rows::SinkRows;
 use crate::trace::Trace;
 
+pub mod audit;
 pub(crate) mod overload;
 pub mod recording;
 mod recovery;
@@ -235,6 +236,10 @@ named! {
     /// No fault of the plan took effect.
     NeverDisturbed = "never-disturbed":
         "no fault of the plan took effect",
+    /// The operators or the plan before a sink could not be judged. Its checks say why.
+    Unaudited { sink: Name, reason: Name } = "unaudited":
+        "the result in {sink} could not be audited ({reason}); `--allow unaudited:{sink}` accepts \
+        that",
     /// No sink of a script has published a row.
     NoRows { records: u64, sink: Name } = "no-rows":
         "no sink got a row from {records:record}; check the formats, the filters and the \

@@ -12,6 +12,7 @@ use stormglass_format::plan::Trigger;
 use stormglass_format::problem::Diagnostic;
 use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::catalog;
+use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
@@ -42,6 +43,8 @@ pub struct JobCounts {
     pub refused: u64,
     /// Jobs that do not hold, by seed.
     pub failures: BTreeMap<u64, JobFailure>,
+    /// Of all jobs, whatever their verdict.
+    pub audit: AuditCounts,
     offered: BTreeSet<Feature>,
     /// Features of the jobs that were judged.
     judged: BTreeSet<Feature>,
@@ -118,7 +121,8 @@ pub fn setup_of(job: &GeneratedJob, settings: &[&str]) -> Result<Setup, Diagnost
 /// # Errors
 /// If the run does not hold.
 pub fn run_and_check(setup: Setup) -> Result<u64, JobFailure> {
-    checked_outcome(setup).map(|outcome| outcome.published.values().sum())
+    checked_outcome(setup, &mut AuditCounts::default())
+        .map(|outcome| outcome.published.values().sum())
 }
 
 fn has_fired(probe: &str, outcome: &RunOutcome) -> bool {
@@ -135,9 +139,10 @@ fn has_fired(probe: &str, outcome: &RunOutcome) -> bool {
         })
 }
 
-fn checked_outcome(setup: Setup) -> Result<RunOutcome, JobFailure> {
+fn checked_outcome(setup: Setup, audit: &mut AuditCounts) -> Result<RunOutcome, JobFailure> {
     let (places, topology) = (ClusterLayout::new(&setup.scenario), Arc::clone(&setup.topology));
     let (names, outcome) = (Names { places, topology: &topology, trace: None }, setup.run());
+    *audit += outcome.audit_counts();
     match &outcome.verdict {
         Verdict::Holds => Ok(outcome),
         Verdict::CouldNotJudge(unjudged) => {
@@ -172,30 +177,32 @@ pub fn run(seeds: Range<u64>) -> JobCounts {
     counts.into_inner().expect("no panic holds it")
 }
 
-fn run_one(seed: u64) -> (Option<GeneratedJob>, Result<RunOutcome, JobFailure>) {
+struct JobRun {
+    verdict: Result<RunOutcome, JobFailure>,
+    audit: AuditCounts,
+}
+
+fn run_one(seed: u64) -> (Option<GeneratedJob>, JobRun) {
+    let mut audit = AuditCounts::default();
     let mut drawn = None;
     let verdict = catch_unwind(AssertUnwindSafe(|| {
         let setup = setup_of(drawn.insert(GeneratedJob::draw(seed)), &[]);
         let mut setup = setup.map_err(|problem| JobFailure::Internal(problem.to_string()))?;
         setup.record.disabled_bugs = true;
-        checked_outcome(setup)
+        checked_outcome(setup, &mut audit)
     }));
     let verdict = verdict.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
         Err(JobFailure::Internal(format!("panic: {text}")))
     });
-    (drawn, verdict)
+    (drawn, JobRun { verdict, audit })
 }
 
 impl JobCounts {
-    fn add(
-        &mut self,
-        seed: u64,
-        job: Option<&GeneratedJob>,
-        verdict: Result<RunOutcome, JobFailure>,
-    ) {
+    fn add(&mut self, seed: u64, job: Option<&GeneratedJob>, JobRun { verdict, audit }: JobRun) {
         self.jobs += 1;
+        self.audit += audit;
         self.published += u64::from(
             verdict
                 .as_ref()

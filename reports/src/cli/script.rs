@@ -33,6 +33,9 @@ pub struct ScriptArgs {
     /// repeated
     #[arg(long = "allow", value_name = "NAME", value_delimiter = ',')]
     pub allowed: Vec<String>,
+    /// Audit the operators for all keys, also above 100,000 records
+    #[arg(long, value_name = "KEYS", value_parser = ["auto", "all"])]
+    pub audit: Option<String>,
     /// Run the user-defined functions of the script from this Python file; may be repeated
     #[arg(long, value_name = "FILE")]
     pub functions: Vec<PathBuf>,
@@ -143,6 +146,9 @@ impl ScriptArgs {
         }
         if let Some(release) = self.flink_version.as_deref().filter(|_| sets_version) {
             add("--flink-version", Override::new("topology.flink-version", release));
+        }
+        if let Some(scope) = self.audit.as_deref() {
+            add("--audit", Override::new("audit", scope));
         }
         if !self.allowed.is_empty() {
             let names = self.allowed.iter().map(|name| name.as_str().into()).collect();

@@ -1,5 +1,6 @@
 //! The first line of a report: the claim that the checks have established, and its limits.
 
+use stormglass_api::audit::KeySample;
 use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::results::DeviationCause;
@@ -122,6 +123,11 @@ impl Report<'_> {
     fn caveats(&self) -> Vec<String> {
         let RunOutcome { flow, warnings, results, duplicates, .. } = self.outcome;
         let mut caveats = Vec::from_iter(self.missing_comparison().map(String::from));
+        let unaudited = self.outcome.unaudited_sinks().into_iter();
+        caveats.extend(unaudited.map(|(sink, _)| format!("{sink} was not audited, as allowed")));
+        if self.outcome.checked(CheckKind::SampledAudit) {
+            caveats.push(format!("1 key in {} was audited", KeySample::ONE_IN));
+        }
         if let Some(Skipped::LargeInput { records }) = self.outcome.skipped(CheckKind::WholeInput) {
             caveats.push(format!("the plan was checked on {}", plural(*records, "record")));
             let has_repeats = duplicates.outputs > 0 || duplicates.updates > 0;

@@ -534,6 +534,7 @@ fn every_reason_has_its_sentence() {
     let partition = Partition(0);
     let all = [
         Why::NeverDisturbed,
+        Why::Unaudited { sink: Name("totals".into()), reason: Name("unknown-state".into()) },
         Why::NoRows { records: 200, sink: Name("totals".to_string()) },
         Why::TooManyOrders { register: 3, operations: 41 },
         Why::CheckpointDestroyed { gone, restored },
@@ -689,6 +690,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::Abstained { reason: UserText("the check's own words".to_string()) },
         Skipped::RowsNotListed,
         Skipped::DiskDamaged,
+        Skipped::UnknownState { bolt: name("count"), key: OutputRow(vec![7.into()]) },
         Skipped::NoSample,
         Skipped::Undecided,
     ];

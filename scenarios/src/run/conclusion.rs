@@ -189,7 +189,18 @@ pub(super) fn outcome(
     }
     programs::judge(cluster, &mut outcome);
     upgrade::report_damage(scenario, &mut outcome);
+    require_audit(scenario, &mut outcome);
     outcome
+}
+
+/// Withdraws "holds" if a result of built-in operators was not judged, unless the user allows it.
+fn require_audit(scenario: &Scenario, outcome: &mut RunOutcome) {
+    let mut unaudited = outcome.unaudited_sinks().into_iter();
+    let refused = unaudited.find(|(sink, _)| !scenario.allows(&format!("unaudited:{sink}")));
+    if let Some((sink, reason)) = refused.filter(|_| outcome.verdict == Verdict::Holds) {
+        let why = Why::Unaudited { sink: Name(sink.into()), reason: Name(reason.name().into()) };
+        outcome.verdict = Verdict::CouldNotJudge(Unjudged::undecided(why));
+    }
 }
 
 /// Withdraws a verdict on the user's job if the simulated one lacks an input. A broken invariant of

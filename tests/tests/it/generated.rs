@@ -25,12 +25,16 @@ fn generated_jobs_hold() {
     let never_judged = counts.never_judged();
     assert_eq!((broken, internal), (0, 0), "{counts}; never judged: {never_judged:?}");
     assert!(not_judged * 50 <= counts.jobs, "more than 2% are not judged: {counts}");
+    let audit = counts.audit;
+    assert!(audit.unaudited_sinks * 50 <= audit.sinks, "more than 2% are not audited: {audit:?}");
+    assert!(audit.open_cells * 4 <= audit.cells, "more than 25% of the cells are open: {audit:?}");
     if seeds == DEFAULT_SEEDS || counts.jobs >= FULL_COVERAGE_JOBS {
         assert_eq!(
             (never_judged, counts.silent_probes()),
             (vec![], vec![]),
             "no job with these alternatives was judged, or reached their hard case"
         );
+        assert!(audit.sinks >= counts.jobs, "too few sinks are audited: {audit:?}");
         assert!(counts.published * 10 >= counts.jobs * 9, "too few have output: {counts}");
     }
 }

@@ -12,12 +12,13 @@ use stormglass_harness::campaign::row::{RowVerdict, RunRow};
 use stormglass_harness::campaign::tally::{Coverage, Tally};
 use stormglass_runner::signature::Signature;
 use stormglass_scenarios::outcome::Cause;
+use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_studies::campaign::coverage::reachable_probes;
 use stormglass_verdict::checks::Skipped;
 use stormglass_verdict::finding::Invariant;
 
 use super::fault_matrix::FaultCoverage;
-use super::row::RunCounts;
+use super::row::{RunCounts, has_no_sinks};
 use crate::page::Terminal;
 
 mod page;
@@ -29,6 +30,11 @@ pub(super) struct JobCoverage {
     with_duplicates: u64,
     /// Runs in which data was lost, as their guarantee allows.
     with_losses: u64,
+    #[serde(skip_serializing_if = "has_no_sinks")]
+    audit: AuditCounts,
+    /// Number of sinks that were not audited, by the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    unaudited: BTreeMap<String, u64>,
     /// Number of runs by number of coordinators.
     coordinators: BTreeMap<u16, u64>,
     /// Results for each alternative that the seeds drew, by name and label.
@@ -89,6 +95,10 @@ impl Coverage for JobCoverage {
         let run = RunCounts::deserialize(&row.counts)?;
         self.with_duplicates += u64::from(run.duplicates);
         self.with_losses += u64::from(run.losses);
+        self.audit += run.audit;
+        for (reason, sinks) in run.unaudited {
+            *self.unaudited.entry(reason).or_default() += sinks;
+        }
         *self.coordinators.entry(run.coordinators).or_default() += 1;
         self.aborted_checkpoints.add(run.aborted_checkpoints);
         self.restored_checkpoints.add(run.restored_checkpoints);

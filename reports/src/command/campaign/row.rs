@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario};
 use stormglass_generators::DrawScenario;
 use stormglass_harness::campaign::row::{RowVerdict, RunRow, UnjudgedReason};
+use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
 use stormglass_studies::failure::signature::signature;
 use stormglass_topologies::Registry;
+use stormglass_verdict::checks::Skipped;
 
 use crate::text::describe_proof;
 use crate::text::words::Names;
@@ -35,6 +37,11 @@ pub(super) struct RunCounts {
     /// Whether any data was lost, as the guarantee allows.
     #[serde(default)]
     pub(super) losses: bool,
+    #[serde(default, skip_serializing_if = "has_no_sinks")]
+    pub(super) audit: AuditCounts,
+    /// Number of sinks that were not audited, by the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) unaudited: BTreeMap<String, u64>,
     pub(super) aborted_checkpoints: u64,
     pub(super) restored_checkpoints: u64,
     pub(super) leader_changes: u64,
@@ -53,6 +60,23 @@ pub(super) struct RunCounts {
     /// Names of the rare events that occurred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) seen: Vec<String>,
+}
+
+pub(super) fn has_no_sinks(counts: &AuditCounts) -> bool {
+    counts.sinks == 0
+}
+
+/// Counts the sinks that were not audited. A reference that abstains gives its own reason.
+fn unaudited_by_reason(outcome: &RunOutcome) -> BTreeMap<String, u64> {
+    let mut sinks = BTreeMap::new();
+    for (_, why) in outcome.unaudited_sinks() {
+        let reason = match why {
+            Skipped::Abstained { reason } => &reason.0,
+            other => other.name(),
+        };
+        *sinks.entry(reason.to_string()).or_default() += 1;
+    }
+    sinks
 }
 
 /// A fault that took effect: its action, the role of its target if it has one, and the phases that
@@ -125,6 +149,8 @@ impl RunCounts {
             struck: effective.collect(),
             duplicates: duplicates.updates + duplicates.outputs > 0,
             losses: duplicates.lost > 0,
+            audit: outcome.audit_counts(),
+            unaudited: unaudited_by_reason(outcome),
             aborted_checkpoints: outcome.aborted_checkpoints(),
             restored_checkpoints: outcome.restored_checkpoints(),
             leader_changes: leaders.changes,

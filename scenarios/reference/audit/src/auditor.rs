@@ -138,9 +138,11 @@ impl Auditor {
             new.rules.clone_from(&old.rules);
             new.unknown_key.clone_from(&old.unknown_key);
             // Settings contain functions and trait objects, which have no `PartialEq`.
-            if format!("{:?}", old.initial) != format!("{:?}", new.initial) {
-                new.versions.upgrade(&*new.initial);
-            }
+            let is_same = format!("{:?}", old.initial) == format!("{:?}", new.initial);
+            new.versions.convert(|saved| {
+                let mut key = new.initial.clone();
+                if key.adopt(saved) { Some(key) } else { is_same.then(|| saved.clone_box()) }
+            });
         }
     }
 

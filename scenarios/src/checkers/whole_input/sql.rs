@@ -54,8 +54,9 @@ impl<'a> SqlCheck<'a> {
     ) -> Result<ResultFacts, Skipped> {
         let oracle = self.oracle.sink(&sink.name).ok_or(Skipped::NoReference)?;
         let result = self.compare(sink, oracle, findings);
-        let is_skipped = !matches!(result, Ok(_) | Err(Skipped::Abstained { .. }));
-        if is_skipped && findings.violations().is_empty() {
+        if let Err(Skipped::Abstained { reason }) = &result {
+            self.report_plan(sink, Err(reason.0.clone()), findings);
+        } else if result.is_err() && findings.violations().is_empty() {
             let input = self.prefix.as_ref().unwrap_or(&self.whole);
             let check =
                 input.meaning(oracle).and_then(|meaning| input.check_plan(oracle, &meaning));

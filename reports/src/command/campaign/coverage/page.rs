@@ -6,6 +6,7 @@ use stormglass_harness::campaign::distribution::RunDistribution;
 use stormglass_harness::campaign::row::UnjudgedReason;
 use stormglass_harness::campaign::summary::LABEL_WIDTH;
 use stormglass_harness::campaign::tally::{Tally, UnjudgedGroup};
+use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_sim::time::Span;
 
 use super::JobCoverage;
@@ -55,6 +56,10 @@ pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> St
         let share = percent(runs, tally.runs);
         line(label, (runs > 0).then(|| format!("in {} ({share})", plural(runs, "run"))));
     }
+    line("audited", (job.audit.sinks > 0).then(|| format_audit(job.audit)));
+    for (reason, sinks) in &job.unaudited {
+        line("not audited", Some(format!("{}: {reason}", plural(*sinks, "sink"))));
+    }
     line("rare events", Some(format_seen_events(job)));
     line("never seen", Some(format_unseen_events(job)));
     for UnjudgedGroup { seeds, first_seed, reason } in &tally.unjudged {
@@ -74,6 +79,16 @@ pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> St
         out += &format!("\n{}", fault_matrix::render(&job.coverage, terminal));
     }
     out
+}
+
+fn format_audit(AuditCounts { sinks, unaudited_sinks, cells, open_cells }: AuditCounts) -> String {
+    let (audited, sinks) = (count(sinks - unaudited_sinks), plural(sinks, "sink"));
+    let mut text = format!("{audited} of {sinks} behind built-in operators");
+    if open_cells > 0 {
+        let (open, cells) = (percent(open_cells, cells), plural(cells, "cell"));
+        text += &format!("; queries leave {open} of {cells} open");
+    }
+    text
 }
 
 /// Formats a distribution, such as `4 checkpoints per run (median; min 2, max 5)`; `None` if there

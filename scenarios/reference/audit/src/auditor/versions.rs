@@ -56,13 +56,15 @@ impl Versions {
         }
     }
 
-    /// Keeps the versions that a changed operator can take over.
-    pub(super) fn upgrade(&mut self, initial: &dyn Specification) {
+    /// Replaces each version by its conversion, and drops those that have none.
+    pub(super) fn convert(
+        &mut self,
+        convert: impl Fn(&dyn Specification) -> Option<Box<dyn Specification>>,
+    ) {
         self.by_state.retain(|_, version| {
-            let mut changed = initial.clone_box();
-            let is_adopted = changed.adopt(&*version.specification);
-            version.specification = changed.into();
-            is_adopted
+            let Some(converted) = convert(&*version.specification) else { return false };
+            version.specification = converted.into();
+            true
         });
     }
 }
