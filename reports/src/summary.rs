@@ -460,7 +460,8 @@ impl Report<'_> {
             // After a replay, a bolt with state may emit a result again for another record.
             let has_state =
                 self.topology.components().iter().any(|component| component.has_state());
-            let is_lower_bound = has_state && self.outcome.flow.replayed > 0;
+            let has_children = self.topology.externals().next().is_some();
+            let is_lower_bound = (has_state || has_children) && self.outcome.flow.replayed > 0;
             let prefix = if is_lower_bound { "at least " } else { "" };
             line("duplicates", format!("{prefix}{updates} of state, {prefix}{outputs}"));
             if lost > 0 {

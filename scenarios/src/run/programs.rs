@@ -147,16 +147,18 @@ pub(super) fn judge(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
             notes.map(|note| Warning::Program { component: name(component), note: UserText(note) }),
         );
     }
+    let is_disturbed = setup.has_faults()
+        || setup.plan.operations.iter().any(|spec| is_rebalance(&spec.operation));
     for spout in setup.topology.spouts().filter(|spout| spout.is_external) {
         // The records only carry the tuples, and one record can carry several in turn.
         let records: u64 =
             spout.partitions.clone().map(|at| setup.log.partitions[usize::from(at)].len()).sum();
         let (tuples, _) = outcome.children.taken(spout);
         outcome.flow.records = outcome.flow.records.saturating_sub(records) + tuples;
-        outcome.duplicates.outputs = 0;
+        if is_disturbed || tuples != records {
+            outcome.duplicates.outputs = 0;
+        }
     }
-    let is_disturbed = setup.has_faults()
-        || setup.plan.operations.iter().any(|spec| is_rebalance(&spec.operation));
     let result =
         if is_disturbed { judge_faults(cluster, outcome) } else { judge_calm(setup, outcome) };
     if let Err(verdict) = result {

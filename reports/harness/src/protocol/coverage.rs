@@ -63,9 +63,28 @@ pub(crate) struct CheckCoverage {
     exits: u64,
     checks: BTreeMap<String, u64>,
     sometimes: BTreeMap<String, u64>,
-    declared: BTreeMap<String, u64>,
+    runs: u64,
+    declared: BTreeMap<String, DeclarationCounts>,
     /// Number of runs in which each kind of fault took effect.
     faults: BTreeMap<String, u64>,
+}
+
+#[derive(Debug, Default)]
+struct DeclarationCounts {
+    runs: u64,
+    effects: u64,
+}
+
+impl CheckCoverage {
+    fn fault_without_effect(&self) -> Option<&String> {
+        /// A fault that only some seeds write can miss by chance in fewer runs than this.
+        const ENOUGH_RUNS: u64 = 100;
+        let enough = self.runs.min(ENOUGH_RUNS);
+        let mut declared = self.declared.iter();
+        declared
+            .find(|(_, counts)| counts.effects == 0 && counts.runs >= enough)
+            .map(|(name, _)| name)
+    }
 }
 
 impl Coverage for CheckCoverage {
@@ -73,14 +92,17 @@ impl Coverage for CheckCoverage {
         let value = |key| row.counts.get(key).cloned().unwrap_or_default();
         self.operations += serde_json::from_value::<u64>(value("operations"))?;
         self.exits += serde_json::from_value::<u64>(value("exits"))?;
-        for (sums, key) in [
-            (&mut self.checks, "checks"),
-            (&mut self.sometimes, "sometimes"),
-            (&mut self.declared, "declared"),
-        ] {
+        for (sums, key) in [(&mut self.checks, "checks"), (&mut self.sometimes, "sometimes")] {
             for (name, count) in serde_json::from_value::<BTreeMap<String, u64>>(value(key))? {
                 *sums.entry(name).or_default() += count;
             }
+        }
+        self.runs += 1;
+        let declared: Option<BTreeMap<String, u64>> = serde_json::from_value(value("declared"))?;
+        for (name, effects) in declared.unwrap_or_default() {
+            let counts = self.declared.entry(name).or_default();
+            counts.runs += 1;
+            counts.effects += effects;
         }
         for kind in serde_json::from_value::<Vec<String>>(value("faults"))? {
             *self.faults.entry(kind).or_default() += 1;
@@ -101,10 +123,10 @@ impl Coverage for CheckCoverage {
     }
 
     fn json(&self, _: &Tally) -> Value {
-        let CheckCoverage { operations, exits, checks, sometimes, declared, faults } = self;
+        let CheckCoverage { operations, exits, checks, sometimes, faults, .. } = self;
         json!({
             "operations": operations, "exits": exits, "checks": checks, "sometimes": sometimes,
-            "declared": declared, "faults": faults,
+            "faults": faults,
         })
     }
 
@@ -116,7 +138,7 @@ impl Coverage for CheckCoverage {
         };
         match unused(&self.sometimes) {
             Some(name) => Some((ExitStatus::Broken, format!("`{name}` is not reached"))),
-            None if let Some(fault) = unused(&self.declared) => {
+            None if let Some(fault) = self.fault_without_effect() => {
                 Some((ExitStatus::CouldNotJudge, format!("{fault} has no effect")))
             }
             None => Some((

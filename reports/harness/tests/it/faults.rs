@@ -125,21 +125,6 @@ fn ordered_links_keep_their_order_under_all_faults() {
 }
 
 #[test]
-fn a_spared_group_receives_its_commands() {
-    let describe = |system: &mut System<u64>| {
-        (system.budget.faults, system.budget.spared) = (12, vec!["node"]);
-        system.role("leader");
-        system.command("leader", "replace");
-    };
-    let mut commands = 0;
-    nodes(describe, gossip).for_each_run(0..10, &mut |run| {
-        commands += run.counts.declared["the command `replace` to `leader`"];
-        Next::Continue
-    });
-    assert!(commands > 0);
-}
-
-#[test]
 fn a_declared_command_or_fault_without_effect_leaves_a_campaign_unjudged() {
     let assert_names = |describe: fn(&mut System<u64>), name| {
         let harness = nodes(describe, |host| host.complete("round"));
@@ -157,4 +142,11 @@ fn a_declared_command_or_fault_without_effect_leaves_a_campaign_unjudged() {
         system.budget.spared = vec!["node"];
     };
     assert_names(spares_all, "the fault budget");
+
+    let only_in_one_seed = |system: &mut System<u64>| {
+        if system.seed() == 1 {
+            system.fault("crash node at 1s on sync for 1s");
+        }
+    };
+    nodes(only_in_one_seed, |host| host.complete("round")).assert_holds(0..5);
 }

@@ -5,6 +5,7 @@ mod disks;
 mod echo;
 mod faults;
 mod locks;
+mod members;
 mod streams;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
