@@ -89,10 +89,12 @@ pub(crate) enum Possible {
     Any,
 }
 
-/// The choice of one of several rows. All cells with the same number take the same row.
+/// The choice of one of the rows of a tie. Cells of the same tie take the same row if they have
+/// the same position, and different rows otherwise.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Pick {
-    pub(crate) number: u64,
+    pub(crate) tie: u64,
+    pub(crate) position: usize,
     pub(crate) by_row: Vec<Value>,
 }
 
@@ -237,6 +239,10 @@ impl Cell {
         if let Cell::Open(open) = self { Some(open) } else { None }
     }
 
+    pub(crate) fn pick(&self) -> Option<&Pick> {
+        self.as_open()?.pick.as_ref()
+    }
+
     pub(crate) fn possible(&self) -> Option<&Possible> {
         self.as_open().map(|open| &open.values)
     }
@@ -294,7 +300,7 @@ impl Cell {
             Cell::Open(open) => open,
         };
         match (&open.pick, &open.values) {
-            (Some(Pick { by_row, number }), _) => by_row[*number as usize % by_row.len()].clone(),
+            (Some(Pick { by_row, position, .. }), _) => by_row[position % by_row.len()].clone(),
             (_, Possible::OneOf(values)) => values[0].clone(),
             (_, Possible::Between([Value::Float(low), Value::Float(high)])) => {
                 low.midpoint(*high).into()

@@ -1,6 +1,6 @@
 //! A line is a row of cells that may or may not exist.
 
-use std::rc::Rc;
+use std::ops::Range;
 
 use stormglass_api::value::Value;
 
@@ -14,8 +14,8 @@ pub(crate) struct Line {
     pub(crate) doubt: Option<Origin>,
     /// `None` behind an operator that can reorder rows.
     pub(crate) arrival: Option<Arrival>,
-    /// For the version of a row: the time from which, and the time before which it is valid.
-    pub(crate) validity: Option<Rc<[Cell; 2]>>,
+    /// For the version of a row: the times at which it is valid.
+    pub(crate) validity: Option<Box<Range<i64>>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -102,6 +102,16 @@ impl Line {
         Line::new((0..lines[0].cells.len()).map(column).collect())
     }
 
+    /// Returns lines that can be each of the lists, position by position.
+    pub(crate) fn of_any_list(lists: &[Vec<Line>], origin: &Origin) -> Vec<Line> {
+        let line = |at: usize| {
+            let line = Line::merged(lists.iter().filter_map(|lines| lines.get(at)), origin);
+            let is_certain = lists.iter().all(|lines| lines.get(at).is_some_and(Line::is_certain));
+            if is_certain { line } else { line.doubted(origin) }
+        };
+        (0..lists.iter().map(Vec::len).max().unwrap_or(0)).map(line).collect()
+    }
+
     pub(crate) fn is_certain(&self) -> bool {
         self.doubt.is_none()
     }
@@ -128,6 +138,10 @@ impl Line {
 
     pub(crate) fn doubted(self, origin: &Origin) -> Line {
         Line { doubt: self.doubt.max(Some(origin.clone())), ..self }
+    }
+
+    pub(crate) fn valid(self, times: Range<i64>) -> Line {
+        Line { validity: Some(Box::new(times)), ..self }
     }
 
     /// Returns a copy with more cells.

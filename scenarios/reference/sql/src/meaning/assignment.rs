@@ -4,6 +4,7 @@
 //! other assignment leaves fewer lines missing or fewer rows over.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 
 use super::found_rows::{Candidates, FoundRows};
 use crate::cell::Cell;
@@ -16,7 +17,7 @@ pub(super) struct Assignment<'a> {
     pub(super) surplus: Vec<i64>,
 }
 
-/// All lines with the same cells.
+/// Lines with the same [`ClassKey`].
 struct Class<'a> {
     cells: &'a [Cell],
     candidates: Candidates,
@@ -24,6 +25,30 @@ struct Class<'a> {
     tried: usize,
     /// Whether a search has shown that the class can get no more rows.
     is_exhausted: bool,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ClassKey {
+    /// Without the position in a tie, if there is only one.
+    cells: Vec<Cell>,
+    /// Separates the copies that a join has made of one position: they can be the same row.
+    copy: usize,
+}
+
+impl ClassKey {
+    fn new<'a>(cells: &'a [Cell], copies: &mut BTreeMap<&'a [Cell], usize>) -> ClassKey {
+        let mut key = ClassKey { cells: cells.to_vec(), copy: 0 };
+        let mut choices = cells.iter().filter_map(Cell::pick).map(|pick| (pick.tie, pick.position));
+        let Some(first) = choices.next() else { return key };
+        key.copy = *copies.entry(cells).and_modify(|count| *count += 1).or_default();
+        if choices.all(|other| other == first) {
+            for cell in key.cells.iter_mut().filter(|cell| cell.pick().is_some()) {
+                let Cell::Open(open) = cell else { continue };
+                Rc::make_mut(open).pick.iter_mut().for_each(|pick| pick.position = 0);
+            }
+        }
+        key
+    }
 }
 
 /// A step of an augmenting path: a class gives a row to the class `taker`.
@@ -56,10 +81,10 @@ impl<'a> Assignment<'a> {
         let mut search = Search { found, classes: Vec::new(), free, holders };
         let (certain, optional): (Vec<_>, Vec<_>) =
             open.into_iter().partition(|line| line.is_certain());
-        let mut classes = BTreeMap::new();
+        let (mut classes, mut copies) = (BTreeMap::new(), BTreeMap::new());
         for line in certain.into_iter().chain(optional) {
-            let class =
-                *classes.entry(&line.cells).or_insert_with(|| search.add_class(&line.cells));
+            let key = ClassKey::new(&line.cells, &mut copies);
+            let class = *classes.entry(key).or_insert_with(|| search.add_class(&line.cells));
             if free_count > 0 && search.augment(class) {
                 free_count -= 1;
             } else if line.is_certain() {
@@ -77,15 +102,21 @@ impl<'a> Search<'a> {
         self.classes.len() - 1
     }
 
+    fn can_take(&self, class: usize, row: usize) -> bool {
+        let (most, holders) =
+            (self.found.max_copies(row, self.classes[class].cells), &self.holders[row]);
+        holders.len() < most || holders.iter().filter(|holder| **holder == class).count() < most
+    }
+
     fn take_free_row(&mut self, class: usize) -> bool {
-        let Class { cells, candidates, tried, .. } = &mut self.classes[class];
-        for &row in &candidates.rows()[*tried..] {
-            if self.free[row] > 0 && self.found.fits(row, cells) {
+        let candidates = self.classes[class].candidates.clone();
+        for &row in &candidates.rows()[self.classes[class].tried..] {
+            if self.free[row] > 0 && self.can_take(class, row) {
                 self.free[row] -= 1;
                 self.holders[row].push(class);
                 return true;
             }
-            *tried += 1;
+            self.classes[class].tried += 1;
         }
         false
     }
@@ -117,8 +148,8 @@ impl<'a> Search<'a> {
 
     /// Returns the classes that hold a row that fits this class, each with that row.
     fn rivals(&self, class: usize) -> Vec<(usize, usize)> {
-        let Class { cells, candidates, .. } = &self.classes[class];
-        let fitting = candidates.rows().iter().filter(|row| self.found.fits(**row, cells));
+        let candidates = self.classes[class].candidates.rows();
+        let fitting = candidates.iter().filter(|row| self.can_take(class, **row));
         fitting.flat_map(|row| self.holders[*row].iter().map(|holder| (*holder, *row))).collect()
     }
 

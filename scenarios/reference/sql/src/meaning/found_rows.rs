@@ -8,7 +8,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::types::SqlType;
 
-use crate::cell::{Cell, Possible};
+use crate::cell::{Cell, Pick, Possible};
 
 pub(super) struct FoundRows<'a> {
     /// Distinct and sorted.
@@ -53,7 +53,7 @@ impl<'a> FoundRows<'a> {
     }
 
     pub(super) fn has(&mut self, cells: &[Cell]) -> bool {
-        self.candidates(cells).rows().iter().any(|row| self.fits(*row, cells))
+        self.candidates(cells).rows().iter().any(|row| self.max_copies(*row, cells) > 0)
     }
 
     /// Searches by the exact cells, and then by the bounds of one open cell.
@@ -82,7 +82,9 @@ impl<'a> FoundRows<'a> {
         Candidates { order: order.clone(), range: start..end }
     }
 
-    pub(super) fn fits(&self, row: usize, cells: &[Cell]) -> bool {
+    /// Returns the number of copies of a row that lines with these cells can be, if they are
+    /// different positions of a tie. 0 if the row does not fit.
+    pub(super) fn max_copies(&self, row: usize, cells: &[Cell]) -> usize {
         let row = self.rows[row];
         let has_value = |at: usize| match cells[at].possible() {
             Some(Possible::Between(_)) => {
@@ -90,18 +92,20 @@ impl<'a> FoundRows<'a> {
             }
             _ => cells[at].contains(&row[at]),
         };
-        row.len() == cells.len() && (0..cells.len()).all(has_value) && picks_agree(row, cells)
+        if row.len() != cells.len() || !(0..cells.len()).all(has_value) {
+            return 0;
+        }
+        let picks = cells.iter().filter_map(Cell::pick);
+        picks.map(|pick| agreeing_rows(pick, row, cells)).min().unwrap_or(usize::MAX)
     }
 }
 
-/// Whether the cells that choose among the same tied rows all have the values of one of them.
-fn picks_agree(row: &[Value], cells: &[Cell]) -> bool {
-    let picks = || {
-        let all = cells.iter().zip(row);
-        all.filter_map(|(cell, value)| Some((cell.as_open()?.pick.as_ref()?, value)))
+/// Returns the number of tied rows that agree with a row in all cells of one choice.
+fn agreeing_rows(pick: &Pick, row: &[Value], cells: &[Cell]) -> usize {
+    let is_same = |other: &&Pick| (other.tie, other.position) == (pick.tie, pick.position);
+    let agrees = |at: &usize| {
+        let mut all = cells.iter().map(|cell| cell.pick().filter(is_same)).zip(row);
+        all.all(|(other, value)| other.is_none_or(|other| other.by_row[*at] == *value))
     };
-    picks().all(|(pick, _)| {
-        let related = || picks().filter(|(other, _)| other.number == pick.number);
-        (0..pick.by_row.len()).any(|at| related().all(|(other, value)| other.by_row[at] == *value))
-    })
+    (0..pick.by_row.len()).filter(agrees).count()
 }

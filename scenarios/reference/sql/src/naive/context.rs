@@ -13,7 +13,7 @@ use crate::meaning::NoMeaning;
 use crate::table_input::TableInput;
 
 /// Maximum number of lines that a join or a window function may return.
-const MAX_LINES: usize = 5_000_000;
+const MAX_LINES: usize = 2_000_000;
 
 pub(super) type Evaluated<T> = Result<T, NoMeaning>;
 
@@ -32,17 +32,17 @@ pub(super) fn check_size(lines: usize, location: &TextRange) -> Evaluated<()> {
 pub(super) struct Database<'a> {
     pub(super) tables: &'a [Table],
     pub(super) inputs: &'a [TableInput],
-    picks: std::cell::Cell<u64>,
+    ties: std::cell::Cell<u64>,
 }
 
 impl<'a> Database<'a> {
     pub(super) fn new(tables: &'a [Table], inputs: &'a [TableInput]) -> Self {
-        Database { tables, inputs, picks: 0.into() }
+        Database { tables, inputs, ties: 0.into() }
     }
 
-    /// Returns a new number for a choice among tied rows.
-    pub(super) fn next_pick(&self) -> u64 {
-        self.picks.replace(self.picks.get() + 1)
+    /// Returns a new number for a set of tied rows.
+    pub(super) fn next_tie(&self) -> u64 {
+        self.ties.replace(self.ties.get() + 1)
     }
 }
 
@@ -94,6 +94,9 @@ impl<'a> Context<'a> {
     }
 
     pub(super) fn formula(&self, expression: &Expression, location: &TextRange) -> Formula {
+        if self.is_static() {
+            return Formula::new(expression, location);
+        }
         let mut expression = resolve_scalar(expression, self.zone);
         self.type_stand_ins(&mut expression);
         Formula::new(&expression, location)

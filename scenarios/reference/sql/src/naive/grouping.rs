@@ -115,8 +115,8 @@ impl Context<'_> {
             empty_input: block.empty_input,
         };
         let results = grouping.bind_calls(&outputs, &input, &mut groups)?;
-        if rows.grid.has_updates {
-            grouping.allow_for_retractions(block)?;
+        if rows.grid.has_updates && !self.is_static() {
+            grouping.allow_for_retractions(block);
         }
         if !grouping.can_skip_copies(&rows, &input.keys, &sets) {
             rows.expand()?;
@@ -242,26 +242,24 @@ impl Grouping<'_> {
     }
 
     /// Widens the rounding of sums to all numbers that can ever have been in them.
-    fn allow_for_retractions(&mut self, block: &SelectBlock<'_>) -> Evaluated<()> {
+    fn allow_for_retractions(&mut self, block: &SelectBlock<'_>) {
         let context = &self.context;
         let changes: usize = context.database.inputs.iter().map(|input| input.changes.len()).sum();
-        let unknown = Cell::any(&OpenCause::Rounding.at(&block.select.location));
-        for aggregator in
-            self.aggregators.iter_mut().filter(|call| call.is_rounded() && !context.is_static())
-        {
-            let (history, argument) = (block.history(context)?, &aggregator.argument);
-            let is_known = argument.columns.iter().all(|at| *at < history.width());
-            let value =
-                |line: &Line| if is_known { argument.eval(&line.cells) } else { unknown.clone() };
+        for aggregator in self.aggregators.iter_mut().filter(|call| call.is_rounded()) {
+            let argument = &aggregator.argument;
+            let has_argument = |grid: &&Grid| argument.columns.iter().all(|at| *at < grid.width());
+            let values = match block.history(context).ok().filter(has_argument) {
+                Some(grid) => grid.lines.iter().map(|line| argument.eval(&line.cells)).collect(),
+                None => vec![Cell::any(&OpenCause::Rounding.at(&block.select.location))],
+            };
             let mut traffic = Traffic::default();
-            for cell in history.lines.iter().map(value).filter(|cell| !cell.is_null()) {
-                traffic.add(&cell, argument.ty());
+            for cell in values.iter().filter(|cell| !cell.is_null()) {
+                traffic.add(cell, argument.ty());
             }
             // Each change of the input can retract and add each line.
             traffic.operations *= 2.0 * (changes + 1) as f64;
             aggregator.rounding = Rounding::WithRetractions(traffic);
         }
-        Ok(())
     }
 
     /// Whether each group lies in one window, and nothing but its keys reads that window.

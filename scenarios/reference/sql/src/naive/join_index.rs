@@ -81,7 +81,7 @@ fn side_comparison(condition: &Expression, width: usize) -> Option<SideCompariso
     })
 }
 
-pub(super) fn time_bounds(cell: &Cell) -> [i64; 2] {
+fn time_bounds(cell: &Cell) -> [i64; 2] {
     let bounds = cell.bounds().and_then(|[low, high]| Some([low.as_int()?, high.as_int()?]));
     bounds.unwrap_or([i64::MIN, i64::MAX])
 }

@@ -103,7 +103,8 @@ impl<'a> Join<'a> {
     /// Joins with the lines that are valid at the time in a left column.
     pub(super) fn with_versions(mut self, mut right: Vec<Line>, time: usize) -> Evaluated<Grid> {
         for line in &mut right {
-            line.cells.extend_from_slice(&*line.validity.take().expect("the line is a version"));
+            let times = line.validity.take().expect("the line is a version");
+            line.cells.extend([times.start, times.end].map(|time| Cell::Exact(time.into())));
         }
         let (width, left_width) = (self.result.width(), self.left.width());
         let compare = |operation, column| {

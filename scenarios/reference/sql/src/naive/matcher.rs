@@ -4,8 +4,10 @@
 //! match waits until no attempt that began earlier can complete.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
-use stormglass_sql_syntax::{MatchRecognize, SkipTo, Variable};
+use smallvec::SmallVec;
+use stormglass_sql_syntax::{Ident, MatchRecognize, SkipTo, Variable};
 
 use super::order::SortedLines;
 use crate::line::Truth;
@@ -13,23 +15,53 @@ use crate::line::Truth;
 /// Maximum number of states that are followed at once.
 const MAX_STATES: usize = 512;
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Taken {
-    pub(super) line: usize,
-    pub(super) variable: usize,
+/// The number of rows of each variable, up to the last that has one.
+type Counts = SmallVec<[usize; 4]>;
+
+/// The rows of a match, or of its beginning.
+#[derive(Clone, Copy)]
+pub(super) struct MatchedRows<'a> {
+    /// Indexes of lines.
+    pub(super) lines: &'a [usize],
+    pub(super) counts: &'a [usize],
 }
 
-/// Consecutive rows that are a match, or the beginning of one.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Attempt {
-    pub(super) rows: Vec<Taken>,
-    /// Number of rows since its first, including that.
+impl<'a> MatchedRows<'a> {
+    pub(super) fn of_variable(self, variable: usize) -> &'a [usize] {
+        &self.lines[positions(self.counts, variable)]
+    }
+}
+
+fn positions(counts: &[usize], variable: usize) -> Range<usize> {
+    let start = counts.iter().take(variable).sum();
+    start..start + counts.get(variable).unwrap_or(&0)
+}
+
+/// Consecutive rows that are a match, or can become one.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Attempt {
+    counts: Counts,
+    /// Number of rows that were read since its first, including that.
     age: usize,
+}
+
+impl Attempt {
+    fn with_row_of(&self, variable: usize) -> Attempt {
+        let mut counts = self.counts.clone();
+        counts.resize(variable + 1, 0);
+        counts[variable] += 1;
+        Attempt { counts, age: self.age + 1 }
+    }
+}
+
+fn oldest(attempts: &[Attempt]) -> Option<usize> {
+    attempts.iter().map(|attempt| attempt.age).max()
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Match {
-    pub(super) rows: Vec<Taken>,
+    pub(super) lines: Vec<usize>,
+    pub(super) counts: Counts,
     /// Whether it has waited for an earlier attempt.
     pub(super) has_waited: bool,
 }
@@ -40,6 +72,14 @@ struct State {
     unread: Vec<usize>,
     partial: Vec<Attempt>,
     complete: Vec<Attempt>,
+    /// The lines since the first of the oldest attempt.
+    read: Vec<usize>,
+}
+
+impl State {
+    fn lines_of(&self, attempt: &Attempt) -> &[usize] {
+        &self.read[self.read.len() - attempt.age..][..attempt.counts.iter().sum()]
+    }
 }
 
 /// Each state, with the recent matches that all ways to it have.
@@ -60,15 +100,20 @@ pub(super) struct Matcher<'a> {
     pub(super) time: usize,
     pub(super) within: Option<i64>,
     /// Tests the last of some rows by the definition of its variable.
-    pub(super) is_defined: &'a dyn Fn(&[Taken]) -> Truth,
+    pub(super) is_defined: &'a dyn Fn(MatchedRows<'_>) -> Truth,
     pub(super) found: Matches,
 }
+
+/// Whether the current line fits the definition of a variable; `None` if that is open.
+type Fits<'a> = &'a dyn Fn(usize) -> Option<bool>;
 
 fn is_greedy(variable: &Variable) -> bool {
     !variable.reluctant && variable.max != Some(1) && variable.max != Some(variable.min)
 }
 
-fn add_state(states: &mut States, state: State, matches: BTreeSet<Match>) {
+fn add_state(states: &mut States, mut state: State, matches: BTreeSet<Match>) {
+    let needed = oldest(&state.partial).max(oldest(&state.complete)).unwrap_or(0);
+    state.read.drain(..state.read.len() - needed);
     states.entry(state).and_modify(|known| *known = &*known & &matches).or_insert(matches);
 }
 
@@ -77,9 +122,7 @@ impl Matcher<'_> {
     pub(super) fn run(mut self) -> Matches {
         let mut states = States::from([Default::default()]);
         for block in &self.sorted.blocks {
-            let attempts =
-                states.keys().flat_map(|state| state.partial.iter().chain(&state.complete));
-            let pending = attempts.map(|attempt| attempt.age).max().unwrap_or(0);
+            let pending = states.keys().map(|state| state.read.len()).max().unwrap_or(0);
             let Some(next) = self.read_block(states, block.range.clone().collect()) else {
                 self.found.undecided = pending + self.sorted.lines.len() - block.range.start;
                 return self.found;
@@ -132,7 +175,9 @@ impl Matcher<'_> {
         let Some(within) = self.within else { return Some(()) };
         let time = |line: usize| self.sorted.lines[line].cells[self.time].as_int();
         let now = state.unread.iter().map(|line| time(*line)).min()??;
-        state.partial.retain(|attempt| time(attempt.rows[0].line) > Some(now - within));
+        state.partial.retain(|attempt| {
+            time(state.read[state.read.len() - attempt.age]) > Some(now - within)
+        });
         Some(())
     }
 
@@ -140,39 +185,40 @@ impl Matcher<'_> {
     fn read(&self, state: &mut State, line: usize) -> Option<Vec<Attempt>> {
         let (pattern, mut completed) = (&self.clause.pattern, Vec::new());
         state.complete.iter_mut().for_each(|attempt| attempt.age += 1);
-        let earlier = std::mem::take(&mut state.partial).into_iter().map(|attempt| attempt.rows);
-        for rows in earlier.chain([Vec::new()]) {
-            for variable in self.takers(&rows, line)? {
-                let longer = [&rows[..], &[Taken { line, variable }]].concat();
-                let count = longer.iter().filter(|row| row.variable == variable).count();
-                let attempt = Attempt { age: longer.len(), rows: longer };
-                if count >= pattern[variable].min
-                    && self.can_end(&rows, Taken { line, variable })?
-                {
+        state.read.push(line);
+        for before in std::mem::take(&mut state.partial).into_iter().chain([Attempt::default()]) {
+            let fits = |variable| {
+                let longer = before.with_row_of(variable);
+                let truth = (self.is_defined)(MatchedRows {
+                    lines: state.lines_of(&longer),
+                    counts: &longer.counts,
+                });
+                truth.doubt().is_none().then_some(truth == Truth::Yes)
+            };
+            let mut partial = Vec::new();
+            for variable in self.takers(&before, &fits)? {
+                let attempt = before.with_row_of(variable);
+                let count = attempt.counts[variable];
+                if count >= pattern[variable].min && self.can_end(variable, &fits)? {
                     completed.push(attempt.clone());
                 }
                 if variable + 1 < pattern.len() || Some(count) != pattern[variable].max {
-                    state.partial.push(attempt);
+                    partial.push(attempt);
                 }
             }
+            state.partial.extend(partial);
         }
         state.complete.extend(completed.clone());
         Some(completed)
     }
 
-    fn fits(&self, rows: &[Taken], next: Taken) -> Option<bool> {
-        let truth = (self.is_defined)(&[rows, &[next]].concat());
-        truth.doubt().is_none().then_some(truth == Truth::Yes)
-    }
-
-    /// Returns the variables that can take a line after these rows.
-    fn takers(&self, rows: &[Taken], line: usize) -> Option<Vec<usize>> {
-        let (current, mut takers) = (rows.last().map_or(0, |row| row.variable), Vec::new());
+    /// Returns the variables that can take the next line of an attempt.
+    fn takers(&self, attempt: &Attempt, fits: Fits<'_>) -> Option<Vec<usize>> {
+        let (current, mut takers) = (attempt.counts.len().saturating_sub(1), Vec::new());
         for (variable, quantifier) in self.clause.pattern.iter().enumerate().skip(current) {
-            let count = rows.iter().filter(|row| row.variable == variable).count();
+            let count = positions(&attempt.counts, variable).len();
             let has_room = Some(count) != quantifier.max;
-            let fits =
-                (has_room || is_greedy(quantifier)) && self.fits(rows, Taken { line, variable })?;
+            let fits = (has_room || is_greedy(quantifier)) && fits(variable)?;
             takers.extend((fits && has_room).then_some(variable));
             if count < quantifier.min || fits && is_greedy(quantifier) {
                 break;
@@ -181,16 +227,12 @@ impl Matcher<'_> {
         Some(takers)
     }
 
-    /// Whether a match can end with `last`: later variables are optional, and no greedy one fits.
-    fn can_end(&self, rows: &[Taken], last: Taken) -> Option<bool> {
+    /// Whether a match can end with a variable: later ones are optional, and no greedy one fits.
+    fn can_end(&self, last: usize, fits: Fits<'_>) -> Option<bool> {
         let pattern = &self.clause.pattern;
-        if pattern[last.variable + 1..].iter().any(|later| later.min > 0) {
-            return Some(false);
-        }
-        let mut greedy = (last.variable..pattern.len()).filter(|at| is_greedy(&pattern[*at]));
-        greedy.try_fold(true, |can_end, variable| {
-            Some(can_end && !self.fits(rows, Taken { variable, ..last })?)
-        })
+        let is_last = pattern[last + 1..].iter().all(|later| later.min == 0);
+        let mut greedy = (last..pattern.len()).filter(|at| is_greedy(&pattern[*at]));
+        greedy.try_fold(is_last, |can_end, variable| Some(can_end && !fits(variable)?))
     }
 
     /// Reports the complete attempts that wait for no other, and adds the resulting states. Of
@@ -204,7 +246,6 @@ impl Matcher<'_> {
     ) {
         let mut pending = States::from([(state, matches)]);
         while let Some((state, matches)) = pending.pop_last() {
-            let oldest = |attempts: &[Attempt]| attempts.iter().map(|attempt| attempt.age).max();
             let Some(age) =
                 oldest(&state.complete).filter(|age| Some(*age) >= oldest(&state.partial))
             else {
@@ -214,10 +255,12 @@ impl Matcher<'_> {
             for at in (0..state.complete.len()).filter(|at| state.complete[*at].age == age) {
                 let (mut state, mut matches) = (state.clone(), matches.clone());
                 let attempt = state.complete.remove(at);
-                let max_age = age - self.skipped(&attempt.rows);
+                let max_age = age - self.skipped(&attempt.counts);
                 state.partial.retain(|other| other.age <= max_age);
                 state.complete.retain(|other| other.age <= max_age);
-                let found = Match { has_waited: !fresh.contains(&attempt), rows: attempt.rows };
+                let (lines, has_waited) =
+                    (state.lines_of(&attempt).to_vec(), !fresh.contains(&attempt));
+                let found = Match { lines, counts: attempt.counts, has_waited };
                 self.found.possible.insert(found.clone());
                 matches.insert(found);
                 add_state(&mut pending, state, matches);
@@ -226,13 +269,16 @@ impl Matcher<'_> {
     }
 
     /// Returns the number of rows of a match with which no other match may begin.
-    fn skipped(&self, rows: &[Taken]) -> usize {
-        let name = |row: &Taken| &self.clause.pattern[row.variable].name.name;
+    fn skipped(&self, counts: &[usize]) -> usize {
+        let rows = |to: &Ident| {
+            let variable = self.clause.pattern.iter().position(|known| known.name.name == to.name);
+            variable.map_or(0..0, |variable| positions(counts, variable))
+        };
         match &self.clause.skip {
             SkipTo::NextRow => 1,
-            SkipTo::PastLastRow => rows.len(),
-            SkipTo::First(to) => rows.iter().position(|row| *name(row) == to.name).unwrap_or(0),
-            SkipTo::Last(to) => rows.iter().rposition(|row| *name(row) == to.name).unwrap_or(0),
+            SkipTo::PastLastRow => counts.iter().sum(),
+            SkipTo::First(to) => rows(to).next().unwrap_or(0),
+            SkipTo::Last(to) => rows(to).next_back().unwrap_or(0),
         }
     }
 }

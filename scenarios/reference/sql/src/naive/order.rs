@@ -15,6 +15,9 @@ use super::grid::Grid;
 use crate::cell::{Cell, MAX_CHOICES, OpenCause, Origin, Pick};
 use crate::line::Line;
 
+/// Maximum size of a tie whose rows are told apart. In a larger one each cell is chosen by itself.
+const MAX_PICKED: usize = 16;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SortColumn {
     pub(super) column: usize,
@@ -175,38 +178,40 @@ impl Context<'_> {
             sorted.lines.truncate(count);
             return sorted.lines;
         }
-        let (mut lines, mut shared) = (Vec::new(), BTreeMap::new());
+        let (mut lines, mut shared, mut tie) = (Vec::new(), BTreeMap::new(), 0);
         for position in 0..total.min(count) {
             let Range { start, end } = sorted.candidates(position);
             let candidates = &sorted.lines[start..end];
+            if position == start || certain < total {
+                tie = self.database.next_tie();
+            }
             let line = match (position == 0).then(|| sorted.first_arrivals()).flatten() {
-                Some(firsts) => self.one_of(&firsts, origin),
-                None if candidates.len() <= MAX_CHOICES => {
-                    self.one_of(&Vec::from_iter(candidates), origin)
+                Some(firsts) => one_of(&firsts, self.database.next_tie(), position, origin),
+                None if candidates.len() <= MAX_PICKED => {
+                    one_of(&Vec::from_iter(candidates), tie, position, origin)
                 }
-                None => shared
-                    .entry([start, end])
-                    .or_insert_with(|| Line::merged(candidates, origin))
-                    .clone(),
+                None => {
+                    let merge = || Line::merged(candidates, origin);
+                    shared.entry([start, end]).or_insert_with(merge).clone()
+                }
             };
             lines.push(if position < certain { line } else { line.doubted(origin) });
         }
         lines
     }
+}
 
-    /// Like [`Line::merged`], but the cells remember that they come from the same row.
-    pub(super) fn one_of(&self, lines: &[&Line], origin: &Origin) -> Line {
-        if lines.len() == 1 || lines.len() > MAX_CHOICES {
-            return Line::merged(lines.iter().copied(), origin);
-        }
-        let number = self.database.next_pick();
-        let column = |at: usize| {
-            let cells = || lines.iter().map(|line| &line.cells[at]);
-            match cells().map(|cell| cell.exact().cloned()).collect() {
-                Some(by_row) => Cell::picked(Pick { number, by_row }, origin),
-                None => Cell::union(cells(), origin),
-            }
-        };
-        Line::new((0..lines[0].cells.len()).map(column).collect())
+/// Like [`Line::merged`], but the cells remember that they come from the same row.
+fn one_of(lines: &[&Line], tie: u64, position: usize, origin: &Origin) -> Line {
+    if lines.len() == 1 || lines.len() > MAX_PICKED {
+        return Line::merged(lines.iter().copied(), origin);
     }
+    let column = |at: usize| {
+        let cells = || lines.iter().map(|line| &line.cells[at]);
+        match cells().map(|cell| cell.exact().cloned()).collect() {
+            Some(by_row) => Cell::picked(Pick { tie, position, by_row }, origin),
+            None => Cell::union(cells(), origin),
+        }
+    };
+    Line::new((0..lines[0].cells.len()).map(column).collect())
 }

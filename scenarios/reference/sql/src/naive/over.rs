@@ -1,7 +1,5 @@
 //! Calls with `OVER`. A top-N and a deduplication are filters on `ROW_NUMBER`.
 
-use std::rc::Rc;
-
 use stormglass_api::value::Value;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::types::SqlType;
@@ -11,13 +9,12 @@ use super::context::{Context, Evaluated, Moment};
 use super::fold::Aggregator;
 use super::frames::{Extent, Frames};
 use super::grid::Grid;
-use super::join_index::time_bounds;
 use super::names::{Names, as_call, constant, function_name};
-use super::order::{SortColumn, SortedLines};
+use super::order::{Block, SortColumn, SortedLines};
 use super::partitions::{Part, partition};
 use super::tables::FOREVER;
 use crate::cell::{Cell, OpenCause, Origin};
-use crate::line::{Arrival, Line};
+use crate::line::Line;
 
 /// A window, followed by the named windows that it extends.
 fn definitions<'q>(over: &'q Over, named: &'q [(Ident, Over)]) -> Vec<&'q Over> {
@@ -151,45 +148,44 @@ impl Context<'_> {
     }
 }
 
-/// Makes each line of a key, newest first, a version with the row number 1. A deduplication ignores
-/// a row that arrives after a newer one, so such a version is optional.
+/// Returns for each block, newest first, whether a deduplication certainly emits one of its lines:
+/// it ignores a row that arrives after a newer one.
+fn are_emitted(SortedLines { lines, blocks, .. }: &SortedLines) -> Vec<bool> {
+    let lane = |line: &Line| line.arrival.map(|arrival| arrival.lane);
+    let is_ordered = lines.iter().all(|line| lane(line) == lane(&lines[0]));
+    let (mut emitted, mut first_newer) = (Vec::new(), None);
+    for lines in blocks.iter().map(|block| &lines[block.range.clone()]) {
+        let is_ahead = |line: &Line| emitted.is_empty() || is_ordered && line.arrival < first_newer;
+        emitted.push(lines.iter().any(|line| line.is_certain() && is_ahead(line)));
+        first_newer = lines.iter().filter_map(|line| line.arrival).chain(first_newer).min();
+    }
+    emitted
+}
+
+/// Returns the version of a key from each of its times to the next, with the row number 1.
 fn versions(
     sorted: &SortedLines,
     mixed: Option<&Origin>,
     time: usize,
     origin: &Origin,
 ) -> Vec<Line> {
-    let lane = |line: &Line| line.arrival.map(|arrival| arrival.lane);
-    let is_ordered = sorted
-        .lines
-        .iter()
-        .all(|line| lane(line).is_some() && lane(line) == lane(&sorted.lines[0]));
-    let (mut versions, mut first_arrival) = (Vec::new(), None::<Arrival>);
-    // The times of the next version that can exist, and of the next that does.
-    let (mut earliest_end, mut latest_end) = (FOREVER, FOREVER);
-    for block in &sorted.blocks {
-        let lines = &sorted.lines[block.range.clone()];
-        let is_seen = |line: &Line| {
-            let is_first = block.range.start == 0 || is_ordered && line.arrival < first_arrival;
-            line.is_certain() && mixed.is_none() && is_first
-        };
-        let until = Cell::between(earliest_end, latest_end, origin);
-        for line in lines {
-            let since = &line.cells[time];
-            let validity = Some(Rc::new([since.clone(), until.clone()]));
-            let version = Line { validity, ..line.extended(&[Cell::Exact(Value::Int(1))]) };
-            versions.push(if is_seen(line) && lines.len() == 1 {
-                version
-            } else {
-                version.doubted(origin)
-            });
-            let [low, high] = time_bounds(since);
-            earliest_end = earliest_end.min(low);
-            if is_seen(line) {
-                latest_end = latest_end.min(high);
-            }
+    let numbered = |line: &Line| line.extended(&[Cell::Exact(Value::Int(1))]);
+    let times = sorted.lines.iter().map(|line| line.cells[time].as_int());
+    let Some(times) = times.collect::<Option<Vec<_>>>().filter(|_| mixed.is_none()) else {
+        return vec![
+            numbered(&Line::merged(&sorted.lines, origin)).doubted(origin).valid(i64::MIN..FOREVER),
+        ];
+    };
+    let (mut versions, mut older) = (Vec::new(), None::<Line>);
+    for (Block { range, .. }, is_emitted) in sorted.blocks.iter().zip(are_emitted(sorted)).rev() {
+        let stale = older.take().filter(|_| !is_emitted);
+        let mut line = Line::merged(sorted.lines[range.clone()].iter().chain(&stale), origin);
+        if !is_emitted && !stale.is_some_and(|stale| stale.is_certain()) {
+            line = line.doubted(origin);
         }
-        first_arrival = lines.iter().filter_map(|line| line.arrival).chain(first_arrival).min();
+        let until = times[..range.start].last().copied().unwrap_or(FOREVER);
+        versions.push(numbered(&line).valid(times[range.start]..until));
+        older = Some(line);
     }
     versions
 }

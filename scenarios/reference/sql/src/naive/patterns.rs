@@ -12,7 +12,7 @@ use super::context::{Context, Evaluated, check_size};
 use super::fold::Aggregator;
 use super::formula::Formula;
 use super::grid::Grid;
-use super::matcher::{Match, Matcher, Matches, Taken};
+use super::matcher::{Match, MatchedRows, Matcher, Matches};
 use super::names::{as_call, bind_aggregate, constant, function_name, is_aggregate};
 use super::order::{SortColumn, SortedLines};
 use super::partitions::{Part, partition};
@@ -46,18 +46,20 @@ struct MatchFormula {
 }
 
 impl MatchFormula {
-    fn eval(&self, rows: &[Taken], lines: &[Line], time: &Cell) -> Cell {
+    fn eval(&self, rows: MatchedRows<'_>, lines: &[Line], time: &Cell) -> Cell {
         let navigate = |Navigation { variable, kind }: &Navigation| {
-            let rows =
-                rows.iter().filter(|row| variable.is_none_or(|wanted| wanted == row.variable));
-            let mut lines = rows.map(|row| &lines[row.line]);
-            let at = |line: Option<&Line>, value: &Formula| {
-                line.map_or(NULL, |line| value.eval(&line.cells))
+            let rows = variable.map_or(rows.lines, |variable| rows.of_variable(variable));
+            let at = |row: Option<&usize>, value: &Formula| {
+                row.map_or(NULL, |row| value.eval(&lines[*row].cells))
             };
             match kind {
-                NavigationKind::First { value, skipped } => at(lines.nth(*skipped), value),
-                NavigationKind::Last { value, skipped } => at(lines.nth_back(*skipped), value),
-                NavigationKind::Aggregate(aggregator) => aggregator.of_sequence(lines),
+                NavigationKind::First { value, skipped } => at(rows.get(*skipped), value),
+                NavigationKind::Last { value, skipped } => {
+                    at(rows.iter().nth_back(*skipped), value)
+                }
+                NavigationKind::Aggregate(aggregator) => {
+                    aggregator.of_sequence(rows.iter().map(|row| &lines[*row]))
+                }
                 NavigationKind::Time => time.clone(),
             }
         };
@@ -208,13 +210,13 @@ impl Pattern<'_> {
         let column = |at: &usize| Cell::union(lines.iter().map(|line| &line.cells[*at]), origin);
         let key = Line::new(self.key.iter().map(column).collect());
         let of_match = |found: &Match| {
+            let rows = MatchedRows { lines: &found.lines, counts: &found.counts };
             // The time of a match is that at which it is reported.
             let time = match found.has_waited {
                 true => &Cell::any(&OpenCause::Watermark.at(location)),
-                false => self.time_of(&found.rows, lines),
+                false => self.time_of(rows, lines),
             };
-            let measures =
-                self.measures.iter().map(|measure| measure.eval(&found.rows, lines, time));
+            let measures = self.measures.iter().map(|measure| measure.eval(rows, lines, time));
             let line = key.extended(&Vec::from_iter(measures));
             if certain.contains(found) { line } else { line.doubted(origin) }
         };
@@ -228,13 +230,13 @@ impl Pattern<'_> {
         Ok(result)
     }
 
-    fn time_of<'l>(&self, rows: &[Taken], lines: &'l [Line]) -> &'l Cell {
-        &lines[rows[rows.len() - 1].line].cells[self.order.column]
+    fn time_of<'l>(&self, rows: MatchedRows<'_>, lines: &'l [Line]) -> &'l Cell {
+        &lines[rows.lines[rows.lines.len() - 1]].cells[self.order.column]
     }
 
     fn search(&self, sorted: &SortedLines) -> Matches {
         let lines = &sorted.lines;
-        let is_defined = &|rows: &[Taken]| match &self.definitions[rows[rows.len() - 1].variable] {
+        let is_defined = &|rows: MatchedRows<'_>| match &self.definitions[rows.counts.len() - 1] {
             Some(condition) => {
                 Truth::of_cell(&condition.eval(rows, lines, self.time_of(rows, lines)))
             }

@@ -1,7 +1,6 @@
 //! The rows of a table, from its changes.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::operators::changes::RowKind;
@@ -203,14 +202,14 @@ impl<'a> TableReader<'a> {
             if let Some(origin) = since.origin() {
                 let line = self.one_of(changes, origin);
                 return Vec::from_iter(
-                    line.map(|line| valid(line.doubted(origin), i64::MIN, FOREVER)),
+                    line.map(|line| line.doubted(origin).valid(i64::MIN..FOREVER)),
                 );
             }
             by_time.entry(since.as_int().unwrap_or(FOREVER)).or_default().push(*at);
         }
         let ends = by_time.keys().skip(1).chain([&FOREVER]);
         let all = by_time.iter().zip(ends);
-        all.filter_map(|((from, changes), until)| Some(valid(self.newest(changes)?, *from, *until)))
+        all.filter_map(|((from, changes), until)| Some(self.newest(changes)?.valid(*from..*until)))
             .collect()
     }
 
@@ -246,11 +245,7 @@ impl<'a> TableReader<'a> {
             }
         }
         let step = |at: usize| steps[at] as i64;
-        let line = |at| valid(self.line(at), step(at), ends[at].map_or(FOREVER, step));
+        let line = |at| self.line(at).valid(step(at)..ends[at].map_or(FOREVER, step));
         Some(self.grid(self.added().map(line).collect()))
     }
-}
-
-fn valid(line: Line, from: i64, until: i64) -> Line {
-    Line { validity: Some(Rc::new([from, until].map(|time| Cell::Exact(time.into())))), ..line }
 }

@@ -42,21 +42,16 @@ fn exact_elements(collection: &Value, ty: SqlType) -> Vec<Line> {
 
 /// Returns a line for each position of a collection, if its length is bounded.
 fn elements(collection: &Cell, ty: SqlType) -> Option<Vec<Line>> {
-    let Some(Possible::OneOf(values)) = collection.possible() else {
-        let is_known = collection.possible() != Some(&Possible::Any);
-        let doubt = collection.origin().filter(|_| collection.is_nullable());
-        let lines = exact_elements(&collection.example(), ty).into_iter();
-        return is_known
-            .then(|| lines.map(|line| Line { doubt: doubt.cloned(), ..line }).collect());
+    let Some(open) = collection.as_open() else {
+        return Some(exact_elements(collection.exact()?, ty));
     };
-    let origin = collection.origin()?;
-    let all = Vec::from_iter(values.iter().map(|value| exact_elements(value, ty)));
-    let line = |at: usize| {
-        let line = Line::merged(all.iter().filter_map(|lines| lines.get(at)), origin);
-        let is_certain = !collection.is_nullable() && all.iter().all(|lines| at < lines.len());
-        if is_certain { line } else { line.doubted(origin) }
+    let mut lists = match &open.values {
+        Possible::OneOf(values) => values.iter().map(|value| exact_elements(value, ty)).collect(),
+        Possible::Permutation(value) => vec![exact_elements(value, ty)],
+        _ => return None,
     };
-    Some((0..all.iter().map(Vec::len).max()?).map(line).collect())
+    lists.extend(open.is_nullable.then(Vec::new));
+    Some(Line::of_any_list(&lists, &open.origin))
 }
 
 fn arguments<'e>(expression: &'e Expression, function: &str) -> Option<&'e [Expression]> {

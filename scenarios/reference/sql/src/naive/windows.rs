@@ -63,7 +63,11 @@ impl Windowed {
 
 impl FixedWindows {
     pub(super) fn local_time(&self, line: &Line) -> Option<i64> {
-        let time = line.cells[self.time].as_int()?;
+        self.to_local(line.cells[self.time].exact()?)
+    }
+
+    fn to_local(&self, time: &Value) -> Option<i64> {
+        let time = time.as_int()?;
         Some(self.zone.map_or(time, |zone| zone.to_local(time)))
     }
 
@@ -89,13 +93,20 @@ impl FixedWindows {
             copy.cells[self.columns.clone()].clone_from_slice(&window);
             copy
         };
-        if let Some(origin) = line.cells[self.time].origin() {
-            // A window by the clock need not have ended when the job does.
-            let count = (self.size as usize).div_ceil(self.step as usize);
-            return vec![copy(any_window(origin)).doubted(origin); count];
+        let at_time = |time: &Value| {
+            let windows = self.to_local(time).into_iter().flat_map(|time| self.around(time));
+            Vec::from_iter(windows.map(|window| copy(self.cells(window))))
+        };
+        let time = &line.cells[self.time];
+        let Some(origin) = time.origin() else { return at_time(&time.example()) };
+        match time.choices() {
+            Some(times) => Line::of_any_list(&Vec::from_iter(times.iter().map(at_time)), origin),
+            None => {
+                // A window by the clock need not have ended when the job does.
+                let count = (self.size as usize).div_ceil(self.step as usize);
+                vec![copy(any_window(origin)).doubted(origin); count]
+            }
         }
-        let windows = self.local_time(line).into_iter().flat_map(|time| self.around(time));
-        windows.map(|window| copy(self.cells(window))).collect()
     }
 
     /// Sorts lines with exact times. Returns the cells of each window with the range of its lines.

@@ -1,4 +1,4 @@
-//! The planner computes a relation of literal rows as the batch evaluation does, also in its order.
+//! The planner computes a relation of literal rows as the naive evaluation does, also in its order.
 
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_sql::SqlPlan;

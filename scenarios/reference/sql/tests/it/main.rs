@@ -3,5 +3,6 @@
 mod constants;
 mod expressions;
 mod long_inputs;
+mod meanings;
 mod plans;
 mod slices;

@@ -1,0 +1,171 @@
+//! The meanings of the queries in `meanings.txt` allow what the operators compute in any order of
+//! arrival, leave open only the listed columns, and reject other tables.
+
+use stormglass_api::component::Record;
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::value::Value;
+use stormglass_flink_rules::options::FlinkOptions;
+use stormglass_sim::time::Instant;
+use stormglass_sql::{PlannedJob, Script};
+use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_reference::meaning::{Meaning, NoMeaning, Row, RowCounts};
+use stormglass_sql_reference::naive::SinkQuery;
+use stormglass_sql_reference::schedule::{InputStep, Schedule, StepRecord};
+use stormglass_sql_reference::table_input::TableInput;
+
+const TABLES: &str = "
+CREATE TABLE t (id INT, k INT, v INT, d DOUBLE, s STRING, ms BIGINT, part AS MOD(id, 2),
+  ts AS TO_TIMESTAMP_LTZ(ms, 3), pt AS PROCTIME(), WATERMARK FOR ts AS ts)
+  WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json');
+CREATE TABLE steady (id INT, v INT, d DOUBLE, tick AS TO_TIMESTAMP_LTZ(id + 1, 0),
+  WATERMARK FOR tick AS tick) WITH ('connector' = 'kafka', 'topic' = 's', 'format' = 'json');
+CREATE TABLE u (id INT PRIMARY KEY NOT ENFORCED, k INT, v INT, d DOUBLE, s STRING, ms BIGINT,
+  ts AS TO_TIMESTAMP_LTZ(ms, 3), WATERMARK FOR ts AS ts) WITH ('connector' = 'unknown');
+CREATE TABLE names (id INT PRIMARY KEY NOT ENFORCED, s STRING) WITH ('connector' = 'jdbc');
+CREATE TABLE o (k INT PRIMARY KEY NOT ENFORCED, n DECIMAL(9, 2) NOT NULL, s VARCHAR(3))
+  WITH ('connector' = 'jdbc');
+CREATE FUNCTION own AS 'Own';
+CREATE VIEW best AS SELECT id, k, v, s FROM t
+  QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) <= 2;
+CREATE VIEW latest AS SELECT k, v, ts FROM t
+  QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) = 1;
+";
+
+fn plan(query: &str) -> PlannedJob {
+    let script = Script::parse(&format!("{TABLES}{query}"), &FlinkOptions::default().for_script());
+    let script = script.unwrap_or_else(|errors| panic!("{query}: {}", errors[0].error.message));
+    script.plan("job").unwrap()
+}
+
+fn record(table: &str, id: u64, fields: &str) -> StepRecord {
+    let record = Record::new(Instant::ZERO, format!(r#"{{"id":{id},{fields}}}"#));
+    StepRecord { table: table.into(), position: Root::new(Partition(id as u16 % 2), 0), record }
+}
+
+/// Returns `count` records of each table, with nulls, ties, updates and deletes.
+fn random_records(dice: &mut Dice, count: u64) -> Vec<StepRecord> {
+    let mut records = Vec::new();
+    for number in 0..count {
+        for (table, has_key) in [("t", false), ("steady", false), ("u", true), ("names", true)] {
+            let [k, v] = [4, 6].map(|bound| dice.below(bound).checked_sub(1));
+            let [k, v] = [k, v].map(|value| value.map_or("null".into(), |value| value.to_string()));
+            let d = (dice.below(9_999) + 1) as f64 / 100.0;
+            let (s, ms) = (dice.below(3), 1_000 * (1 + number / 2 + dice.below(5)));
+            let kind = if has_key && dice.below(5) == 0 { r#","row_kind":"-D""# } else { "" };
+            let fields = format!(r#""k":{k},"v":{v},"d":{d},"s":"s{s}","ms":{ms}{kind}"#);
+            records.push(record(
+                table,
+                if has_key { dice.below(count / 3) } else { number },
+                &fields,
+            ));
+        }
+    }
+    records
+}
+
+fn meaning(planned: &PlannedJob, records: &[StepRecord]) -> Result<Meaning, NoMeaning> {
+    let mut inputs = Vec::new();
+    for table in &planned.job.tables {
+        let mut input = TableInput { changes: Vec::new(), in_order: true };
+        for step in records.iter().filter(|step| step.table == table.name) {
+            input.push_record(table, &step.record, step.position, None)?;
+        }
+        inputs.push(input);
+    }
+    SinkQuery::new(planned, &planned.sinks[0]).meaning(&inputs)
+}
+
+/// Runs the operators, with one partition ahead of the other.
+fn run(planned: &PlannedJob, records: &[StepRecord], lead: i64) -> RowCounts {
+    let mut numbered = Vec::from_iter((0..).zip(records));
+    numbered.sort_by_key(|(at, step)| at + lead * i64::from(step.position.partition().0));
+    let records = numbered.into_iter().map(|(_, step)| step.clone()).collect();
+    let mut schedule = Schedule::control(&planned.job, 1, records);
+    schedule.steps.push(InputStep { clock: 9_000, holds_watermarks: true, ..InputStep::default() });
+    let (result, sink) = (schedule.run(&planned.job, &planned.build().unwrap()), &planned.sinks[0]);
+    result.unwrap().table(&sink.name, sink.upsert_key.as_deref())
+}
+
+/// Returns the letters of a query, or the rows that its meaning rejects.
+fn open_columns(query: &str) -> Result<String, String> {
+    let planned = plan(query);
+    let (mut letters, mut rows) = (vec!["x"; planned.sinks[0].relation.width()], "");
+    for seed in 0..6 {
+        let records = random_records(&mut Dice::new(seed, &[]), 24);
+        let meaning = meaning(&planned, &records).map_err(|why| why.to_string())?;
+        for lead in [-30, 0, 99] {
+            let wrong = meaning.difference(&run(&planned, &records, lead));
+            if !wrong.is_empty() {
+                return Err(format!("seed {seed}: {wrong:?}"));
+            }
+        }
+        for part in meaning.openings() {
+            part.column.map_or_else(|| rows = "*", |at| letters[at] = "?");
+        }
+    }
+    Ok(letters.concat() + rows)
+}
+
+#[test]
+fn meanings_allow_each_order_of_arrival_and_are_as_open_as_listed() {
+    let (listed, mut failures) = (include_str!("meanings.txt").replace("\n    ", " "), Vec::new());
+    let cases = listed.lines().filter(|line| !line.starts_with("--"));
+    for (letters, query) in cases.filter_map(|line| line.split_once(' ')) {
+        let found = open_columns(query);
+        if found.as_deref() != Ok(letters) {
+            failures.push(format!("{query}\n  {found:?}, not {letters}"));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+fn of_three_rows(query: &str) -> Result<Meaning, NoMeaning> {
+    let fields = |id| format!(r#""k":0,"v":{id}0,"d":0.{id},"s":"s{id}","ms":1"#);
+    meaning(&plan(query), &[1, 2, 3].map(|id| record("t", id, &fields(id))))
+}
+
+fn allows<const N: usize>(meaning: &Meaning, rows: &[[impl Into<Value> + Copy; N]]) -> bool {
+    let mut table = RowCounts::new();
+    rows.iter().for_each(|row| *table.entry(Row::from(row.map(Into::into))).or_default() += 1);
+    meaning.difference(&table).is_empty()
+}
+
+#[test]
+fn a_sum_may_differ_only_by_its_rounding() {
+    let sum = of_three_rows("SELECT SUM(d) FROM t").unwrap();
+    assert!(allows(&sum, &[[0.1 + 0.2 + 0.3]]) && allows(&sum, &[[0.3 + 0.2 + 0.1]]));
+    assert!(!allows(&sum, &[[0.6 + 1e-14]]) && !allows(&sum, &[[0.6], [0.6]]));
+    assert!(!allows(&sum, &[[f64::INFINITY]]) && !allows(&sum, &[["Infinity"]]));
+}
+
+#[test]
+fn a_tie_allows_whole_rows_in_the_right_number() {
+    let two = of_three_rows("SELECT id, v FROM t ORDER BY k LIMIT 2").unwrap();
+    assert!(allows(&two, &[[1, 10], [3, 30]]) && allows(&two, &[[2, 20], [3, 30]]));
+    assert!(!allows(&two, &[[1, 10]]) && !allows(&two, &[[1, 10], [2, 20], [3, 30]]));
+    assert!(!allows(&two, &[[1, 30], [3, 10]]));
+    assert!(!allows(&two, &[[1, 10], [1, 10]]));
+}
+
+#[test]
+fn a_row_goes_to_the_line_that_needs_it() {
+    let query = "SELECT LAST_VALUE(id) FROM t WHERE id <> 2 UNION ALL
+        SELECT LAST_VALUE(id) FROM t WHERE id <> 3";
+    let both = of_three_rows(query).unwrap();
+    assert!(allows(&both, &[[1], [3]]) && !allows(&both, &[[3], [3]]));
+}
+
+#[test]
+fn a_key_of_the_sink_holds_one_of_its_rows() {
+    let shared = of_three_rows("INSERT INTO o SELECT k, v, s FROM t").unwrap();
+    let [rivals] = &shared.key_conflicts()[..] else { panic!("there is one key") };
+    assert_eq!(rivals.len(), 3);
+    assert!(rivals.iter().all(|row| shared.difference(&[(row.clone(), 1)].into()).is_empty()));
+    assert_eq!(shared.difference(&RowCounts::new()), [(rivals[0].clone(), -1)].into());
+}
+
+#[test]
+fn an_error_counts_if_the_result_needs_its_value() {
+    assert!(matches!(of_three_rows("SELECT SUM(v / k) FROM t"), Err(NoMeaning::Fails(_))));
+    assert!(of_three_rows("SELECT id FROM (SELECT id, v / k FROM t)").unwrap().is_exact());
+}
