@@ -10,6 +10,7 @@ use std::sync::Arc;
 use stormglass_api::component::{Bolt, BoltContext, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::cell::Cell;
+use stormglass_api::time::LateKind;
 use stormglass_api::time::{BEGINNING, END, Timer};
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
@@ -144,6 +145,11 @@ pub struct OperatorContext<'a> {
 }
 
 impl OperatorContext<'_> {
+    /// Reports a row as dropped, because the watermark has passed `time`.
+    pub(crate) fn drop_late(&mut self, row: &[Value], time: i64) {
+        self.bolt.late(LateKind::Dropped, time, row);
+    }
+
     /// Applies the chained steps to a row and emits the results.
     pub fn emit(&mut self, change: RowKind, row: &[Value]) -> Outcome {
         if let Some(held) = &mut self.held {

@@ -89,7 +89,7 @@ impl StreamOperator for KeepFirstRow {
         let before = cx.bolt.get(ROW).cloned().filter(|before| *before != Value::Null);
         let time = self.time.and_then(|column| row[column].as_int());
         if let Some(time) = time.filter(|time| *time < cx.watermark()) {
-            cx.drop_late(0, RowKind::Insert, row, time);
+            cx.drop_late(row, time);
             return Ok(());
         }
         if before == Some(EMITTED) {

@@ -105,7 +105,7 @@ impl StreamOperator for GroupAggregate {
             .window_end
             .map(|at| window_deadline(row[at].as_int().unwrap_or(i64::MAX), self.zone));
         if let Some(end) = end.filter(|end| *end <= cx.watermark()) {
-            cx.drop_late(0, change, row, end);
+            cx.drop_late(row, end);
             return Ok(());
         }
         let is_new = cx.list(&GROUP).is_empty();

@@ -313,7 +313,7 @@ impl StreamOperator for WindowJoin {
             WINDOW[side].add(cx.bolt, pack_row(row));
             cx.set_timer(end);
         } else {
-            cx.drop_late(side, RowKind::Insert, row, end);
+            cx.drop_late(row, end);
         }
         Ok(())
     }

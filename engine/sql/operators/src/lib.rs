@@ -3,13 +3,13 @@
 //! Each operator emits the changes that Flink's operator of the same kind emits. The planner only
 //! configures them. No type here is generic, so that all of them are compiled with this crate.
 //!
-//! * A [`table_source`] decodes records, which the [`segment_cache`] shares with the reference.
+//! * A [`table_source`] decodes records, which the [`segment_cache`] parses only once.
 //! * A [`bolt`] runs one operator, and then a chain of [`stateless`] steps, by its [`definition`].
 //! * The operators are [`group`], [`window`], [`join`], [`over`], [`rank`], [`deduplicate`],
 //!   [`sort`], and [`match_recognize`] with its [`pattern`]. [`upserts`] and [`conflicts`] stand in
 //!   front of sinks.
 //! * [`mini_batch`] wraps an operator. [`state`] has time to live and the layouts of stored rows.
-//! * [`late`] reports late rows, and `bugs` declares the planted bugs.
+//! * `bugs` declares the planted bugs.
 
 pub mod bolt;
 #[doc(hidden)]
@@ -19,7 +19,6 @@ pub mod deduplicate;
 pub mod definition;
 pub mod group;
 pub mod join;
-pub mod late;
 pub mod match_recognize;
 pub mod mini_batch;
 pub mod over;

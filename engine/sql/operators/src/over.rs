@@ -180,7 +180,7 @@ impl StreamOperator for OverTime {
         };
         let Some(time) = row[column].as_int() else { return Ok(()) };
         if time <= self.late_until(cx) {
-            cx.drop_late(0, RowKind::Insert, row, time);
+            cx.drop_late(row, time);
         } else {
             cx.update_list(&WAITING, |pages| {
                 let mut rows = PagedRows { pages, width: self.width };

@@ -372,7 +372,7 @@ impl StreamOperator for TopN {
         if let Some(end) = self.window_end {
             let end = window_deadline(row[end].as_int().unwrap_or(i64::MAX), self.zone);
             if end <= cx.watermark() {
-                cx.drop_late(0, change, row, end);
+                cx.drop_late(row, end);
                 return Ok(());
             }
             cx.set_timer(end);

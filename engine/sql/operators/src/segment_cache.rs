@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, PoisonError};
 
-use stormglass_api::component::{ComponentError, Record};
+use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::RecordRange;
 use stormglass_api::operators::changes::RowKind;
@@ -25,7 +25,6 @@ pub struct ParsedSegment {
     tuples: Vec<Value>,
     /// Start of each parsed record in `tuples`, and the end of the last.
     starts: Vec<usize>,
-    pub error: Option<ComponentError>,
 }
 
 impl ParsedSegment {
@@ -34,21 +33,23 @@ impl ParsedSegment {
         let (mut starts, mut rows) = (Vec::with_capacity(records.len() + 1), Vec::new());
         let is_plain = table.has_plain_records();
         starts.push(0);
-        let parsed = records.iter().zip((first.0..).map(Root)).try_for_each(|(record, root)| {
-            let start = tuples.len();
-            encode_kind(RowKind::Insert).push_to(&mut tuples);
-            if !is_plain || table.scan_row(record, &mut tuples).is_none() {
-                tuples.truncate(start);
-                table.decode(record, root, &FixedEnvironment, &mut rows)?;
-                for (kind, row) in &mut rows {
-                    tuples.push(encode_kind(*kind));
-                    tuples.append(row);
+        // The spout reports the error when it reaches that record.
+        let _: Outcome =
+            records.iter().zip((first.0..).map(Root)).try_for_each(|(record, root)| {
+                let start = tuples.len();
+                encode_kind(RowKind::Insert).push_to(&mut tuples);
+                if !is_plain || table.scan_row(record, &mut tuples).is_none() {
+                    tuples.truncate(start);
+                    table.decode(record, root, &FixedEnvironment, &mut rows)?;
+                    for (kind, row) in &mut rows {
+                        tuples.push(encode_kind(*kind));
+                        tuples.append(row);
+                    }
                 }
-            }
-            starts.push(tuples.len());
-            Ok(())
-        });
-        ParsedSegment { first, records, tuples, starts, error: parsed.err() }
+                starts.push(tuples.len());
+                Ok(())
+            });
+        ParsedSegment { first, records, tuples, starts }
     }
 
     /// Whether these records are part of the segment.

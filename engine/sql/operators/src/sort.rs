@@ -60,7 +60,7 @@ impl StreamOperator for EventTimeSort {
         let last = cx.bolt.get(LAST_EMITTED).and_then(Value::as_int).unwrap_or(i64::MIN);
         let Some(time) = row[self.order[0].column].as_int() else { return Ok(()) };
         if time <= last {
-            cx.drop_late(0, RowKind::Insert, row, time);
+            cx.drop_late(row, time);
         } else {
             let mut waiting = cx.take_list(&WAITING);
             waiting.push(pack_row(row));

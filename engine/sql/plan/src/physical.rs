@@ -5,6 +5,7 @@
 //! `aggregates`, `rankings`, `joins` with their `join_conditions`, `lookups` or `patterns`. Each
 //! adds `bolts`, with the `retention` that the settings ask for. The result has the topology and
 //! [`facts`] about it. [`state_fields`] and `state_types` describe state, `explain` the plan.
+//! [`stages`] names the fields that each component emits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +14,6 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::TableDescription;
 use stormglass_sql_functions::column::Role;
-use stormglass_sql_operators::segment_cache::RowCache;
 use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_syntax::{SqlResult, TextRange, error_at, fail_at};
 
@@ -43,6 +43,7 @@ mod rankings;
 mod retention;
 mod scans;
 mod sinks;
+pub mod stages;
 pub mod state_fields;
 mod state_types;
 mod upserts;
@@ -79,16 +80,14 @@ struct PhysicalPlanner<'a> {
     /// Output fields of each component, by name.
     fields: BTreeMap<String, Vec<String>>,
     spouts: BTreeSet<usize>,
-    /// By table.
-    row_caches: Vec<RowCache>,
     /// Components whose watermarks no bolt waits for.
     untimed: BTreeSet<String>,
     /// Whether a keyed sink gets the change events of a table, with only stateless steps between.
     sinks_change_events: bool,
     /// Whether the results depend on the arrival order of rows.
     is_order_sensitive: bool,
-    /// The operators that can receive late rows, each with the name of its bolt.
-    event_time_operators: Vec<(Relation, String)>,
+    /// Whether an operator can receive late rows.
+    can_be_late: bool,
 
     emitters: Vec<EmittedRelation>,
     /// Whether an operator of the current insert processes mini-batches.
@@ -151,11 +150,11 @@ impl<'a> PhysicalPlanner<'a> {
             topology: TopologyBuilder::new(name),
             fields: BTreeMap::new(),
             spouts: BTreeSet::new(),
-            row_caches: job.tables.iter().map(|_| RowCache::default()).collect(),
+
             untimed: BTreeSet::new(),
             sinks_change_events: false,
             is_order_sensitive: false,
-            event_time_operators: Vec::new(),
+            can_be_late: false,
             emitters: Vec::new(),
             has_mini_batch: false,
             materializer: None,
@@ -338,12 +337,8 @@ impl<'a> PhysicalPlanner<'a> {
         self.topology.describe_states(|| state_types(relation, &self.job.tables));
         let ignores_late_rows =
             matches!(relation.operator, Operator::Table(_) | Operator::Step(_) | Union | Match(_));
-        // A join with constant rows runs as a step in the bolt of its other input.
-        let is_new = self.event_time_operators.iter().all(|(_, bolt)| bolt != component);
-        if !ignores_late_rows && is_new && self.tables.iter().any(|table| table.watermark.is_some())
-        {
-            self.event_time_operators.push((relation.clone(), component.clone()));
-        }
+        self.can_be_late |=
+            !ignores_late_rows && self.tables.iter().any(|table| table.watermark.is_some());
     }
 }
 

@@ -85,8 +85,6 @@ pub enum Operator {
         to: i64,
         /// Whether a downstream operator reads the row number.
         needs_row_number: bool,
-        /// The columns that no downstream operator reads.
-        unread: Vec<usize>,
     },
     /// Sort. On a stream, the first key is the event time.
     Sort(Vec<Order>),
@@ -105,7 +103,7 @@ pub enum Operator {
 impl Operator {
     /// Returns a top-N of which all columns are read.
     pub(crate) fn top_n(partition: Vec<usize>, order: Vec<Order>, from: i64, to: i64) -> Operator {
-        Operator::Rank { partition, order, from, to, needs_row_number: true, unread: Vec::new() }
+        Operator::Rank { partition, order, from, to, needs_row_number: true }
     }
 }
 

@@ -7,13 +7,12 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql::job::Job;
 use stormglass_sql::physical::facts::PlannedJob;
-use stormglass_sql::relation::determinism::unstable_columns;
+use stormglass_sql::relation::determinism::unstable_results;
 use stormglass_sql::relation::upsert_keys::ColumnSet;
 use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_reference::meaning::{Meaning, NoMeaning, OpenCause, OpenPart, Row, RowCounts};
 use stormglass_sql_reference::naive::SinkQuery;
 use stormglass_sql_reference::schedule::StepRecord;
-use stormglass_sql_reference::stability::Instability;
 use stormglass_sql_reference::table_input::TableInput;
 
 use super::case::{ChangeKind, TrueChange};
@@ -69,11 +68,10 @@ impl<'a> SinkReference<'a> {
     pub(super) fn new(job: &'a Job, planned: &PlannedJob) -> Self {
         let sink = &planned.sinks[0];
         let target = job.inserts[0].target.map(|at| &job.tables[at].description);
-        let instability = Instability::of(&sink.relation, &|at| unstable_columns(&job.tables[at]));
         SinkReference {
             job,
             query: SinkQuery::new(planned, sink),
-            unstable: instability.columns,
+            unstable: unstable_results(&sink.relation, &job.tables),
             retracts_whole_rows: target.is_none_or(|table| {
                 table.key.is_empty() && table.connector != TableConnector::Blackhole
             }),

@@ -18,7 +18,7 @@ use stormglass_sql::relation::Operator;
 
 use crate::meaning::Row;
 use crate::naive::SinkQuery;
-use crate::stages::{Stage, label_kind};
+use stormglass_sql::physical::stages::{Stage, label_kind};
 
 pub mod comparison;
 pub mod deviations;

@@ -10,7 +10,6 @@ use stormglass_api::value::{Value, push_row};
 use super::{JoinSpec, JoinType};
 use crate::bolt::{InputChange, OperatorContext, StreamOperator};
 use crate::bugs;
-use crate::late::LateRow;
 use crate::state::SqlCell;
 
 /// Buffered rows of each side, in one list: for each its time, whether it has matched, and its
@@ -124,27 +123,20 @@ impl StreamOperator for IntervalJoin {
         let Some(time) = time else { return Ok(()) };
         let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
         let (mut has_match, can_match) = (false, spec.can_match(side, row));
-        // Matches that are also behind the watermark. Similar rows may have expired already.
-        let mut old_matches = Vec::new();
         let expired = self.expired_until(other, watermark);
         self.sweep(other, expired, cx, |at, candidate, output| {
             let matches =
                 can_match && (from..=to).contains(&at) && spec.matches(side, row, candidate)?;
             if matches {
                 has_match = true;
-                old_matches.extend((time.max(at) <= watermark).then(|| candidate.to_vec()));
                 spec.push_both(side, row, Some(candidate), output);
             }
             Ok(matches)
         })?;
-        if let Some(times) = self.times.filter(|_| time <= watermark) {
+        if self.times.is_some() && time <= watermark {
             let has_effect = has_match || watermark < to || self.join_type.keeps(side);
             let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
-            // With such bounds, a row can expire before the watermark has reached it.
-            let matches =
-                Some(old_matches).filter(|_| self.upper_bounds[other] >= 0 || watermark >= to);
-            let late = LateRow::new(kind, side, RowKind::Insert, row);
-            LateRow { matches, other_time_column: times[other], ..late }.report(time, cx);
+            cx.bolt.late(kind, time, row);
         }
         if watermark < to {
             let has_match = has_match && !cx.bolt.bug(bugs::EARLIER_PARTNER_FORGOTTEN);

@@ -12,7 +12,6 @@ use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::bugs;
-use crate::late::LateRow;
 use crate::state::SqlCell;
 
 /// Per side: a flat list of (time, kind, row) triples. Left rows are in arrival order; versions are
@@ -21,9 +20,6 @@ const ROWS: [ValueState; 2] =
     [ValueState::new(0, SqlCell::Waiting.name()), ValueState::new(1, SqlCell::Versions.name())];
 /// Time of the registered timer.
 const TIMER: ValueState = ValueState::new(2, "timer");
-
-/// Offset added to the encoded kind of a left row that arrived late.
-const LATE_OFFSET: i64 = RowKind::ALL.len() as i64;
 
 /// Joins each left row with the version valid at its event time, once the watermark reaches that
 /// time.
@@ -54,12 +50,9 @@ impl StreamOperator for TemporalJoin {
             return Ok(());
         }
         let Some(at) = row[self.times[side]].as_int() else { return Ok(()) };
-        let mut entry = [at.into(), encode_kind(change), pack_row(row)];
+        let entry = [at.into(), encode_kind(change), pack_row(row)];
         if at <= cx.watermark() {
-            LateRow::new(LateKind::Processed, side, change, row).report(at, cx);
-            if side == 0 {
-                entry[1] = Value::Int(change as i64 + LATE_OFFSET);
-            }
+            cx.bolt.late(LateKind::Processed, at, row);
         }
         let mut entries = cx.take_list(&ROWS[side]);
         if side == 0 {
@@ -96,13 +89,7 @@ impl StreamOperator for TemporalJoin {
                 [.., [_, kind, version]] if decode_kind(kind).adds() => Some(unpack_row(version)),
                 _ => None,
             };
-            let code = kind.as_int().unwrap_or(0);
-            let (change, spec) = (decode_kind(&Value::Int(code % LATE_OFFSET)), &self.spec);
-            if code >= LATE_OFFSET {
-                let matches = Some(valid.iter().map(|version| version.to_vec()).collect());
-                LateRow { matches, ..LateRow::new(LateKind::Note, 0, change, left_row) }
-                    .report(at, cx);
-            }
+            let (change, spec) = (decode_kind(kind), &self.spec);
             match valid {
                 Some(version)
                     if spec.can_match(0, left_row) && spec.matches(0, left_row, version)? =>

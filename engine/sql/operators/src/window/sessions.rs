@@ -10,7 +10,6 @@ use crate::bolt::{
     InputChange, OperatorContext, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
 };
 use crate::bugs;
-use crate::late::LateRow;
 use crate::state::SqlCell;
 
 /// Emits the rows of each session when it closes, with window start, end and time appended.
@@ -51,12 +50,12 @@ impl StreamOperator for SessionWindows {
         }
         if end - 1 <= cx.watermark() {
             cx.put_list(&OPEN_SESSIONS, sessions);
-            cx.drop_late(0, change, row, time);
+            cx.drop_late(row, time);
             return Ok(());
         }
         if time <= cx.watermark() {
             // The row is kept, but cannot merge with sessions that have closed.
-            LateRow::new(LateKind::Note, 0, change, row).report(time, cx);
+            cx.bolt.late(LateKind::Note, time, row);
         }
         rows.extend([encode_kind(change), pack_row(row)]);
         open.extend([start.into(), end.into(), pack_row(&rows)]);

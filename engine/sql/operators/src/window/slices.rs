@@ -177,7 +177,7 @@ impl StreamOperator for SliceAggregate {
         let first_end = self.slicing.first_open_end(slice, cx.watermark());
         // One report stands for all windows that the row has missed.
         if first_end != Some(slice) {
-            cx.drop_late(0, change, row, self.slicing.deadline(slice));
+            cx.drop_late(row, self.slicing.deadline(slice));
         }
         let Some(first_end) = first_end else { return Ok(()) };
         cx.feeds_timers(|| {

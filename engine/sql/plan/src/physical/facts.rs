@@ -6,7 +6,6 @@ use stormglass_api::topology::Topology;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::TableDescription;
-use stormglass_sql_operators::segment_cache::RowCache;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_syntax::{SqlResult, TextRange, error_at};
 
@@ -27,8 +26,6 @@ pub struct PlannedJob {
     pub sinks: Vec<PlannedSink>,
     /// The last entry of a component describes its output.
     pub emitters: Vec<EmittedRelation>,
-    /// By table; shared with its spout.
-    pub row_caches: Vec<RowCache>,
     pub caveats: Vec<Caveat>,
     pub stateful_bolts: Vec<StatefulBolt>,
 }
@@ -53,8 +50,6 @@ pub struct PlannedSink {
     /// The union of its queries, with the steps that check and format their rows.
     pub relation: Relation,
     pub upsert_key: Option<Vec<usize>>,
-    /// The operators that can receive late rows, each with the name of its bolt.
-    pub event_time_operators: Vec<(Relation, String)>,
     pub has_updates: bool,
     /// Whether the `NOT NULL` enforcer can drop an update of a key, so that the old row stays.
     pub can_drop_updates: bool,

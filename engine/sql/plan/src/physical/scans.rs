@@ -8,6 +8,7 @@ use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_operators::bolt::CurrentWatermark;
 use stormglass_sql_operators::bolt::PassThrough;
+use stormglass_sql_operators::segment_cache::RowCache;
 use stormglass_sql_operators::stateless::chain::Chain;
 use stormglass_sql_operators::stateless::{Step, drops_update_before};
 use stormglass_sql_operators::table_source::TableSpout;
@@ -134,7 +135,7 @@ impl PhysicalPlanner<'_> {
         let spout = TableSpout {
             table: Arc::new(table.clone()),
             steps: Chain::new(table.columns.len(), steps.to_vec()),
-            cache: is_cached.then(|| self.row_caches[table_index].clone()),
+            cache: is_cached.then(RowCache::default),
             parsed: Vec::new(),
             fields: fields.clone().into(),
             rows: Vec::new(),

@@ -21,7 +21,6 @@ pub(super) struct SinkInput {
     pub(super) key: Option<Vec<usize>>,
     /// The query, with the steps that check and format its rows.
     relation: Relation,
-    pub(super) event_time_operators: Vec<(Relation, String)>,
     can_drop_updates: bool,
 }
 
@@ -66,8 +65,7 @@ impl<'a> PhysicalPlanner<'a> {
             }
         };
         let can_drop_updates = drops_updates && stream.changes.has_updates && key.is_some();
-        let event_time_operators = std::mem::take(&mut self.event_time_operators);
-        Ok(SinkInput { stream, key, relation, event_time_operators, can_drop_updates })
+        Ok(SinkInput { stream, key, relation, can_drop_updates })
     }
 
     /// Returns the last step of the current insert, which gives rows the form of their sink.
@@ -161,10 +159,7 @@ impl<'a> PhysicalPlanner<'a> {
         let replay_can_differ =
             self.is_order_sensitive || has_transient_rows || (has_updates && !is_unique);
         let can_drop_updates = inputs.iter().any(|(_, input)| input.can_drop_updates);
-        let (mut queries, operators): (Vec<_>, Vec<_>) = inputs
-            .into_iter()
-            .map(|(_, input)| (input.relation, input.event_time_operators))
-            .unzip();
+        let mut queries = Vec::from_iter(inputs.into_iter().map(|(_, input)| input.relation));
         let relation = match queries.len() {
             1 => queries.remove(0),
             _ => {
@@ -176,7 +171,7 @@ impl<'a> PhysicalPlanner<'a> {
             name: self.insert.sink.clone(),
             relation,
             upsert_key: key,
-            event_time_operators: operators.concat(),
+
             has_updates,
             can_drop_updates,
             replay_can_differ,

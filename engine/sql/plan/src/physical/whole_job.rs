@@ -22,20 +22,19 @@ pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
         let input = planner.plan_insert()?;
         sinks.entry(&insert.sink).or_default().push((insert, input));
     }
-    // With event time, only the batch evaluation can account for dropped late rows.
     let is_commutative = |(_, input): &(&Insert, SinkInput)| {
-        !input.stream.changes.has_updates
-            && input.key.is_none()
-            && input.event_time_operators.is_empty()
+        !input.stream.changes.has_updates && input.key.is_none()
     };
-    if !planner.is_order_sensitive && sinks.values().flatten().all(is_commutative) {
+    if !planner.is_order_sensitive
+        && !planner.can_be_late
+        && sinks.values().flatten().all(is_commutative)
+    {
         planner.topology.commutative_outputs();
     }
     let sinks = sinks.into_values().map(|inputs| planner.add_sink(inputs)).collect();
-    let PhysicalPlanner { topology, notes, emitters, row_caches, caveats, stateful_bolts, .. } =
-        planner;
+    let PhysicalPlanner { topology, notes, emitters, caveats, stateful_bolts, .. } = planner;
     let job = job.clone();
-    Ok(PlannedJob { job, topology, notes, sinks, emitters, row_caches, caveats, stateful_bolts })
+    Ok(PlannedJob { job, topology, notes, sinks, emitters, caveats, stateful_bolts })
 }
 
 /// Returns the operator tree of each insert, and the caveats.

@@ -29,6 +29,27 @@ pub fn unstable_columns(table: &Table) -> ColumnSet {
     columns
 }
 
+/// Returns the columns of a relation whose values come from the clock or from random numbers.
+pub fn unstable_results(relation: &Relation, tables: &[Table]) -> ColumnSet {
+    let (mut input, mut width) = (ColumnSet::new(), 0);
+    for side in &relation.inputs {
+        input.extend(unstable_results(side, tables).iter().map(|at| at + width));
+        width += if matches!(relation.operator, Operator::Union) { 0 } else { side.width() };
+    }
+    let reads = |expression: &Expression| is_unstable(expression, &input);
+    let results = |first: usize, calls: &[AggregateCall]| -> ColumnSet {
+        let unstable = (first..).zip(calls).filter(|(_, call)| call.expressions().any(reads));
+        unstable.map(|(at, _)| at).collect()
+    };
+    match (&relation.operator, projection(relation)) {
+        (_, Some(row)) => (0..row.len()).filter(|at| reads(&row[*at])).collect(),
+        (Operator::Table(at), _) => unstable_columns(&tables[*at]),
+        (Operator::Group { keys, calls, .. }, _) => results(keys.len(), calls),
+        (Operator::Over { calls, .. }, _) => &input | &results(width, calls),
+        _ => input.range(..relation.width()).copied().collect(),
+    }
+}
+
 /// A value that can differ when its row is computed again.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnstableValue {

@@ -32,9 +32,8 @@ pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &m
             partition.iter().chain([&*time]).for_each(|at| wanted[*at] = true);
             vec![wanted]
         }
-        Operator::Rank { needs_row_number, unread, .. } => {
+        Operator::Rank { needs_row_number, .. } => {
             *needs_row_number = needed[width];
-            *unread = (0..width).filter(|at| !needed[*at]).collect();
             vec![vec![true; width]]
         }
         Operator::Join { on, .. } => {

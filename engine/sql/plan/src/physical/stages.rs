@@ -2,7 +2,6 @@
 
 use stormglass_api::topology::HIDDEN_FIELD;
 use stormglass_api::value::Value;
-use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::cast::format_value;
 use stormglass_sql_functions::column::Column;
@@ -10,10 +9,12 @@ use stormglass_sql_functions::expression::Node;
 use stormglass_sql_operators::bolt::decode_kind;
 use stormglass_sql_operators::stateless::Step;
 
+use crate::relation::{Operator, Relation};
+
 /// The rows that a component emits.
 #[derive(Clone, Debug)]
-pub(crate) struct Stage {
-    pub(crate) component: String,
+pub struct Stage {
+    pub component: String,
     columns: Vec<Column>,
     /// Per column: whether it is no part of the query, such as an unread column of a table.
     hidden: Vec<bool>,
@@ -24,7 +25,7 @@ pub(crate) struct Stage {
 impl Stage {
     /// Returns the stage of a relation with the steps that the planner has added, unless their
     /// columns are unknown.
-    pub(crate) fn new(
+    pub fn new(
         component: &str,
         relation: &Relation,
         steps: &[Step],
@@ -57,7 +58,7 @@ impl Stage {
     }
 
     /// Returns the name and the formatted value of a field. The first is the kind of the change.
-    pub(crate) fn label(&self, field: usize, value: &Value) -> Option<(&str, Value)> {
+    pub fn label(&self, field: usize, value: &Value) -> Option<(&str, Value)> {
         let Some(at) = field.checked_sub(1) else { return Some(label_kind(value)) };
         let (column, mut value) = (self.columns.get(at)?, value.clone());
         if !self.is_formatted {
@@ -67,7 +68,7 @@ impl Stage {
     }
 }
 
-pub(crate) fn label_kind(value: &Value) -> (&'static str, Value) {
+pub fn label_kind(value: &Value) -> (&'static str, Value) {
     ("change", value.as_int().map_or_else(|| value.clone(), |_| decode_kind(value).name().into()))
 }
 
