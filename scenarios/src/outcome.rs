@@ -264,11 +264,14 @@ named! {
     Overloaded { most: u64, arrive: u64, bottleneck: Option<Bottleneck> } = "overloaded":
         "more work than the cluster can do: even without faults the job manages about \
         {most:milli} of {arrive:milli} records/s{bottleneck:; the bottleneck is *|}",
-    /// The job is stuck even without faults, and not with longer timeouts.
+    /// The work exceeds a timeout even without faults.
     TimeoutsTooShort { bottleneck: Bottleneck } = "timeouts-too-short":
-        "more work than the cluster can do: even without faults the job advances only with longer \
-        timeouts (`checkpoint.timeout`, `acking.message-timeout`, `cluster.deploy-timeout`, \
-        `cluster.heartbeat-timeout`, `phases.lull`); the bottleneck is {bottleneck}",
+        "more work than the cluster can do: even without faults the job needs longer timeouts, \
+        such as `checkpoint.timeout` or `acking.message-timeout`; the bottleneck is {bottleneck}",
+    /// Deployments time out after a failover, as they do without faults on the remaining workers.
+    NeedsAllWorkers { bottleneck: Bottleneck } = "needs-all-workers":
+        "more work than the cluster can do: with one worker fewer the job needs a longer \
+        `cluster.deploy-timeout`, even without faults; the bottleneck is {bottleneck}",
     /// No checkpoint completes, because a snapshot is too large for the coordinators' memory.
     StateTooLarge { most: u64 } = "state-too-large":
         "no checkpoint completes: a task has more than {most:byte} of state, which is the maximum \

@@ -235,6 +235,19 @@ pub fn fails_on_input(dataflow: &Arc<Dataflow>, log: &InputLog) -> Option<(usize
         .into_failure()
 }
 
+/// Whether a bolt accepts the whole input, and fails if each record comes twice.
+pub fn fails_only_on_repeats(dataflow: &Arc<Dataflow>, log: &InputLog, bolt: ComponentId) -> bool {
+    let failing = |log: &InputLog| {
+        let no_watermarks = vec![Vec::new(); dataflow.routing.len()];
+        let evaluated = ReorderedEvaluator::new(dataflow).by_event_time(log, &no_watermarks);
+        evaluated.failure.map(|(component, ..)| ComponentId(component as u16))
+    };
+    let twice = |partition: &PartitionLog| {
+        PartitionLog::from_iter(partition.records().flat_map(|record| [record.clone(), record]))
+    };
+    failing(&log.partitions.iter().map(twice).collect()) == Some(bolt) && failing(log).is_none()
+}
+
 /// Returns, by partition, the event times of the tuples that a spout emits, in order.
 pub fn event_times(dataflow: &Arc<Dataflow>, log: &InputLog, spout: &Component) -> Vec<Vec<i64>> {
     let partition_times = |(partition, log): (u16, &PartitionLog)| {

@@ -13,6 +13,8 @@ pub(crate) enum Overload {
     FallsBehind(Shortfall),
     /// The job works without progress.
     Stuck(Bottleneck),
+    /// The job is stuck if it lacks one worker.
+    NeedsAllWorkers(Bottleneck),
     /// The memory backend declines each checkpoint.
     StateTooLarge,
 }
@@ -51,6 +53,7 @@ impl Overload {
                 Why::Overloaded { most, arrive, bottleneck }
             }
             Overload::Stuck(bottleneck) => Why::TimeoutsTooShort { bottleneck },
+            Overload::NeedsAllWorkers(bottleneck) => Why::NeedsAllWorkers { bottleneck },
             Overload::StateTooLarge => Why::StateTooLarge { most: MAX_MEMORY_STATE_BYTES },
         }
     }

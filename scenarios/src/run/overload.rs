@@ -1,17 +1,18 @@
 //! Decides whether a job has more work than its cluster can do.
 //!
 //! A busy resource proves nothing, because a defect can waste it. The proof is always a run without
-//! faults. Either its backlog grows while it advances, or it is stuck and a third run with longer
-//! timeouts is not. An unfinished job without such a proof breaks `progress`.
+//! faults. Either its backlog grows while it advances, or its work exceeds the timeouts and a third
+//! run with longer ones advances. An unfinished job without such a proof breaks `progress`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use stormglass_api::ids::TaskId;
-use stormglass_cluster::observation::AbortReason;
+use stormglass_cluster::observation::{AbortReason, Suspicion};
 use stormglass_cluster::probes::Probe;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::bottleneck::Bottleneck;
+use stormglass_verdict::pending::Obstacle;
 
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
@@ -37,9 +38,9 @@ impl TopologyRun {
         }
         let Some(suspected) = self.suspected_overload() else { return };
         let proof = catch_unwind(AssertUnwindSafe(|| match suspected {
-            _ if self.cluster.setup.has_faults() => self.overload_without_faults(),
+            _ if self.cluster.setup.has_faults() => self.overload_without_faults(suspected),
             Overload::Stuck(_) => self.overload_with_longer_timeouts(suspected),
-            Overload::FallsBehind(_) | Overload::StateTooLarge => Some(suspected),
+            _ => Some(suspected),
         }));
         self.overload = proof.ok().flatten().map_or(OverloadTrial::Refuted, OverloadTrial::Proved);
     }
@@ -86,13 +87,38 @@ impl TopologyRun {
         })
     }
 
-    fn overload_without_faults(&self) -> Option<Overload> {
-        let mut control = start_without_faults(Setup::clone(&self.cluster.setup));
-        while control.advance(Instant::FAR) {}
-        control.first.try_overload();
-        let is_finished = self.progress.complete_at.is_some();
-        let proved = control.first.overload.proved();
-        proved.filter(|overload| !is_finished || matches!(overload, Overload::FallsBehind(_)))
+    fn overload_without_faults(&self, suspected: Overload) -> Option<Overload> {
+        let control = finish_without_faults(Setup::clone(&self.cluster.setup));
+        let proved = control.overload.proved();
+        match suspected {
+            Overload::Stuck(bottleneck) => {
+                proved.or_else(|| self.overload_of_recovery(bottleneck, &control))
+            }
+            _ if self.progress.complete_at.is_none() => proved,
+            _ => proved.filter(|overload| matches!(overload, Overload::FallsBehind(_))),
+        }
+    }
+
+    /// Tries whether the timeout that keeps this job stuck also expires without faults, although
+    /// the `control` run has finished.
+    fn overload_of_recovery(&self, bottleneck: Bottleneck, control: &Self) -> Option<Overload> {
+        let (setup, world) = (&self.cluster.setup, &self.cluster.world);
+        if bottleneck == Bottleneck::StateTransfer || control.progress.complete_at.is_none() {
+            return None;
+        }
+        match world.watcher().metrics.obstacle(&setup.scenario, &self.load, world.now())? {
+            Obstacle::Aborted { reason: AbortReason::Expired, .. } => {
+                let has_expired = control.cluster.world.watcher().metrics.has_expired_checkpoints();
+                has_expired.then_some(Overload::Stuck(bottleneck))
+            }
+            // Each deployment leaves out the worker that was too slow for the one before.
+            Obstacle::Restarted { reason: Suspicion::DeployTimeout, .. } => {
+                let smaller = finish_without_faults(with_one_worker_fewer(setup)?);
+                let Overload::Stuck(bottleneck) = smaller.overload.proved()? else { return None };
+                Some(Overload::NeedsAllWorkers(bottleneck))
+            }
+            _ => None,
+        }
     }
 
     /// Repeats a stuck run with longer timeouts, for as long as it keeps a resource busy. Returns
@@ -127,16 +153,35 @@ fn start_without_faults(setup: Setup) -> Run {
     run
 }
 
+fn finish_without_faults(setup: Setup) -> TopologyRun {
+    let mut run = start_without_faults(setup);
+    while run.advance(Instant::FAR) {}
+    run.first.try_overload();
+    run.first
+}
+
+fn with_one_worker_fewer(setup: &Setup) -> Option<Setup> {
+    let mut setup = setup.clone();
+    let scenario = Arc::make_mut(&mut setup.scenario);
+    scenario.cluster.workers -= 1;
+    // Operations can name the missing worker.
+    scenario.operations.clear();
+    setup.plan.operations.clear();
+    (scenario.cluster.workers > 0).then_some(setup)
+}
+
 fn with_longer_timeouts(setup: &Setup) -> Setup {
     let mut setup = setup.clone();
     let scenario = Arc::make_mut(&mut setup.scenario);
-    for timeout in [
+    let timeouts = [
         &mut scenario.checkpoint.timeout,
         &mut scenario.acking.message_timeout,
         &mut scenario.cluster.deploy_timeout,
         &mut scenario.cluster.heartbeat_timeout,
-    ] {
-        *timeout = (*timeout).max((*timeout).min(Span::hours(1)) * PATIENCE);
+    ];
+    let of_uploads = scenario.store.objects.as_mut().map(|objects| &mut objects.abandoned_after);
+    for timeout in timeouts.into_iter().chain(of_uploads) {
+        *timeout += (*timeout).min(Span::hours(1)) * PATIENCE;
     }
     setup
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
-use stormglass_api::log::{InputLog, PartitionLog};
+use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Component, SourceKind};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
@@ -20,7 +20,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Role, Scenario};
 use stormglass_multilang::ChildFailure;
 use stormglass_reference::dataflow::Dataflow;
-use stormglass_reference::order_free::{fails_alone, fails_on_input};
+use stormglass_reference::order_free::{fails_alone, fails_on_input, fails_only_on_repeats};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::{Instant, Span};
@@ -322,13 +322,8 @@ impl PoisonInputChecker {
         if !(is_recent && can_evaluate && scenario.may_repeat_updates()) {
             return None;
         }
-        let twice = |partition: &PartitionLog| {
-            PartitionLog::from_iter(partition.records().flat_map(|record| [record.clone(), record]))
-        };
-        let (failing, _) = fails_on_input(dataflow, &log.partitions.iter().map(twice).collect())?;
         let why = Why::ReplayFails { component: *component, error: error.into() };
-        (failing == usize::from(component.0) && fails_on_input(dataflow, log).is_none())
-            .then(|| Unjudged::job_failed(why))
+        fails_only_on_repeats(dataflow, log, *component).then(|| Unjudged::job_failed(why))
     }
 
     /// Returns the reason why the run cannot finish, if it is proved.
