@@ -13,10 +13,10 @@ use core::fmt;
 use smol_str::SmolStr;
 use stormglass_sim::time::Instant;
 
-use crate::audit::Effects;
 use crate::component::csv::RecordLayout;
 use crate::ids::{Partition, Root, TaskId};
 use crate::log::RecordRange;
+use crate::operators::audit::Effects;
 use crate::planted::PlantedBug;
 use crate::state::ValueState;
 use crate::state::cell::{Cell, Ttl};
@@ -400,7 +400,7 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     fn request(&mut self, _tuple: &Tuple<'_>) -> Option<LookupRequest> {
         None
     }
-    /// Returns the settings of a built-in operator, from which the [`audit`](crate::audit) derives
+    /// Returns the settings of a built-in operator, from which the [`audit`](crate::operators::audit) derives
     /// its specification. A user's bolt has none.
     fn definition(&self) -> Option<&dyn Any> {
         None

@@ -11,7 +11,7 @@
 //! * [`operators`] are built-in bolts: windows, joins, patterns and others.
 //! * [`test_driver`] runs components in unit tests.
 //! * For hosts of components: [`state_table`] holds the state of a task, and a [`storage_engine`]
-//!   keeps it on a disk. A [`recorder`] reports the steps of operators for the [`audit`].
+//!   keeps it on a disk.
 //! * Shared with the runtime: [`ids`], the [`codec`] for bytes and digests, and [`planted`] bugs.
 #![no_std]
 extern crate alloc;
@@ -20,7 +20,6 @@ extern crate self as stormglass_api;
 #[cfg(test)]
 extern crate std;
 
-pub mod audit;
 pub mod codec;
 pub mod component;
 pub mod grouping;
@@ -28,7 +27,6 @@ pub mod ids;
 pub mod log;
 pub mod operators;
 pub mod planted;
-pub mod recorder;
 pub mod state;
 pub mod state_table;
 pub mod storage_engine;

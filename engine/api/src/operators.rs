@@ -9,7 +9,10 @@
 //! the crate `stormglass-audit` reads the public settings, and calls only the user's functions.
 //!
 //! The operators of SQL are in the crate `stormglass-sql-operators`.
+//!
+//! A [`recorder`] reports their steps for the [`audit`].
 
+pub mod audit;
 pub mod basic;
 #[doc(hidden)]
 pub mod bugs;
@@ -17,4 +20,5 @@ pub mod changes;
 pub mod event_sourcing;
 pub mod join;
 pub mod pattern;
+pub mod recorder;
 pub mod window;

@@ -62,12 +62,12 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
-use crate::audit::{AuditEvent, KeySample};
 use crate::component::{Bolt, BoltContext, Collector, Outcome, Record, Spout, SpoutContext};
 use crate::grouping::java;
 use crate::ids::{CheckpointId, ComponentId, Generation, Partition, Root, TaskId};
+use crate::operators::audit::{AuditEvent, KeySample};
+use crate::operators::recorder::{Recorder, RecordingHost, TaskState};
 use crate::planted::PlantedBug;
-use crate::recorder::{Recorder, RecordingHost, TaskState};
 use crate::state::ValueState;
 use crate::state::cell::{Cell, Ttl};
 use crate::state_table::operator::OperatorState;

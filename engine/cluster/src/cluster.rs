@@ -4,9 +4,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use smol_str::SmolStr;
-use stormglass_api::audit::KeySample;
 use stormglass_api::ids::{ServiceId, TaskId};
 use stormglass_api::log::InputLog;
+use stormglass_api::operators::audit::KeySample;
 use stormglass_api::storage_engine::StorageEngine;
 use stormglass_api::topology::{Delivery, Topology};
 use stormglass_sim::node::{MachineId, NodeId};

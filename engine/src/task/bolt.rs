@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::component::{Bolt, Collector, ComponentError};
 use stormglass_api::ids::{Child, KeyGroup, Root, TaskId, Tree};
-use stormglass_api::recorder::Recorder;
+use stormglass_api::operators::recorder::Recorder;
 use stormglass_api::state_table::{Key, KeyedState};
 use stormglass_api::time::task_watermark::{WatermarkEvent, WatermarkValve};
 use stormglass_api::time::{TimeDomain, Timer};

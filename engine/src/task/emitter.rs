@@ -6,12 +6,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-use stormglass_api::audit::AuditEvent;
 use stormglass_api::component::{BoltContext, Collector, ComponentError, SpoutContext, TaskHost};
 use stormglass_api::ids::{Child, KeyGroup, Root, Sender, StreamId, TaskId, Tree};
+use stormglass_api::operators::audit::AuditEvent;
+use stormglass_api::operators::recorder::{RecordingHost, TaskState};
 use stormglass_api::operators::window::LATE;
 use stormglass_api::planted::PlantedBug;
-use stormglass_api::recorder::{RecordingHost, TaskState};
 use stormglass_api::state::ValueState;
 use stormglass_api::state::cell::{Cell, CellKind, Ttl};
 use stormglass_api::state_table::operator::OperatorState;

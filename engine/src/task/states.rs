@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
-use stormglass_api::recorder::{Recorder, TaskState};
+use stormglass_api::operators::recorder::{Recorder, TaskState};
 use stormglass_api::state_table::KeyedState;
 use stormglass_api::state_table::operator::OperatorState;
 use stormglass_api::state_table::rows::GroupedKey;

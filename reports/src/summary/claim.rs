@@ -1,6 +1,6 @@
 //! The first line of a report: the claim that the checks have established, and its limits.
 
-use stormglass_api::audit::KeySample;
+use stormglass_api::operators::audit::KeySample;
 use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::results::DeviationCause;

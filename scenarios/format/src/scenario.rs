@@ -42,7 +42,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
-use stormglass_api::audit::KeySample;
+use stormglass_api::operators::audit::KeySample;
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::cluster::wire::WireSettings;
 use stormglass_cluster::cluster::{

@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use stormglass_api::audit::KeySample;
 use stormglass_api::ids::{Generation, Partition, ServiceId, TaskId};
 use stormglass_api::log::InputLog;
+use stormglass_api::operators::audit::KeySample;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::model::files::FileId;
 use stormglass_cluster::observation::Observation;

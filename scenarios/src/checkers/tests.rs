@@ -74,7 +74,7 @@ pub(super) fn conditions_of(topology: &Arc<Topology>, log: &InputLog) -> RunDesc
     scenario.cluster.heartbeat_timeout = Span::secs(5);
     scenario.sink.transaction_timeout = Span::secs(900);
     RunDescription {
-        audited_keys: stormglass_api::audit::KeySample::All,
+        audited_keys: stormglass_api::operators::audit::KeySample::All,
         scenario: Arc::new(scenario),
         dataflow: Arc::new(Dataflow::new(Arc::clone(topology))),
         log: log.clone(),

@@ -199,7 +199,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
     let stores = ["store", "store-2", "store-3"];
     let receivers = ["receiver", "receiver-2", "receiver-3"].map(address);
     Arc::new(Cluster {
-        audited_keys: stormglass_api::audit::KeySample::All,
+        audited_keys: stormglass_api::operators::audit::KeySample::All,
         shared_topics: Default::default(),
         directory: Default::default(),
         input: log(),

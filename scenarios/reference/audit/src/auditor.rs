@@ -10,9 +10,11 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use stormglass_api::audit::{AuditEvent, AuditEventKind, Call, Effects, KeySample, TupleOrigin};
 use stormglass_api::grouping::java;
 use stormglass_api::ids::{CheckpointId, ComponentId, Root, TaskId};
+use stormglass_api::operators::audit::{
+    AuditEvent, AuditEventKind, Call, Effects, KeySample, TupleOrigin,
+};
 use stormglass_api::test_driver::{AuditListener, BoltHarness, TopologyHarness};
 use stormglass_api::time::{END, TimeDomain};
 use stormglass_api::topology::{Component, Topology};

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::fmt::Debug;
 
-use stormglass_api::audit::Effects;
+use stormglass_api::operators::audit::Effects;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::units::Names;

@@ -5,7 +5,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use stormglass_api::audit::AuditEvent;
+use stormglass_api::operators::audit::AuditEvent;
 use stormglass_api::topology::Component;
 use stormglass_audit::auditor::{Auditor, Occasion};
 use stormglass_cluster::observation::Observation;

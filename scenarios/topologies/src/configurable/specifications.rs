@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_api::audit::Reading;
+use stormglass_api::operators::audit::Reading;
 use stormglass_api::time::TimeDomain;
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::tuple::Tuple;

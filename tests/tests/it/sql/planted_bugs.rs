@@ -57,7 +57,10 @@ fn each_bug_is_caught_beside_a_sum_of_doubles_a_tie_and_an_allowed_time_to_live(
         (view("rises"), &[MEASURE_IGNORES_VARIABLE]),
         (view("progress"), &[MISSING_WATERMARK_IS_ZERO]),
         (view("t") + "; SELECT ts, v FROM t ORDER BY ts, v", &[SORTED_BY_TIME_ONLY]),
-        (ranked_sums("sums_by_value", 2) + " ON CONFLICT DO DEDUPLICATE", &[EARLIER_ROW_NOT_RESTORED]),
+        (
+            ranked_sums("sums_by_value", 2) + " ON CONFLICT DO DEDUPLICATE",
+            &[EARLIER_ROW_NOT_RESTORED],
+        ),
         (ranked_sums("t", 2) + " ON CONFLICT DO NOTHING", &[CONFLICT_OVERWRITES]),
     ] {
         let clean = job(&statements);

@@ -2,8 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 
-use stormglass_api::audit::{Effects, Reading};
 use stormglass_api::component::{ComponentError, Outcome};
+use stormglass_api::operators::audit::{Effects, Reading};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::environment::{Environment, FixedEnvironment};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use hashbrown::HashTable;
-use stormglass_api::audit::{Call, Effects, SavedKey};
 use stormglass_api::ids::CheckpointId;
+use stormglass_api::operators::audit::{Call, Effects, SavedKey};
 use stormglass_api::state_table::Key;
 use stormglass_api::time::TimeDomain;
 use stormglass_api::value::{Value, fingerprint};

@@ -1,4 +1,4 @@
-//! Records the calls of a built-in operator for the [`audit`](crate::audit).
+//! Records the calls of a built-in operator for the [`audit`](crate::operators::audit).
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -7,12 +7,12 @@ use core::ops::RangeInclusive;
 
 use stormglass_sim::time::Instant;
 
-use crate::audit::{
-    AuditEvent, AuditEventKind, Call, Effects, KeySample, Reading, SavedKey, TupleOrigin,
-};
 use crate::component::{Bolt, BoltContext, Collector, Outcome, TaskHost};
 use crate::grouping::java;
 use crate::ids::{CheckpointId, ComponentId, TaskId};
+use crate::operators::audit::{
+    AuditEvent, AuditEventKind, Call, Effects, KeySample, Reading, SavedKey, TupleOrigin,
+};
 use crate::planted::PlantedBug;
 use crate::state::ValueState;
 use crate::state::cell::{Cell, Ttl};

@@ -1,7 +1,7 @@
 //! The steps of built-in operators, as a host of bolts reports them for the audit.
 //!
 //! A bolt is audited if it has a [`definition`](crate::component::Bolt::definition). The host calls
-//! it through a [`Recorder`](crate::recorder::Recorder), which reports each [`AuditEvent`]. Reports
+//! it through a [`Recorder`](crate::operators::recorder::Recorder), which reports each [`AuditEvent`]. Reports
 //! have no effect on the run.
 
 use alloc::vec::Vec;
