@@ -108,6 +108,7 @@ const REACHED_AT: &[(&str, u64)] = &[
     ("local-path-shared", 2),
     ("newest-record-compacted", 2),
     ("old-owner-answers", 13),
+    ("pattern-outlives-its-time", 3),
     ("pending-base-deleted", 22),
     ("pipeline-failure-hidden", 3),
     ("pre-commits-compacted", 3),

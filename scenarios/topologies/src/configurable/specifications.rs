@@ -59,8 +59,8 @@ impl BoltModel for Sample {
     type Inputs = ();
 
     fn on_tuple(&self, (): &mut (), tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
-        if !matches!(out.step.effects.readings[..], [Reading::Random(draw)] if draw.is_multiple_of(3))
-        {
+        let readings = &out.step.effects.readings[..];
+        if !matches!(readings, [Reading::Random(draw)] if draw.is_multiple_of(3)) {
             out.emit(unchanged(tuple));
         }
     }
