@@ -1,5 +1,5 @@
 //! Operators and specifications agree on hostile inputs: ties, nulls, late rows, retractions
-//! without a row, a clock that jumps back, and a change to summer time.
+//! without a row, a clock that jumps back, restarts, and a change to summer time.
 
 use std::collections::BTreeSet;
 
@@ -78,6 +78,9 @@ fn audit(topology: &Topology, mut input: Input) -> Result<BTreeSet<Rule>, String
         let clock = if input.dice.below(9) == 0 { input.time_near(now) } else { now };
         harness.processing_time(clock).unwrap();
         harness.record(table, &input.record(table, now)).unwrap();
+        if input.is_hostile && input.dice.below(12) == 0 {
+            harness.restore(&harness.snapshot());
+        }
         if input.dice.below(3) == 0 {
             harness.watermark(table, now - input.dice.below(2) as i64).unwrap();
         }
@@ -88,6 +91,7 @@ fn audit(topology: &Topology, mut input: Input) -> Result<BTreeSet<Rule>, String
     if let Some(violation) = auditor.violation() {
         return Err(format!("{} {violation}", topology.component(violation.component).name));
     }
+    assert!(topology.components().iter().all(|bolt| auditor.unknown_key(bolt.id).is_none()));
     let rules = topology.components().iter().flat_map(|bolt| auditor.rules(bolt.id));
     Ok(rules.map(|applied| applied.rule).collect())
 }
