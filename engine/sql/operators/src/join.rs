@@ -42,7 +42,7 @@ impl JoinSpec {
     }
 
     /// Concatenates two rows, left side first. A missing row is padded with nulls.
-    pub fn concat(&self, side: usize, row: &[Value], other: Option<&[Value]>) -> Vec<Value> {
+    pub(crate) fn concat(&self, side: usize, row: &[Value], other: Option<&[Value]>) -> Vec<Value> {
         let mut both = Vec::with_capacity(self.widths[0] + self.widths[1]);
         self.push_both(side, row, other, &mut both);
         both
@@ -65,7 +65,7 @@ impl JoinSpec {
     }
 
     /// Whether two rows with equal keys satisfy the non-equi condition.
-    pub fn matches(&self, side: usize, row: &[Value], other: &[Value]) -> Outcome<bool> {
+    pub(crate) fn matches(&self, side: usize, row: &[Value], other: &[Value]) -> Outcome<bool> {
         match &self.on {
             Some(on) => on.holds(&self.concat(side, row, Some(other))),
             None => Ok(true),

@@ -59,7 +59,7 @@ pub enum MatchSelector {
 impl MatchExpr {
     /// Evaluates the expression for the `current` row. `rows` returns the rows matched by a
     /// variable.
-    pub fn eval(
+    pub(crate) fn eval(
         &self,
         mut current: Vec<Value>,
         time: i64,

@@ -27,7 +27,7 @@ pub struct WindowAssigner {
 
 impl WindowAssigner {
     /// Returns start and end of each window that contains `timestamp`.
-    pub fn assign(&self, timestamp: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
+    pub(crate) fn assign(&self, timestamp: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
         let WindowAssigner { size, step, offset, is_cumulative, zone, .. } = *self;
         let timestamp = zone.map_or(timestamp, |zone| zone.to_local(timestamp));
         let unit = if is_cumulative { size } else { step };

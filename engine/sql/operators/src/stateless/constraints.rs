@@ -41,7 +41,7 @@ impl SinkConstraints {
     }
 
     /// Checks a row, and trims or pads its strings. Returns false if the row is to be dropped.
-    pub fn enforce(&self, row: &mut [Value]) -> Outcome<bool> {
+    pub(crate) fn enforce(&self, row: &mut [Value]) -> Outcome<bool> {
         let table = &self.table;
         let is_missing = |(at, column): &&(usize, ColumnDescription)| {
             column.is_not_null && row[*at] == Value::Null

@@ -21,7 +21,7 @@ pub struct Unnest {
 
 impl Unnest {
     /// Passes each joined row to `emit`. `collection` is the value of [`Unnest::collection`].
-    pub fn join(
+    pub(crate) fn join(
         &self,
         mut row: Vec<Value>,
         collection: &Value,

@@ -32,7 +32,7 @@ impl Slicing {
         self.windows.size > self.windows.step
     }
 
-    pub fn slice_of(&self, row: &[Value]) -> i64 {
+    pub(crate) fn slice_of(&self, row: &[Value]) -> i64 {
         row[self.end_column].as_int().unwrap_or(0)
     }
 
@@ -41,7 +41,7 @@ impl Slicing {
         window_deadline(end, self.windows.zone)
     }
 
-    pub fn start(&self, end: i64) -> i64 {
+    pub(crate) fn start(&self, end: i64) -> i64 {
         let WindowAssigner { size, offset, is_cumulative, .. } = self.windows;
         if is_cumulative { end - 1 - (end - 1 - offset).rem_euclid(size) } else { end - size }
     }
@@ -53,7 +53,7 @@ impl Slicing {
     }
 
     /// Returns the end of the first window of a slice that a watermark does not complete.
-    pub fn first_open_end(&self, slice: i64, watermark: i64) -> Option<i64> {
+    pub(crate) fn first_open_end(&self, slice: i64, watermark: i64) -> Option<i64> {
         if self.deadline(slice) > watermark {
             return Some(slice);
         }
@@ -64,7 +64,7 @@ impl Slicing {
     }
 
     /// Appends the grouping columns of a window to `row`, given the values of the partition.
-    pub fn push_key(&self, partition: &[Value], end: i64, row: &mut Vec<Value>) {
+    pub(crate) fn push_key(&self, partition: &[Value], end: i64, row: &mut Vec<Value>) {
         let (mut partition, zone) = (partition.iter(), self.windows.zone);
         row.extend(self.key_bounds.iter().map(|bound| match bound {
             None => partition.next().cloned().unwrap_or(Value::Null),

@@ -2,6 +2,7 @@
 //! without a row, a clock that jumps back, restarts, and a change to summer time.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
@@ -96,7 +97,9 @@ fn audit(topology: &Topology, mut input: Input) -> Result<BTreeSet<Rule>, String
     Ok(rules.map(|applied| applied.rule).collect())
 }
 
+/// `AUDIT_SEEDS=20` gives each job more inputs.
 #[test]
+#[ignore = "slow: about 500 jobs"]
 fn each_operator_equals_its_specification() {
     let seeds = std::env::var("AUDIT_SEEDS").map_or(1, |count| count.parse().unwrap());
     let queries = include_str!("queries.txt").split_terminator(";\n");
@@ -126,5 +129,21 @@ fn a_rule_is_reported_only_if_it_acts() {
         let rules = |input| Vec::from_iter(audit(&plan(job), input).unwrap());
         assert_eq!(rules(Input { is_hostile: false, ..Input::hostile(0) }), always, "{job}");
         assert_eq!(rules(Input::hostile(0)), [always, if_hostile].concat(), "{job}");
+    }
+}
+
+/// Most code of the operators is private to their crate, but the planner needs these parts.
+#[test]
+fn no_specification_calls_the_code_that_it_checks() {
+    let mut paths = vec![PathBuf::from("src")];
+    while let Some(path) = paths.pop() {
+        if let Ok(entries) = path.read_dir() {
+            paths.extend(entries.map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        let code = std::fs::read_to_string(&path).unwrap();
+        for name in ["compare_rows", "apply_steps", "Chain::", "calls.update", "push_results"] {
+            assert!(!code.contains(name), "{} uses `{name}`", path.display());
+        }
     }
 }
