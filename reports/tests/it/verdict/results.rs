@@ -121,7 +121,7 @@ fn each_of_several_causes_has_its_own_rows() {
         4..8 => json!({ "k": 4, "v": second, "ts": time(second) }),
         _ => json!({ "k": 100 + second, "v": 0, "ts": time(second) }),
     };
-    let crash = "checkpoint.interval = '10s'\nfault = [{ at = '27s', crash = { who = 'worker' } }]";
+    let crash = "checkpoint.interval = '10s'\nfault = [{ at = '24s', crash = { who = 'worker' } }]";
     add_records(&folder, (0..30).map(record), crash);
     let expected = json!({ "ttl": 1, "late-rows": 2, "sink-key": 3 });
     assert_eq!(differing_rows(&folder, "job.toml"), expected);
