@@ -92,10 +92,8 @@ fn a_wrong_table_is_found_under_every_mechanism() {
         assert!(clean.checked(CheckKind::WholeInput), "{settings:?}: {:?}", clean.checks);
         setup.bugs.push(RANK_FORGETS_OTHERS);
         let outcome = setup.run();
-        let found = outcome.violations().first().map(|violation| violation.finding.name());
-        // A state oracle, where one runs, finds the bug before the final comparison.
-        let differs =
-            found.is_some() && (clean.checked(CheckKind::State) || found == Some("table-differs"));
+        let found = Vec::from_iter(outcome.violations().iter().map(|it| it.finding.name()));
+        let differs = found.contains(&"operator-differs") && found.contains(&"table-differs");
         assert!(differs, "{settings:?}: {:?}", outcome.verdict);
     }
 }
@@ -243,8 +241,8 @@ fn a_late_row_hides_no_wrong_result() {
     setup.bugs.push(FIRST_ROW_BY_ARRIVAL);
     let outcome = setup.run();
     assert_eq!(outcome.flow.late, 1);
-    let [violation] = outcome.violations() else { panic!("{:?}", outcome.verdict) };
-    assert!(matches!(violation.finding, Finding::TableDiffers { rows: 2, .. }), "{violation:?}");
+    let found = Vec::from_iter(outcome.violations().iter().map(|it| it.finding.name()));
+    assert_eq!(found, ["operator-differs", "table-differs"]);
 }
 
 #[test]

@@ -291,9 +291,8 @@ fn the_guarantee_of_a_sink_takes_effect_or_has_a_note() {
 
 #[test]
 fn a_headline_says_that_a_result_was_not_compared() {
-    let folder = job("uncompared", "SELECT UUID() FROM clicks");
-    let campaign = folder.run(&["campaign", "job.sql", "--seeds", "2"]);
-    assert_shows(&campaign, 0, &["; 2 with a result that was not compared"]);
+    let open = job("uncompared", "SELECT UUID() FROM clicks").run(&["run", "job.sql"]);
+    assert_shows(&open, 0, &["none lost or duplicated; the query leaves"]);
     let folder = job("unexpected", COUNT);
     folder.write("counts.jsonl", r#"{"page": "a", "n": 3}"#);
     let run =

@@ -3,8 +3,8 @@
 use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_sql::{SqlType, timestamp_millis};
 
-/// Returns the same text for `2` and `2.00`, or for `08:05:00` and `08:05:00.000`. `value` is a part
-/// of `json`. Outside SQL, `ty` is that of null.
+/// Returns the same text for `2` and `2.00`, or for `08:05:00` and `08:05:00.000`. `value` is a
+/// part of `json`. Outside SQL, `ty` is that of null.
 fn canonical_text(value: &TreeNode, json: &str, ty: SqlType) -> String {
     let written = &json[value.span.clone()];
     match &value.tree {

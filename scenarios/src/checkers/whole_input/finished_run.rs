@@ -51,7 +51,7 @@ pub(super) struct FinishedRun<'a> {
 }
 
 impl FinishedRun<'_> {
-    /// Returns the table without the outputs of failed attempts, if the oracle has evaluated the run.
+    /// Returns the table without the outputs of failed attempts, if the run has an oracle.
     pub(super) fn oracle_table(&self, sink: &Component) -> Option<&SinkResults> {
         Some(&self.recovery.oracle_results()?.results[usize::from(sink.id.0)])
     }

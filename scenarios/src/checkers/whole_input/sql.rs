@@ -79,6 +79,7 @@ impl<'a> SqlCheck<'a> {
         let table = lasting.or(visible.as_ref()).ok_or(Skipped::AfterViolation)?;
         let replayed = visible.as_ref().filter(|visible| !visible.differing_rows(table).is_empty());
         let rules = self.rules_before(sink);
+        // A large run that has kept only a checksum is repeated if its rows are needed.
         if let Some(prefix) = &self.prefix {
             let can_differ =
                 !rules.is_empty() || replayed.is_some() || self.whole.is_hazardous(oracle);

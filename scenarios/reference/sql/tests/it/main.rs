@@ -1,6 +1,7 @@
 //! Tests that compare plans and operators with the references.
 
 mod constants;
+mod control_runs;
 mod expressions;
 mod long_inputs;
 mod meanings;
