@@ -121,6 +121,8 @@ pub trait AuditListener: core::fmt::Debug {
 /// Tuples that the bolt has emitted, acked, failed or reported as late.
 #[derive(Debug, Default)]
 struct BoltOutput {
+    /// For the emitted tuples up to the last timer: the fingerprint of the key of their timer.
+    timer_keys: Vec<u64>,
     emitted: Vec<Emitted>,
     acked: Vec<u64>,
     failed: Vec<u64>,
@@ -274,6 +276,7 @@ impl BoltHarness {
 
     /// Returns the tuples emitted since the last call, in order.
     pub fn take_emitted(&mut self) -> Vec<Emitted> {
+        self.output.timer_keys.clear();
         core::mem::take(&mut self.output.emitted)
     }
 
@@ -408,6 +411,7 @@ impl BoltHarness {
                 Some(recorder) => recorder.on_timer(&mut *self.bolt, &timer, &mut cx)?,
                 None => self.bolt.on_timer(&timer, &mut cx)?,
             }
+            cx.output.timer_keys.resize(cx.output.emitted.len(), fingerprint(&key));
         }
         if let Some(recorder) = &mut self.recorder {
             recorder.on_timers_fired(domain, now, &mut cx);

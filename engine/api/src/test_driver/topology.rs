@@ -357,6 +357,7 @@ impl TopologyHarness {
                         StreamElement::Tuple(tuple) => bolt.execute(at, &tuple.values)?,
                         StreamElement::Watermark(time) => bolt.watermark((at, 0), *time)?,
                     }
+                    let timer_keys = core::mem::take(&mut bolt.output.timer_keys);
                     let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple);
                     let key: Key = match (tuple, &input.grouping) {
                         (Some(tuple), Grouping::Fields(keys)) => {
@@ -365,7 +366,11 @@ impl TopologyHarness {
                         _ => Key::default(),
                     };
                     let sender = (component.id, fingerprint(&key));
-                    queue.extend(emitted.map(|sent| (sender, sent)));
+                    let timers = timer_keys
+                        .into_iter()
+                        .filter(|_| tuple.is_none())
+                        .map(|key| (component.id, key));
+                    queue.extend(timers.chain(core::iter::repeat(sender)).zip(emitted));
                     let watermark = bolt.current_watermark();
                     if watermark > old_watermark {
                         queue.push_back((sender, StreamElement::Watermark(watermark)));

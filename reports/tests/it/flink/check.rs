@@ -69,6 +69,10 @@ fn a_tie_in_a_window_is_found_without_a_delay_of_the_watermark() {
         FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE))) WHERE place = 1";
     folder.write("job.sql", script);
     assert_prints(&folder, "check job.sql --seeds 100", 1, "job.sql:3: rows are equal");
+    let counts = "FROM (SELECT window_start, window_end, k, COUNT(*) AS v FROM TABLE(";
+    let grouped = " GROUP BY window_start, window_end, k)) WHERE";
+    folder.write("job.sql", &script.replace("FROM TABLE(", counts).replace(") WHERE", grouped));
+    assert_prints(&folder, "check job.sql --seeds 100", 1, "one task is faster");
 }
 
 #[test]
@@ -84,6 +88,13 @@ fn neither_processing_time_nor_rounding_is_blamed_on_a_sink() {
         folder.write("job.sql", &format!("{tables} INSERT INTO o SELECT {query}"));
         assert_prints(&folder, "check job.sql --seeds 100", 0, "clear");
     }
+}
+
+#[test]
+fn values_are_inserted_once() {
+    let folder = Folder::new("check-values");
+    folder.write("job.sql", "CREATE TABLE o (n INT); INSERT INTO o VALUES (1), (2)");
+    assert_prints(&folder, "check job.sql --seeds 20", 0, "clear");
 }
 
 #[test]

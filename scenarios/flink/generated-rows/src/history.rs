@@ -2,15 +2,17 @@
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::SettingsError;
-use stormglass_sql::create_table::datagen::FieldOptions;
+use stormglass_sql::create_table::datagen::{FieldOptions, generator_rows};
 use stormglass_sql::job::Job;
+use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 
 use crate::analysis::Analysis;
 use crate::values::{RowDraw, ValueSource};
 use crate::{ATTEMPTS, RowSource, Timeline, read_options};
 
-/// An operation on a table. Any subset of a history is a valid history.
+/// An operation on a table. Any subset of a history that has its [required](HistorySource::requires)
+/// events is a valid history.
 #[derive(Clone, Debug)]
 pub struct TableEvent {
     pub table: usize,
@@ -30,18 +32,33 @@ pub struct HistorySource<'a> {
     analysis: Analysis<'a>,
     options: Vec<Option<FieldOptions>>,
     timeline: Timeline,
+    /// Per table: the number of rows after which its generator ends.
+    limits: Vec<Option<usize>>,
 }
 
 impl<'a> HistorySource<'a> {
     pub fn new(job: &'a Job) -> Result<Self, SettingsError> {
         let analysis = Analysis::of(job);
         let options = read_options(&job.tables, &analysis)?;
-        Ok(HistorySource { job, timeline: Timeline::of(&analysis, &job.tables), analysis, options })
+        let limit = |table: &Table| generator_rows(&table.description).ok().flatten();
+        let limits = job.tables.iter().map(limit).collect();
+        Ok(HistorySource {
+            job,
+            limits,
+            timeline: Timeline::of(&analysis, &job.tables),
+            analysis,
+            options,
+        })
     }
 
     /// Returns the length of the job's windows or intervals in milliseconds.
     pub fn period(&self) -> i64 {
         self.timeline.period
+    }
+
+    /// Whether each history has this event: the only row of a generator, which starts `VALUES`.
+    pub fn requires(&self, event: &TableEvent) -> bool {
+        self.limits[event.table] == Some(1)
     }
 
     /// Returns the tables that read the same rows as `table`, including itself.
@@ -66,6 +83,9 @@ impl<'a> HistorySource<'a> {
                 let event = event.filter(|event| !event.deletes && values.chance(90));
                 events.extend(event.map(|event| TableEvent { is_initial: true, ..event }));
             }
+        }
+        for table in tables.iter().copied().filter(|at| self.limits[*at] == Some(1)) {
+            events.extend(self.event(&mut values, &events, table, 0, time));
         }
         // Joins of several tables have few rows unless all entities exist from the beginning.
         let is_filled = tables.len() > 1 && values.chance(40);
@@ -114,7 +134,8 @@ impl<'a> HistorySource<'a> {
         Some(TableEvent { id: vec![Value::Null], ..twin })
     }
 
-    /// Draws an event. Returns `None` if it would repeat the key of a table without updates.
+    /// Draws an event. Returns `None` if a generator has ended, or if it would repeat the key of a
+    /// table without updates.
     fn event(
         &self,
         values: &mut ValueSource<'_>,
@@ -126,6 +147,9 @@ impl<'a> HistorySource<'a> {
         let (table, uses) = (&self.job.tables[index], &self.analysis.tables);
         let earlier: Vec<&TableEvent> =
             earlier.iter().filter(|other| other.table == index).collect();
+        if self.limits[index].is_some_and(|limit| earlier.len() >= limit) {
+            return None;
+        }
         let has_changes = table.mode != ChangelogMode::Insert;
         let draw = RowDraw {
             position: earlier.len(),

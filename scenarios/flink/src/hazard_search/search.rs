@@ -4,6 +4,7 @@ use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::TableEvent;
 use stormglass_sql::job::Job;
 use stormglass_sql::relation::upsert_keys::UpsertKeys;
+use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
@@ -50,7 +51,9 @@ impl Subject<'_> {
         let versioned = versioned_tables(&self.sink.relation);
         let is_keyed = self.sink.upsert_key.is_some();
         add(self.plans(Ttl) || self.plans(NonDeterministic), Pauses, true);
-        add(is_keyed && insert.settings.parallelism != Some(1), Races, true);
+        let is_ranking = |part: &Relation| matches!(part.operator, Operator::Rank { .. });
+        let can_race = is_keyed || self.operators.len() > 1 && self.sink.relation.any(&is_ranking);
+        add(can_race && insert.settings.parallelism != Some(1), Races, true);
         add(true, Crash, is_keyed || self.is_transactional());
         add(self.has_lookup_hazard(NonDeterministic), LookupChanges, true);
         let has_deletes = versioned.iter().any(|at| tables[*at].mode != ChangelogMode::Insert);
@@ -196,8 +199,14 @@ impl Subject<'_> {
                 let kept = (0..count).filter(|at| ![first, second].contains(at));
                 Case { events: kept.map(|at| case.events[at].clone()).collect(), ..case }
             };
-            let pairs = (0..count).flat_map(|first| (0..first).map(move |second| (first, second)));
-            let smaller = (0..count).rev().map(|at| (at, at)).chain(pairs).map(without);
+            let removable = (0..count).filter(|at| !self.source.requires(&case.events[*at].0));
+            let pairs = removable.clone().flat_map(|first| {
+                removable
+                    .clone()
+                    .take_while(move |second| *second < first)
+                    .map(move |second| (first, second))
+            });
+            let smaller = removable.clone().rev().map(|at| (at, at)).chain(pairs).map(without);
             let wrong = smaller.take_while(|_| has_time()).find_map(|case| {
                 let comparison = self.compare(&case).ok().filter(Comparison::is_wrong)?;
                 Some((case, comparison))

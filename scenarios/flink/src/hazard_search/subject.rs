@@ -17,7 +17,7 @@ use stormglass_sql_reference::meaning::{NoMeaning, OpenPart, RowCounts};
 use stormglass_sql_reference::schedule::{BoltRule, ScheduleResult};
 
 use super::case::{Case, CaseInput};
-use super::reference::SinkReference;
+use super::reference::{SinkReference, depends_on_order};
 use super::trial::CheckTrial;
 
 /// Number of orders of racing tasks in which a case runs.
@@ -173,7 +173,9 @@ impl<'a> Subject<'a> {
             CheckTrial::SharedKeys => own.wrong = own.displaced.clone(),
             _ => {}
         }
-        if !own.is_wrong() && trial != CheckTrial::Reordering {
+        let can_depend_on_order = trial == CheckTrial::Reordering
+            || trial == CheckTrial::Races && own.openings.iter().any(depends_on_order);
+        if !own.is_wrong() && !can_depend_on_order {
             return Ok(own);
         }
         let control = self.run(CheckTrial::Changes, undisturbed()?)?;

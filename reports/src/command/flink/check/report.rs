@@ -377,6 +377,9 @@ fn summary(verdict: &CheckVerdict, sinks: &[SinkCheck], allowed: &[HazardKind]) 
     if !accepted.is_empty() {
         text += &format!("; allowed: {}", accepted.join(", "));
     }
+    if open.is_empty() && sinks.iter().any(|sink| !sink.open.is_empty()) {
+        text += "; the script leaves some values open";
+    }
     if sinks.iter().any(|sink| !sink.failures.is_empty()) {
         text += "; some rows fail the job";
     }
