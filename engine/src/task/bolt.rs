@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::component::{Bolt, Collector, ComponentError};
 use stormglass_api::ids::{Child, KeyGroup, Root, TaskId, Tree};
-use stormglass_api::operators::recorder::Recorder;
+use stormglass_api::operators::recorder::{Recorder, RecordingHost};
 use stormglass_api::state_table::{Key, KeyedState};
 use stormglass_api::time::task_watermark::{WatermarkEvent, WatermarkValve};
 use stormglass_api::time::{TimeDomain, Timer};
@@ -219,9 +219,23 @@ impl BoltTask {
                 });
             }
         }
+        if let Some(recorder) = recorder.as_mut().filter(|_| component.timing.has_processing_timers)
+        {
+            report_no_timer_due(recorder, &mut cx);
+        }
         env.flush_observations();
         outbox.on_timers_fired(fired, env);
         Ok(())
+    }
+}
+
+/// Tells the audit if no processing-time timer is due, so that it finds one that was never set.
+#[cold]
+fn report_no_timer_due(recorder: &mut Recorder, cx: &mut Emitter) {
+    let now = cx.peek_clock() / 1_000_000;
+    let Some(keyed) = cx.state() else { return };
+    if keyed.first_timer(TimeDomain::Processing).is_none_or(|first| first > now) {
+        recorder.on_timers_fired(TimeDomain::Processing, now, cx);
     }
 }
 

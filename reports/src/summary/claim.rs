@@ -126,7 +126,7 @@ impl Report<'_> {
         let unaudited = self.outcome.unaudited_sinks().into_iter();
         caveats.extend(unaudited.map(|(sink, _)| format!("{sink} was not audited, as allowed")));
         if self.outcome.checked(CheckKind::SampledAudit) {
-            caveats.push(format!("1 key in {} was audited", KeySample::ONE_IN));
+            caveats.push(format!("about 1 key in {} was audited", KeySample::ONE_IN));
         }
         if let Some(Skipped::LargeInput { records }) = self.outcome.skipped(CheckKind::WholeInput) {
             caveats.push(format!("the plan was checked on {}", plural(*records, "record")));
