@@ -149,10 +149,12 @@ pub(crate) fn months_between(from: i64, to: i64) -> Option<i64> {
     let midnight = |moment: i64| moment - moment.rem_euclid(DAY);
     let month_index = |moment: i64| Unit::Year.extract(moment) * 12 + Unit::Month.extract(moment);
     let (first, last) = (midnight(from.min(to)), midnight(from.max(to)));
-    let months = month_index(last) - month_index(first);
-    let months = (months - i64::from(add_months(first, months)? > last)) * (to - from).signum();
+    let calendar_months = month_index(last) - month_index(first);
+    let overshoots = add_months(first, calendar_months)? > last;
+    let months = (calendar_months - i64::from(overshoots)) * (to - from).signum();
     let reached = add_months(from, months)?;
-    Some(months - i64::from(midnight(reached) == midnight(to) && to < reached))
+    let ends_earlier_in_day = midnight(reached) == midnight(to) && to < reached;
+    Some(months - i64::from(ends_earlier_in_day))
 }
 
 /// Formats a date, time or timestamp.

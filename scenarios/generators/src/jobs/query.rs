@@ -330,9 +330,17 @@ impl Script {
             last = self.apply(draft, &operators, &last);
             updating_count = updating_count.max(1);
         } else {
-            let shapes: [&[&[_]]; 5] =
-                [&[], &[TIMED], &[TIMED, TIMED], &[DROPPING_TIME], &[TIMED, DROPPING_TIME]];
-            let shape = shapes[*draft.pick(&[0, 1, 1, 2, 3, 3, 4])];
+            // A shape that is listed twice is twice as likely.
+            let shapes: [&[&[_]]; 7] = [
+                &[],
+                &[TIMED],
+                &[TIMED],
+                &[TIMED, TIMED],
+                &[DROPPING_TIME],
+                &[DROPPING_TIME],
+                &[TIMED, DROPPING_TIME],
+            ];
+            let shape = *draft.pick(&shapes);
             last = shape.iter().fold(last, |x, choices| self.apply(draft, choices, &x));
             updating_count += u64::from(shape.is_empty());
         }
@@ -349,11 +357,12 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
             .map(|(name, weight)| (name, weight, name));
         // The other topics would lie in the database of `input`.
         let may_be_database = topic != "input" || draft.has(("topics", "one"));
-        let offered = match draft.has(("topics", "one with two sources")) {
-            true => 1,
-            false => formats.len() - usize::from(!may_be_database),
-        };
-        let format = draft.weighted("format", &formats[..offered]);
+        let mut offered = formats.to_vec();
+        offered.retain(|(name, ..)| *name != "database" || may_be_database);
+        if draft.has(("topics", "one with two sources")) {
+            offered.retain(|(name, ..)| *name == "none");
+        }
+        let format = draft.weighted("format", &offered);
         let key = records::settings_key(topic);
         if !matches!(format, "none" | "csv") {
             draft.set(&format!("{key}.generator.name"), format!("'{format}'"));

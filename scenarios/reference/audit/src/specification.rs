@@ -37,15 +37,15 @@ pub struct Step<'a> {
 /// settings and rows belong behind an `Arc`. Two histories that leave the operator in the same
 /// state must lead to the same outputs here.
 pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
-    /// Takes the input of a step, and compares its effects with the expected ones. Adds each rule
-    /// without which the output, now or later, can be another.
+    /// Takes the input of a step, and compares its effects with the expected ones. Appends to
+    /// `rules` each rule that may have changed this or later output.
     ///
     /// # Errors
     /// If the operator has emitted something else than it should.
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch>;
 
-    /// The lowest watermark at which the key has output or forgets inputs. The first advance that
-    /// reaches it is a step, also if the operator has no timer.
+    /// The lowest watermark at which the key has output or forgets inputs. The auditor calls
+    /// `check` when the watermark reaches it, even if the operator has no timer.
     fn due_watermark(&self) -> Option<i64> {
         None
     }
