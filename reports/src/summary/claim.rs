@@ -105,6 +105,9 @@ impl Report<'_> {
                 DeviationCause::LateRows => {
                     Some(format!("late rows {differ}, as watermarks allow"))
                 }
+                DeviationCause::DroppedUpdates => {
+                    Some(format!("dropped updates {differ}, as the NOT NULL enforcer allows"))
+                }
                 DeviationCause::RepeatedOutputs => {
                     Some(format!("replays {differ}, as a sink without transactions allows"))
                 }

@@ -191,35 +191,59 @@ impl Meaning {
         self.lines.iter().all(Line::is_exact)
     }
 
-    /// Returns the rows of each key of the sink under which different rows certainly exist.
-    pub fn key_conflicts(&self) -> Vec<Vec<Row>> {
-        let Some(key) = &self.key else { return Vec::new() };
-        let mut by_key = BTreeMap::<Vec<Cell>, Vec<&Line>>::new();
-        for line in
-            self.lines.iter().filter(|line| line.is_certain() && line.origin_at(key).is_none())
-        {
-            by_key.entry(line.cells_at(key)).or_default().push(line);
+    /// Returns the certain lines of each key of the sink. Lines that are certainly equal are one.
+    fn by_key(&self, key: &[usize]) -> Vec<Vec<&Line>> {
+        let (mut by_key, mut seen) = (BTreeMap::<Vec<Cell>, Vec<&Line>>::new(), BTreeSet::new());
+        for line in self.lines.iter().filter(|line| line.is_certain()) {
+            if line.origin_at(key).is_none() && (!line.is_exact() || seen.insert(&line.cells)) {
+                by_key.entry(line.cells_at(key)).or_default().push(line);
+            }
         }
-        let differ = |lines: &Vec<&Line>| {
-            let others = lines[1..].iter();
-            others
-                .flat_map(|line| line.cells.iter().zip(&lines[0].cells))
-                .any(|(a, b)| are_disjoint(a, b))
+        by_key.into_values().collect()
+    }
+
+    fn rivals(&self) -> impl Iterator<Item = Vec<&Line>> {
+        self.key.iter().flat_map(|key| self.by_key(key)).filter(|lines| lines.len() > 1)
+    }
+
+    /// Returns the rows of each key of the sink under which several rows certainly exist. Rows
+    /// with open cells can have the same example.
+    pub fn key_conflicts(&self) -> Vec<Vec<Row>> {
+        self.rivals().map(|lines| lines.iter().map(|line| self.example(line)).collect()).collect()
+    }
+
+    /// Returns the rows that a sink has only because the `NOT NULL` enforcer has dropped an update.
+    pub fn stale_rows(&self, found: &RowCounts) -> RowCounts {
+        let is_current = |line: &Line| {
+            line.doubt.as_ref().is_none_or(|doubt| doubt.cause != OpenCause::DroppedUpdate)
         };
-        let rows =
-            |lines: Vec<&Line>| BTreeSet::from_iter(lines.iter().map(|line| self.example(line)));
-        by_key.into_values().filter(differ).map(rows).map(Vec::from_iter).collect()
+        if self.lines.iter().all(is_current) {
+            return RowCounts::new();
+        }
+        let mut current = self.clone();
+        current.lines.retain(is_current);
+        let (wrong, mut stale) = (self.difference(found), current.difference(found));
+        stale.retain(|row, copies| *copies > 0 && !wrong.contains_key(row));
+        stale
     }
 
     pub fn cell_count(&self) -> u64 {
         (self.lines.len() * self.types.len()) as u64
     }
 
-    /// All cells of a row that may be absent count as open.
+    /// All cells of a row that may be absent count as open. So do those in which rows differ that
+    /// share a key of the sink.
     pub fn open_cell_count(&self) -> u64 {
         let certain = self.lines.iter().filter(|line| line.is_certain());
         let exact = certain.flat_map(|line| &line.cells).filter_map(Cell::exact);
-        self.cell_count() - exact.count() as u64
+        let contested = self.rivals().map(|lines| {
+            let differs =
+                |at: &usize| lines.iter().any(|line| line.cells[*at] != lines[0].cells[*at]);
+            let exact_in =
+                |at: usize| lines.iter().filter_map(|line| line.cells[at].exact()).count();
+            (0..self.types.len()).filter(differs).map(exact_in).sum::<usize>()
+        });
+        self.cell_count() - (exact.count() - contested.sum::<usize>()) as u64
     }
 
     /// Returns the different reasons for open cells and rows.
@@ -237,14 +261,4 @@ impl Meaning {
         };
         all.into_iter().map(part).collect()
     }
-}
-
-fn are_disjoint(a: &Cell, b: &Cell) -> bool {
-    if let Some(choices) = a.choices().filter(|_| b.choices().is_some()) {
-        return !choices.iter().any(|value| b.contains(value));
-    }
-    let Some(([a_low, a_high], [b_low, b_high])) = a.bounds().zip(b.bounds()) else { return false };
-    // A formatted decimal cannot be compared with the bounds of a range.
-    let is_comparable = a_low.as_str().is_some() == b_low.as_str().is_some();
-    is_comparable && !(a.is_nullable() && b.is_nullable()) && (a_high < b_low || b_high < a_low)
 }

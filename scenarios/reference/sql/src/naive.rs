@@ -14,6 +14,7 @@ use stormglass_api::ids::Root;
 use stormglass_api::topology::ReadPartition;
 use stormglass_sql::job::{Insert, WrittenQuery};
 use stormglass_sql::physical::facts::{PlannedJob, PlannedSink};
+use stormglass_sql::{OnConflict, UpsertMaterialize};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::types::SqlType;
 
@@ -56,12 +57,19 @@ pub struct SinkQuery {
     types: Vec<SqlType>,
     upsert_key: Option<Vec<usize>>,
     can_drop_updates: bool,
+    /// Set if the order of arrival decides between the rows of a key.
+    on_conflict: Option<OnConflict>,
 }
 
 impl SinkQuery {
     pub fn new(planned: &PlannedJob, sink: &PlannedSink) -> SinkQuery {
         let inserts = Vec::from_iter(planned.inserts_into(sink).into_iter().cloned());
+        // Flink trusts a key of the query, and resolves no conflicts without its materializer.
+        let resolves_conflicts = !sink.has_unique_key
+            && inserts[0].settings.upsert_materialize != UpsertMaterialize::None;
+        let has_one_order = inserts.len() == 1 && !sink.has_updates;
         SinkQuery {
+            on_conflict: inserts[0].on_conflict.filter(|_| resolves_conflicts && has_one_order),
             tables: planned.job.tables.clone(),
             types: inserts[0].relation.columns.iter().map(|column| column.ty).collect(),
             inserts,
@@ -85,9 +93,12 @@ impl SinkQuery {
                     Context { moment: Moment::AnyTime, ..context }.written_lines(insert)?;
                 let origin = OpenCause::DroppedUpdate.at(&insert.location);
                 let stale = sink::not_replaced(earlier, &last, key).into_iter();
-                lines.extend(stale.map(|line| Line::doubted(line, &origin)));
+                lines.extend(stale.map(|line| Line { doubt: Some(origin.clone()), ..line }));
             }
             lines.extend(last);
+        }
+        if let Some((key, action)) = self.upsert_key.as_ref().zip(self.on_conflict) {
+            sink::remove_losers(&mut lines, key, action);
         }
         Meaning::new(lines, self.types.clone(), self.upsert_key.clone())
     }

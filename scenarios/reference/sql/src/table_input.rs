@@ -5,6 +5,7 @@ use stormglass_api::ids::{Partition, Root};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql_formats::table::Table;
+use stormglass_sql_formats::table::description::ColumnOrigin;
 use stormglass_sql_functions::environment::FixedEnvironment;
 
 #[derive(Clone, Debug, Default)]
@@ -30,6 +31,12 @@ pub struct InputChange {
 pub enum ReadOrder {
     ByPartition,
     Unknown,
+}
+
+/// Returns the columns by which a retraction finds its row. It can have its own metadata.
+pub(crate) fn physical_columns(table: &Table) -> Vec<usize> {
+    let columns = &table.description.columns;
+    (0..columns.len()).filter(|at| columns[*at].origin == ColumnOrigin::Physical).collect()
 }
 
 impl TableInput {

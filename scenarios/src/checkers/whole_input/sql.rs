@@ -224,7 +224,7 @@ impl<'a> SqlCheck<'a> {
 /// Whether a deviation is part of the difference between the job's own table and the meaning.
 fn arises_in_job(deviation: &Deviation) -> bool {
     use HazardKind::{Recovery, SinkKey, SourceKey};
-    deviation.cause != DeviationCause::RepeatedOutputs
+    !matches!(deviation.cause, DeviationCause::RepeatedOutputs | DeviationCause::DroppedUpdates)
         && !matches!(deviation.hazard(), Some(Recovery | SinkKey | SourceKey))
 }
 

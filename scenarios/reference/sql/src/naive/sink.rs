@@ -1,12 +1,12 @@
 //! Fits the rows of a query to the columns and constraints of its target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::value::Value;
-use stormglass_sql::LengthEnforcer;
 use stormglass_sql::binder::Scope;
 use stormglass_sql::job::{Insert, WrittenInsert};
+use stormglass_sql::{LengthEnforcer, OnConflict};
 use stormglass_sql_formats::table::description::ColumnDescription;
 use stormglass_sql_functions::expression::{Expression, Operation};
 use stormglass_sql_functions::types::{STRING, SqlType};
@@ -105,6 +105,27 @@ pub(super) fn not_replaced(mut earlier: Vec<Line>, last: &[Line], key: &[usize])
     let replaced = BTreeSet::from_iter(certain.map(|line| line.cells_at(key)));
     earlier.retain(|line| !replaced.contains(&line.cells_at(key)));
     earlier
+}
+
+/// Removes the lines that certainly lose their key to an earlier or a later one.
+pub(super) fn remove_losers(lines: &mut Vec<Line>, key: &[usize], action: OnConflict) {
+    let contest = |line: &Line| {
+        let arrival = line.arrival.filter(|_| line.origin_at(key).is_none())?;
+        Some((line.cells_at(key), arrival.lane))
+    };
+    let strength = |line: &Line| {
+        let number = i64::from(line.arrival?.number);
+        Some(if action == OnConflict::Deduplicate { number } else { -number })
+    };
+    let mut winners = BTreeMap::new();
+    for line in lines.iter().filter(|line| line.is_certain()) {
+        let Some(contest) = contest(line) else { continue };
+        let winner = winners.entry(contest).or_default();
+        *winner = strength(line).max(*winner);
+    }
+    lines.retain(|line| {
+        strength(line) >= contest(line).and_then(|contest| *winners.get(&contest)?)
+    });
 }
 
 impl Context<'_> {

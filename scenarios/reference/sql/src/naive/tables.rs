@@ -1,13 +1,13 @@
 //! The rows of a table, from its changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_sql::binder::Scope;
 use stormglass_sql_formats::table::Table;
-use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin, TableConnector};
+use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_syntax::TextRange;
 
@@ -16,7 +16,7 @@ use super::formula::Formula;
 use super::grid::Grid;
 use crate::cell::{Cell, OpenCause, Origin};
 use crate::line::{Arrival, Lane, Line};
-use crate::table_input::{InputChange, TableInput};
+use crate::table_input::{InputChange, TableInput, physical_columns};
 
 /// The end of a validity that no change ends.
 pub(super) const FOREVER: i64 = i64::MAX;
@@ -155,41 +155,54 @@ impl<'a> TableReader<'a> {
         Some(line)
     }
 
-    /// Returns for each change that adds a row the change that retracts it.
+    /// Returns for each change that adds a row the change that retracts it. A retraction without
+    /// its row means the row of its primary key, if there is one.
     fn retractions(&self) -> Evaluated<Vec<Option<usize>>> {
         let mut ends = vec![None; self.changes.len()];
         if self.added().count() == ends.len() {
             return Ok(ends);
         }
-        // A retraction can have its own metadata.
-        let columns = &self.table.description.columns;
-        let physical =
-            (0..columns.len()).filter(|at| columns[*at].origin == ColumnOrigin::Physical);
-        for changes in self.by_columns(&Vec::from_iter(physical)) {
-            let mut live = Vec::<usize>::new();
-            for at in changes {
-                if self.adds(at) {
-                    live.push(at);
-                    continue;
-                }
-                let equal =
-                    live.iter().rposition(|other| self.changes[*other].row == self.changes[at].row);
-                let is_ordered = !matches!(self.arrival(at).lane, Lane::Record(_));
-                let Some(copy) = equal.or(live.len().checked_sub(1)).filter(|_| is_ordered) else {
-                    let message = format!(
-                        "a row of `{}` can be retracted before it is inserted",
-                        self.table.name
-                    );
-                    return unsupported(
-                        self.location,
-                        &message,
-                        "keep all changes of a row in one partition",
-                    );
-                };
-                ends[live.remove(copy)] = Some(at);
+        let mut unmatched = BTreeSet::new();
+        for changes in self.by_columns(&physical_columns(self.table)) {
+            unmatched.extend(self.pair_up(&changes, &mut ends));
+        }
+        let is_queue = matches!(self.arrival(0).lane, Lane::Record(_));
+        let is_scenario = self.table.description.connector == TableConnector::Scenario;
+        if is_queue || is_scenario && !unmatched.is_empty() {
+            let message =
+                format!("a row of `{}` can be retracted before it is inserted", self.table.name);
+            return unsupported(self.location, &message, "keep the changes of a row in order");
+        }
+        if !unmatched.is_empty() && !self.table.key.is_empty() {
+            for mut changes in self.by_key() {
+                changes
+                    .retain(|at| unmatched.contains(at) || self.adds(*at) && ends[*at].is_none());
+                self.pair_up(&changes, &mut ends);
             }
         }
         Ok(ends)
+    }
+
+    /// Ends a row by each retraction among the changes. Returns the retractions that find none.
+    fn pair_up(&self, changes: &[usize], ends: &mut [Option<usize>]) -> Vec<usize> {
+        let (mut live, mut unmatched) = (Vec::<usize>::new(), Vec::<usize>::new());
+        for &at in changes {
+            if self.adds(at) {
+                // A retraction that is listed earlier is not earlier if it is in another partition.
+                let can_follow = |other: &usize| self.arrival(*other).lane != self.arrival(at).lane;
+                match unmatched.iter().position(can_follow) {
+                    Some(retraction) => ends[at] = Some(unmatched.remove(retraction)),
+                    None => live.push(at),
+                }
+                continue;
+            }
+            let is_equal = |other: &usize| self.changes[*other].row == self.changes[at].row;
+            match live.iter().rposition(is_equal).or(live.len().checked_sub(1)) {
+                Some(copy) => ends[live.remove(copy)] = Some(at),
+                None => unmatched.push(at),
+            }
+        }
+        unmatched
     }
 
     /// Returns the versions of a key. Of changes with the same time, the newest counts.

@@ -228,7 +228,7 @@ impl<'a> InputComparison<'a> {
     }
 
     /// Returns the rows that a key of the sink or of a source has replaced, although they should
-    /// exist beside the others. The meaning itself allows that.
+    /// exist beside the others, and those that a dropped update has left. The meaning allows both.
     pub fn replaced_rows(
         &self,
         sink: &SinkOracle,
@@ -239,11 +239,12 @@ impl<'a> InputComparison<'a> {
             let mut lost = RowCounts::new();
             for mut rivals in meaning.key_conflicts() {
                 rivals.remove(rivals.iter().position(|row| found.contains_key(row)).unwrap_or(0));
-                lost.extend(rivals.into_iter().map(|row| (row, -1)));
+                rivals.into_iter().for_each(|row| *lost.entry(row).or_default() -= 1);
             }
             Deviation::new(sink, cause, lost)
         });
-        in_sink.into_iter().chain(self.merged_shards(sink, meaning)).collect()
+        let stale = Deviation::new(sink, DeviationCause::DroppedUpdates, meaning.stale_rows(found));
+        in_sink.into_iter().chain(stale).chain(self.merged_shards(sink, meaning)).collect()
     }
 
     /// Returns the difference that `cdc-events-duplicate` makes, if shards share a key.

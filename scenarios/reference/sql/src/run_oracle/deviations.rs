@@ -13,6 +13,8 @@ pub enum DeviationCause {
     Hazard(PlanHazard),
     /// Rows or versions have arrived behind the watermark. This is legal.
     LateRows,
+    /// The `NOT NULL` enforcer has dropped updates, so older rows stay. This is legal.
+    DroppedUpdates,
     /// Outputs of a failed attempt stay visible, or were written twice. This is legal.
     RepeatedOutputs,
     /// Records have taken effect twice or never, as the guarantee allows. The rows include those
@@ -27,6 +29,7 @@ impl DeviationCause {
         match self {
             DeviationCause::Hazard(hazard) => hazard.kind.name(),
             DeviationCause::LateRows => HazardKind::LateRows.name(),
+            DeviationCause::DroppedUpdates => "dropped-updates",
             DeviationCause::RepeatedOutputs => "repeated-outputs",
             DeviationCause::InexactProcessing => "inexact-processing",
             DeviationCause::Unexplained => "unexplained",

@@ -12,6 +12,7 @@ use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::environment::FixedEnvironment;
 
 use crate::meaning::Row;
+use crate::table_input::physical_columns;
 
 /// The keys of a table whose events do not describe one row.
 #[derive(Debug, Default)]
@@ -27,7 +28,13 @@ impl BrokenKeys {
     pub(super) fn find(table: &Table, input: &[ReadPartition<'_>]) -> BrokenKeys {
         let (mut broken, mut shards) = (BrokenKeys::default(), BTreeMap::new());
         let is_flink_table = table.description.connector != TableConnector::Scenario;
-        if table.mode != ChangelogMode::All || table.key.is_empty() || !is_flink_table {
+        if table.mode != ChangelogMode::All || !is_flink_table {
+            return broken;
+        }
+        for partition in input.iter().filter(|partition| partition.spout == table.name) {
+            broken.add_unknown_retractions(table, partition);
+        }
+        if table.key.is_empty() {
             return broken;
         }
         let partitions = input.iter().filter(|partition| partition.spout == table.name);
@@ -55,6 +62,38 @@ impl BrokenKeys {
         broken
     }
 
+    /// Adds the keys of the retractions whose row is not in their partition.
+    fn add_unknown_retractions(&mut self, table: &Table, partition: &ReadPartition<'_>) {
+        let (mut copies, mut known_keys) = (BTreeMap::<Row, u64>::new(), BTreeSet::new());
+        for (record, position) in records(partition) {
+            let changes = decode(table, &record, position);
+            for (kind, row) in &changes {
+                let (stored, key) = (stored_values(table, row), key_of(table, row));
+                let hazard = match copies.get_mut(&stored) {
+                    _ if kind.adds() => {
+                        *copies.entry(stored).or_default() += 1;
+                        known_keys.insert(key);
+                        continue;
+                    }
+                    Some(0) => HazardKind::Duplicates,
+                    Some(count) => {
+                        *count -= 1;
+                        continue;
+                    }
+                    None if known_keys.contains(&key) => HazardKind::PartialOldRow,
+                    None => HazardKind::UnknownRetraction,
+                };
+                self.kind.get_or_insert(hazard);
+                self.keys.insert(key);
+            }
+            // Without a primary key, the update of a broken row gives it another key.
+            let keys = changes.iter().map(|(_, row)| key_of(table, row));
+            if keys.clone().any(|key| self.keys.contains(&key)) {
+                self.keys.extend(keys);
+            }
+        }
+    }
+
     pub(super) fn remove_from(&self, table: &Table, input: &mut [ReadPartition<'_>]) {
         let is_sound = |(record, position): &(Record, Root)| {
             let changes = decode(table, record, *position);
@@ -78,7 +117,14 @@ fn decode(table: &Table, record: &Record, position: Root) -> Vec<(RowKind, Row)>
     if result.is_ok() { changes } else { Vec::new() }
 }
 
+fn stored_values(table: &Table, row: &Row) -> Row {
+    physical_columns(table).into_iter().map(|at| row[at].clone()).collect()
+}
+
 fn key_of(table: &Table, row: &Row) -> Row {
+    if table.key.is_empty() {
+        return stored_values(table, row);
+    }
     table.key.iter().map(|at| row[*at].clone()).collect()
 }
 

@@ -165,6 +165,44 @@ fn a_key_of_the_sink_holds_one_of_its_rows() {
 }
 
 #[test]
+fn on_conflict_chooses_by_the_order_within_a_partition() {
+    for (action, winner) in [("NOTHING", "s1"), ("DEDUPLICATE", "s3")] {
+        let insert = format!("INSERT INTO o SELECT part, v, s FROM t ON CONFLICT DO {action}");
+        let meaning = of_three_rows(&insert).unwrap();
+        assert!(meaning.rows().iter().any(|row| row[2] == winner.into()));
+        assert_eq!((meaning.cell_count(), meaning.open_cell_count()), (6, 0));
+    }
+}
+
+#[test]
+fn rows_with_open_cells_conflict_too() {
+    let random = of_three_rows("INSERT INTO o SELECT k, 1, UUID() FROM t").unwrap();
+    assert_eq!(random.key_conflicts().concat().len(), 3);
+}
+
+#[test]
+fn a_dropped_update_leaves_a_stale_row() {
+    let planned = plan(
+        "SET 'table.exec.sink.not-null-enforcer' = 'DROP'; INSERT INTO o SELECT id, v, s FROM u",
+    );
+    let records = [(1, "5"), (1, "null"), (2, "7")]
+        .map(|(id, v)| record("u", id, &format!(r#""v":{v},"ms":1"#)));
+    let stale = meaning(&planned, &records).unwrap().stale_rows(&run(&planned, &records, 0));
+    assert_eq!(format!("{stale:?}"), r#"{[1, "5.00", null]: 1}"#);
+}
+
+#[test]
+fn a_retraction_without_its_row_means_the_row_of_its_key() {
+    let planned = plan(
+        "CREATE TABLE c (id INT PRIMARY KEY NOT ENFORCED, v INT)
+           WITH ('connector' = 'kafka', 'topic' = 'c', 'format' = 'debezium-json');
+         SELECT * FROM c",
+    );
+    let update = record("c", 1, r#""op":"u","before":{"id":1,"v":1},"after":{"id":1,"v":2}"#);
+    assert!(allows(&meaning(&planned, &[update.clone(), update]).unwrap(), &[[1, 2]]));
+}
+
+#[test]
 fn an_error_counts_if_the_result_needs_its_value() {
     assert!(matches!(of_three_rows("SELECT SUM(v / k) FROM t"), Err(NoMeaning::Fails(_))));
     assert!(of_three_rows("SELECT id FROM (SELECT id, v / k FROM t)").unwrap().is_exact());
