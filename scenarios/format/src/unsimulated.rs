@@ -56,14 +56,18 @@ impl Scenario {
         Some(format!("{first}; `--allow {}` judges the job without {accepted}", names.join(",")))
     }
 
-    /// Returns the words that limit a verdict: the allowed inputs, and functions without code.
+    /// Returns the words that limit a verdict: the inputs that are allowed, or that only generated
+    /// rows do without.
     pub fn input_caveat(&self) -> Option<String> {
-        let inputs = self.unsimulated();
-        let mut names = BTreeSet::from_iter(inputs.iter().map(|input| input.name.as_str()));
-        if let Some(parsed) = self.origin.script() {
-            names.extend(parsed.script().functions_without_code());
+        const MAX_NAMES: usize = 3;
+        let inputs = self.unsimulated_with(RowOrigin::Given);
+        let names = Vec::from_iter(inputs.iter().take(MAX_NAMES).map(|input| input.name.as_str()));
+        let text = format!("not simulated: {}", names.join(", "));
+        match inputs.len() {
+            0 => None,
+            1..=MAX_NAMES => Some(text),
+            count => Some(format!("{text} and {} more", count - MAX_NAMES)),
         }
-        (!names.is_empty()).then(|| format!("not simulated: {}", Vec::from_iter(names).join(", ")))
     }
 
     pub fn describe_input(&self, input: &UnsimulatedInput) -> String {

@@ -235,6 +235,9 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
         let mut names = Vec::from_iter(hazards.clone());
         names.extend(has_upgrade.then_some(Operation::UPGRADE_HAZARD));
         names.extend(inputs.iter().map(|input| input.name.as_str()));
+        if let Some(parsed) = scenario.origin.script() {
+            names.extend(parsed.script().functions.keys().map(String::as_str));
+        }
         if !names.contains(&name.as_str()) {
             let (path, help) = (format!("allow-hazards.{number}"), suggest(name, names, "hazards"));
             return invalid(path, format!("unknown hazard `{name}`"), help);

@@ -211,6 +211,7 @@ fn account_for_inputs(scenario: &Scenario, outcome: &mut RunOutcome) {
         matches!(violation.invariant(), ExpectedRows | Hazard | Invariant::Threshold)
     };
     if outcome.violations().iter().all(is_about_job)
+        && outcome.unjudged().is_none_or(|earlier| earlier.cause == Cause::Vacuous)
         && let Some(reason) = scenario.unsimulated_reason()
     {
         let (cause, why) = (Cause::NotSimulated, Why::NotSimulated { reason: Name(reason) });

@@ -125,7 +125,7 @@ impl Job {
         self.inserts.iter().any(|insert| is_streamed(&insert.relation, table))
     }
 
-    fn is_read(&self, table: usize) -> bool {
+    pub fn is_read(&self, table: usize) -> bool {
         self.readers(table).next().is_some()
     }
 

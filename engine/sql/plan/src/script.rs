@@ -22,8 +22,7 @@ use crate::physical::facts::{Caveat, PlannedJob};
 use crate::relation::clock_windows::ClockWindows;
 use crate::relation::is_streamed;
 use crate::settings::{
-    FlinkVersion, IgnoredInput, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind,
-    ScriptSettings,
+    FlinkVersion, OptionReader, SCRIPT_EPOCH, ScriptNote, ScriptNoteKind, ScriptSettings,
 };
 
 mod namespace;
@@ -159,15 +158,6 @@ impl Script {
     /// Settings and options that were passed over, stand-ins, and refusals of other releases.
     pub fn notes(&self) -> &[ScriptNote] {
         &self.notes
-    }
-
-    /// Returns the names of the user-defined functions whose values are made up.
-    pub fn functions_without_code(&self) -> Vec<&str> {
-        let names = self.notes.iter().filter_map(|note| match &note.ignored {
-            Some(IgnoredInput::Function(name)) => Some(name.as_str()),
-            _ => None,
-        });
-        Vec::from_iter(std::collections::BTreeSet::from_iter(names))
     }
 
     /// Returns the tables that are read. Each has a spout and a topic of its name.

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use stormglass_sim::settings::nearest;
-use stormglass_sql::job::Insert;
-use stormglass_sql::{IgnoredInput, Script, ScriptNote, TableOption};
+use stormglass_sql::create_table::takes_effect;
+use stormglass_sql::job::{Insert, Job};
+use stormglass_sql::{IgnoredInput, Script, ScriptNote, TableConnector, TableOption};
 
 use self::rules::{JobFeature, SETTINGS, TABLE_OPTIONS};
 use crate::options::{FlinkOptions, table};
@@ -28,7 +29,7 @@ pub struct UnsimulatedInput {
 /// Source of the rows that a job reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RowOrigin {
-    /// All values are made up, so those of a user-defined function can be, too.
+    /// The rows are made up, so a function or a connector can have a stand-in, too.
     Generated,
     /// The user gives rows, or expects some.
     Given,
@@ -78,6 +79,9 @@ pub fn of_script(
         inputs.extend(of_earlier_job(insert, script));
     }
     inputs.extend(of_tables(script, rows));
+    if rows == RowOrigin::Given {
+        inputs.extend(of_open_connectors(&script.job));
+    }
     inputs.extend(script.notes().iter().filter_map(|note| of_note(note, script, rows)));
     inputs
 }
@@ -125,6 +129,24 @@ fn of_tables(script: &Script, rows: RowOrigin) -> Vec<UnsimulatedInput> {
             });
             inputs
                 .extend(rule.map(|rule| UnsimulatedInput::new(key, rule.difference).at(location)));
+        }
+    }
+    inputs
+}
+
+/// Returns the options of unknown meaning, of connectors whose options are not all known.
+fn of_open_connectors(job: &Job) -> Vec<UnsimulatedInput> {
+    use TableConnector::{Cdc, Filesystem, TableFormat, Unknown};
+    let used = (0..job.tables.len()).filter(|at| job.is_read(*at) || job.is_written(*at));
+    let tables = used.map(|at| &job.tables[at].description);
+    let mut inputs = Vec::new();
+    for table in
+        tables.filter(|table| [Cdc, Filesystem, TableFormat, Unknown].contains(&table.connector))
+    {
+        for TableOption { key, location, .. } in &table.options {
+            if !takes_effect(table, key) && !rules::is_understood(key) {
+                inputs.push(UnsimulatedInput::new(key, "its meaning is not known").at(location));
+            }
         }
     }
     inputs

@@ -265,6 +265,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     let text = format!("{}\n{inserts}{}", script.statements.join("\n"), recorded_values(draft));
     // As in Flink, it refuses a key that comes twice.
     draft.fails_on_replays = inserts.contains("JSON_OBJECTAGG");
+    // The function has no code: its stand-in is what the job tests.
+    hazards.extend(inserts.contains("own(").then_some("own"));
     hazards.retain(|hazard| !hazard.is_empty());
     hazards.sort_unstable();
     hazards.dedup();

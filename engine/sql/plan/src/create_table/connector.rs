@@ -381,7 +381,7 @@ pub(super) fn idle_timeout(table: &TableDescription) -> SqlResult<Option<Span>> 
 }
 
 /// Whether an option changes the job.
-fn takes_effect(table: &TableDescription, key: &str) -> bool {
+pub fn takes_effect(table: &TableDescription, key: &str) -> bool {
     let is_kafka = table.connector.is_kafka();
     let mode = |bound: &str| {
         table.option(&format!("scan.{bound}.mode")).unwrap_or_default().to_lowercase()

@@ -159,6 +159,7 @@ pub(super) static TABLE_OPTIONS: &[OptionRule<TableUse>] = &[
         ReadFromGivenRows,
         "Flink reads each change as an insert",
     ),
+    rule("read.start-commit read.end-commit", AllBut("earliest"), ReadFromGivenRows, FEWER_ROWS),
     // Kafka's sinks.
     rule("sink.delivery-guarantee sink.semantic", Only("none"), Written, LOST_ROWS),
     rule("properties.acks", Only("0"), Written, LOST_ROWS),
@@ -185,6 +186,21 @@ pub(super) static TABLE_OPTIONS: &[OptionRule<TableUse>] = &[
     rule("sink.enable-delete", Only("false"), Updated, KEPT_ROWS),
     rule("record-level.expire-time", All, Written, "the real table removes old rows"),
 ];
+
+/// Words in the keys of addresses, credentials, storage and tuning.
+const HARMLESS_WORDS: &str = "address catalog cluster conf database db dir driver endpoint \
+    fenodes host hostname hosts index masters name plugin port quorum region server servers slot \
+    tablename uri uris url version warehouse zookeeper collection identifier \
+    auth credentials password secret security ssl token user username \
+    bucket compaction compression file rolling commit sync \
+    backoff batch buffer bulk chunk connect connection fetch flush heartbeat incremental interval \
+    memory parallelism pool retries retry size tasks threads timeout";
+
+/// Whether an option of a table has a rule, or is of a kind that changes no row.
+pub(super) fn is_understood(key: &str) -> bool {
+    let is_harmless = |word: &str| HARMLESS_WORDS.split(' ').any(|harmless| harmless == word);
+    TABLE_OPTIONS.iter().any(|rule| rule.covers(key)) || key.split(['.', '-', '_']).any(is_harmless)
+}
 
 const FEWER_ROWS: &str = "Flink reads only a part of the rows";
 const LOST_ROWS: &str = "Flink can lose rows in a failure";
@@ -219,9 +235,12 @@ impl OptionValues {
     }
 }
 
-fn has_operator(relation: &Relation, is_wanted: fn(&Operator) -> bool) -> bool {
-    is_wanted(&relation.operator)
-        || relation.inputs.iter().any(|input| has_operator(input, is_wanted))
+fn has_hinted_ttl(node: &Relation) -> bool {
+    match &node.operator {
+        Operator::Join { ttl, .. } => ttl.iter().flatten().any(|ttl| !ttl.is_zero()),
+        Operator::Group { ttl, .. } => ttl.is_some_and(|ttl| !ttl.is_zero()),
+        _ => false,
+    }
 }
 
 impl JobFeature {
@@ -231,9 +250,9 @@ impl JobFeature {
             Streaming => !settings.is_batch,
             Batch => settings.is_batch,
             EventTime => !settings.is_batch && relation.uses_event_time(),
-            Join => has_operator(relation, |node| matches!(node, Operator::Join { .. })),
-            Lookup => has_operator(relation, |node| matches!(node, Operator::LookupJoin { .. })),
-            ExpiringState => settings.state_ttl.is_some(),
+            Join => relation.any(&|node| matches!(node.operator, Operator::Join { .. })),
+            Lookup => relation.any(&|node| matches!(node.operator, Operator::LookupJoin { .. })),
+            ExpiringState => settings.state_ttl.is_some() || relation.any(&has_hinted_ttl),
         }
     }
 }
