@@ -299,6 +299,11 @@ impl Checkers {
 
     /// Processes a report that does not fit into an observation.
     pub(crate) fn on_detail(&mut self, node: NodeId, detail: &Detail) {
+        if let Detail::Late { task, execution: (root, ..), tuple } = detail
+            && tuple.kind.is_late_tuple()
+        {
+            self.recovery.on_late(*task, *root);
+        }
         match detail {
             // The oracle finds late tuples itself. It stops only if the run is broken or has no
             // verdict.

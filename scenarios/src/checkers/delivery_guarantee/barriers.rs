@@ -502,7 +502,7 @@ impl RecoveryChecker for BarrierChecker {
             if self.uncovered().is_some() {
                 return Err(Skipped::Unfinished);
             }
-            self.direct.finish(&self.dataflow, &self.oracle.removed, findings);
+            self.direct.finish(&self.dataflow, &self.oracle.removed, &self.oracle.late, findings);
             if self.oracle.has_removed_input() {
                 return Err(Skipped::InputRemoved);
             }
@@ -550,6 +550,10 @@ impl RecoveryChecker for BarrierChecker {
             by_spout.max().unwrap_or(0)
         };
         (0..self.log.partitions.len() as u16).map(read).sum()
+    }
+
+    fn on_late(&mut self, task: TaskId, root: Root) {
+        self.direct.reported_late.insert((task, root));
     }
 
     fn duplicates(&self) -> DuplicateFacts {

@@ -1,6 +1,6 @@
 //! Interface of the checkers for recovery mechanisms.
 
-use stormglass_api::ids::{CheckpointId, Partition};
+use stormglass_api::ids::{CheckpointId, Partition, Root, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::{DestroyedCopy, LossProof};
@@ -32,6 +32,9 @@ pub(crate) struct OracleResults<'a> {
 ///
 /// Observations are dispatched statically. The other methods are called rarely.
 pub(crate) trait RecoveryChecker {
+    /// Handles the report that a tuple of a record was behind the watermark of a task.
+    fn on_late(&mut self, _task: TaskId, _root: Root) {}
+
     /// Handles a batch of [`Observation::Executed`], all from one task and generation. This is the
     /// most frequent observation.
     fn on_executed(

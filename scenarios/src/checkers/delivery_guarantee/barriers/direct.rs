@@ -9,8 +9,8 @@
 //!
 //! A write that a restart rolled back stays in the table unless its key is written again. This
 //! breaks exactly-once, unless the write can depend on a record that a queue has removed since.
-//! Under at-least-once it counts as a duplicate. So it does in a sink of late tuples: the tuple was
-//! late in the attempt that wrote it, and watermarks can arrive at other times in a replay.
+//! Under at-least-once it counts as a duplicate. So it does if its record was late only in a
+//! failed attempt, because watermarks can arrive at other times in a replay.
 //!
 //! Does not verify: the values of outputs that are written again after a restore, or that a
 //! service keeps the records of a plain sink.
@@ -18,7 +18,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Root, TaskId};
-use stormglass_api::operators::window::LATE;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
@@ -26,6 +25,7 @@ use stormglass_cluster::observation::table::TableEvent;
 use stormglass_cluster::observation::{Observation, Resource};
 use stormglass_format::scenario::Guarantee;
 use stormglass_reference::dataflow::{Dataflow, last_write_wins, queue_broker_of};
+use stormglass_reference::event_time::LateEntry;
 use stormglass_reference::expected_outputs::{EpochWrites, SinkOutput, tuple_id};
 use stormglass_reference::history::History;
 use stormglass_sim::node::NodeId;
@@ -69,6 +69,8 @@ pub(crate) struct DirectSinkChecker {
     rolled_back: BTreeMap<(u16, Key, u64), Option<Root>>,
     /// By generation and spout: number of records that queues had removed before it began.
     removed_before: SortedMap<(Generation, ComponentId), usize>,
+    /// The records that a task has reported as late, in any attempt.
+    pub(super) reported_late: BTreeSet<(TaskId, Root)>,
     exactly_once: bool,
     /// Whether time alone can cause writes: by a timer in processing time, or by the watermark when
     /// a partition of an endless input becomes idle.
@@ -104,14 +106,6 @@ fn direct_sink(dataflow: &Dataflow, task: TaskId) -> Option<(u16, Delivery)> {
         }
         _ => None,
     }
-}
-
-/// Whether a sink gets only the tuples that bolts have found to be late.
-fn lists_late_tuples(dataflow: &Dataflow, sink: ComponentId) -> bool {
-    dataflow.topology.component(sink).inputs.iter().all(|input| {
-        let bolt = dataflow.topology.component(input.from);
-        bolt.timing.timer_slot.is_some() && bolt.stream_id(LATE) == Some(input.stream)
-    })
 }
 
 impl DirectSinkChecker {
@@ -442,12 +436,32 @@ impl DirectSinkChecker {
         })
     }
 
+    /// Whether the record of a stale row was late for a bolt before the sink, but not in the
+    /// replay. `late` has the late tuples of the attempts that count.
+    fn was_late_only_before(
+        &self,
+        dataflow: &Dataflow,
+        &(sink, key): &(u16, Key),
+        row: &Row,
+        late: &[LateEntry],
+    ) -> bool {
+        let Some(&Some(root)) = self.rolled_back.get(&(sink, key, row.fingerprint)) else {
+            return false;
+        };
+        dataflow.upstream(dataflow.topology.component(ComponentId(sink))).any(|bolt| {
+            let mut still_late = late.iter().map(|entry| &**entry);
+            bolt.tasks().any(|task| self.reported_late.contains(&(task, root)))
+                && !still_late.any(|(record, tuple)| *record == root && tuple.bolt == bolt.name)
+        })
+    }
+
     /// Compares the rows with the oracle's. Call this at the end, if checkpoints cover the whole
     /// input. `removed` has the records that no replay can repeat, by component.
     pub(crate) fn finish(
         &self,
         dataflow: &Dataflow,
         removed: &[BTreeSet<Root>],
+        late: &[LateEntry],
         findings: &mut Findings,
     ) {
         self.sums.finish(dataflow, removed, findings);
@@ -464,9 +478,9 @@ impl DirectSinkChecker {
                 || self.is_rightly_absent(key, row)
                 || uncovered.contains(&(key, row.fingerprint))
         };
-        let stale = self.stale_rows().find(|&(key @ &(sink, _), row)| {
+        let stale = self.stale_rows().find(|&(key, row)| {
             self.exactly_once
-                && !lists_late_tuples(dataflow, ComponentId(sink))
+                && !self.was_late_only_before(dataflow, key, row, late)
                 && !uncovered.contains(&(*key, row.fingerprint))
                 && !self.depends_on_removed(dataflow, key, row, removed)
         });
