@@ -202,6 +202,8 @@ pub struct ReorderedEvaluator {
     example: Option<(usize, u64, Vec<Value>)>,
     /// Whether user code read the clock or a random number, which makes the result incomparable.
     used_nondet: bool,
+    /// Set by [`error_of_bolt`].
+    tried_bolt: Option<ComponentId>,
     /// A tuple would have been late, had a restart not reset the watermark.
     missed_late_tuple: bool,
     /// First error of user code. Evaluation stops there.
@@ -235,17 +237,30 @@ pub fn fails_on_input(dataflow: &Arc<Dataflow>, log: &InputLog) -> Option<(usize
         .into_failure()
 }
 
-/// Whether a bolt accepts the whole input, and fails if each record comes twice.
-pub fn fails_only_on_repeats(dataflow: &Arc<Dataflow>, log: &InputLog, bolt: ComponentId) -> bool {
-    let failing = |log: &InputLog| {
-        let no_watermarks = vec![Vec::new(); dataflow.routing.len()];
-        let evaluated = ReorderedEvaluator::new(dataflow).by_event_time(log, &no_watermarks);
-        evaluated.failure.map(|(component, ..)| ComponentId(component as u16))
+/// Evaluates a bolt and the components before it, with a clock that stands still and all timers
+/// at the end. Returns the error of that bolt. The record `repeated` comes twice.
+pub fn error_of_bolt(
+    dataflow: &Arc<Dataflow>,
+    log: &InputLog,
+    bolt: ComponentId,
+    repeated: Option<Root>,
+) -> Option<ComponentError> {
+    let with_repeat = |(partition, log): (u16, &PartitionLog)| {
+        let Some(root) = repeated.filter(|root| root.partition().0 == partition) else {
+            return log.clone();
+        };
+        let mut records = Vec::from_iter(log.records());
+        if let Some(record) = log.record(root.offset()) {
+            records.insert(root.offset() as usize, record);
+        }
+        PartitionLog::from_iter(records)
     };
-    let twice = |partition: &PartitionLog| {
-        PartitionLog::from_iter(partition.records().flat_map(|record| [record.clone(), record]))
-    };
-    failing(&log.partitions.iter().map(twice).collect()) == Some(bolt) && failing(log).is_none()
+    let log = (0..=u16::MAX).zip(log.partitions.iter()).map(with_repeat).collect();
+    let evaluator =
+        ReorderedEvaluator { tried_bolt: Some(bolt), ..ReorderedEvaluator::new(dataflow) };
+    let no_watermarks = vec![Vec::new(); dataflow.routing.len()];
+    let (failing, _, error) = evaluator.by_event_time(&log, &no_watermarks).failure?;
+    (failing == usize::from(bolt.0)).then_some(error)
 }
 
 /// Returns, by partition, the event times of the tuples that a spout emits, in order.
@@ -302,6 +317,7 @@ impl ReorderedEvaluator {
             results: vec![SinkResults::default(); components.len()],
             example: None,
             used_nondet: false,
+            tried_bolt: None,
             missed_late_tuple: false,
             failure: None,
             watermarks: None,
@@ -455,7 +471,11 @@ impl ReorderedEvaluator {
     ) {
         let id = usize::from(component.id.0);
         let mut inbox = std::mem::take(&mut self.inboxes[id]);
-        if !self.is_valid() {
+        let is_wanted = self.tried_bolt.map_or(self.is_valid(), |bolt| {
+            let is_upstream = self.dataflow.routing[usize::from(bolt.0)].upstream[id];
+            self.failure.is_none() && (is_upstream || bolt == component.id)
+        });
+        if !is_wanted {
             return;
         }
         let ReorderedEvaluator {
@@ -489,6 +509,7 @@ impl ReorderedEvaluator {
             time: BEGINNING,
             watermark: BEGINNING,
             event_time_error: None,
+            fires_processing_timers: self.tried_bolt.is_some(),
         };
         let components = dataflow.topology.components().iter().enumerate();
         let emitted = components.map(|(from, component)| match spout_arenas.get(from) {
@@ -558,6 +579,7 @@ struct BlockReplay<'a> {
     inboxes: &'a mut [Vec<QueuedTuple>],
     arena: &'a mut Vec<Value>,
     used_nondet: &'a mut bool,
+    fires_processing_timers: bool,
     missed_late_tuple: &'a mut bool,
     /// Root of the tuple being executed.
     root: Root,
@@ -635,6 +657,12 @@ impl BlockReplay<'_> {
                 self.execute_tuples(bolt, run, feed, emitted[feed.from], table, operator_state);
             outcome.map_err(|error| (self.root, error))?;
         }
+        if let Some(table) = table.as_deref_mut().filter(|_| self.fires_processing_timers) {
+            // One per input at most, because a timer can set the next for ever.
+            for _ in inbox {
+                self.fire_next_timer(bolt, table, operator_state, TimeDomain::Processing, END)?;
+            }
+        }
         match watermarks {
             Some(_) => self.fire_timers(bolt, table, operator_state, END),
             None => Ok(()),
@@ -679,21 +707,35 @@ impl BlockReplay<'_> {
         operator_state: &mut [Value],
         until: i64,
     ) -> Result<(), (Root, ComponentError)> {
-        let slot = self.component.timing.timer_slot.unwrap_or_default();
-        let (domain, groups) =
-            (TimeDomain::Event, 0..table.as_ref().map_or(0, |table| table.group_count()));
         while let Some(table) = table.as_deref_mut()
-            && let Some((at, hash, key)) = table.next_timer(domain, until, groups.clone())
+            && self.fire_next_timer(bolt, table, operator_state, TimeDomain::Event, until)?
         {
-            (self.time, self.watermark) = (at, at);
-            let outcome = table.with_row(hash, &key, |mut row| {
-                row.update(slot.into(), &mut |cell| delete_timer(cell, domain, at));
-                let mut execution = Execution::new(&mut *self, Some(row), operator_state);
-                (true, bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution))
-            });
-            outcome.map_err(|error| (self.root, error))?;
         }
         Ok(())
+    }
+
+    /// Returns whether a timer was due.
+    fn fire_next_timer(
+        &mut self,
+        bolt: &mut dyn Bolt,
+        table: &mut OracleTable,
+        operator_state: &mut [Value],
+        domain: TimeDomain,
+        until: i64,
+    ) -> Result<bool, (Root, ComponentError)> {
+        let slot = self.component.timing.timer_slot.unwrap_or_default();
+        let Some((at, hash, key)) = table.next_timer(domain, until, 0..table.group_count()) else {
+            return Ok(false);
+        };
+        if domain == TimeDomain::Event {
+            (self.time, self.watermark) = (at, at);
+        }
+        let outcome = table.with_row(hash, &key, |mut row| {
+            row.update(slot.into(), &mut |cell| delete_timer(cell, domain, at));
+            let mut execution = Execution::new(&mut *self, Some(row), operator_state);
+            (true, bolt.on_timer(&Timer { domain, at, key: &key }, &mut execution))
+        });
+        outcome.map(|()| true).map_err(|error| (self.root, error))
     }
 }
 

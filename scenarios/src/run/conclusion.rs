@@ -147,9 +147,7 @@ pub(super) fn outcome(
     let upstream = cluster.setup.topic.as_ref().filter(|topic| !topic.held);
     let overload = run.overload.proved();
     let severe_overload = overload.filter(|overload| {
-        !overload.is_tolerable()
-            || progress.complete_at.is_none()
-            || outcome.exceeds_timeout_limits(&scenario.thresholds)
+        !overload.is_tolerable() || outcome.exceeds_timeout_limits(&scenario.thresholds)
     });
     if !violations.is_empty() {
         outcome.verdict = Verdict::Broken { violations };

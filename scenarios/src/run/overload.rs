@@ -31,6 +31,11 @@ const PATIENCE: u64 = 1_000;
 impl TopologyRun {
     /// Tries to prove the overload that this run suggests, unless that was tried before.
     pub(super) fn try_overload(&mut self) {
+        // A short backlog does not explain why the job has stopped since.
+        let is_stuck = self.progress.is_out_of_time(&self.cluster, &self.faults);
+        if is_stuck && self.overload.proved().is_some_and(Overload::is_tolerable) {
+            self.overload = OverloadTrial::Untried;
+        }
         let checkers = &self.cluster.world.watcher().checkers;
         let is_decided = !checkers.violations().is_empty() || checkers.aborted_at().is_some();
         if is_decided || self.overload != OverloadTrial::Untried {
@@ -79,8 +84,12 @@ impl TopologyRun {
             return Some(Shortfall { most, arrive, bottleneck, is_tolerable: has_own_limit });
         }
         let growth = metrics.backlog.growth()?;
+        let by_growth = (u128::from(arrive) * u128::from(growth.passed_ppm) / 1_000_000) as u64;
+        // Large batches can make the growth look steeper than it is.
+        let overall =
+            self.progress.complete_at.map_or(0, |end| rate(end.since(first_arrival(log))));
         Some(Shortfall {
-            most: (u128::from(arrive) * u128::from(growth.passed_ppm) / 1_000_000) as u64,
+            most: by_growth.max(overall),
             arrive,
             bottleneck: self.resources.during_input.bottleneck(),
             is_tolerable: is_finished && (has_own_limit || growth.age < MAX_DELAY),
@@ -90,12 +99,16 @@ impl TopologyRun {
     fn overload_without_faults(&self, suspected: Overload) -> Option<Overload> {
         let control = finish_without_faults(Setup::clone(&self.cluster.setup));
         let proved = control.overload.proved();
+        let severe = proved.filter(|overload| !overload.is_tolerable());
         match suspected {
-            Overload::Stuck(bottleneck) => {
-                proved.or_else(|| self.overload_of_recovery(bottleneck, &control))
+            Overload::FallsBehind(_) if self.progress.complete_at.is_some() => {
+                proved.filter(|overload| matches!(overload, Overload::FallsBehind(_)))
             }
-            _ if self.progress.complete_at.is_none() => proved,
-            _ => proved.filter(|overload| matches!(overload, Overload::FallsBehind(_))),
+            Overload::FallsBehind(_) => proved,
+            Overload::Stuck(bottleneck) => {
+                severe.or_else(|| self.overload_of_recovery(bottleneck, &control))
+            }
+            _ => severe,
         }
     }
 

@@ -65,10 +65,19 @@ fn wrong_rows_of_generated_scripts_have_causes() {
 #[test]
 #[ignore = "slow: jobs that do not finish"]
 fn seeds_that_were_false_alarms_are_not_broken() {
-    for seed in [843, 103_512, 108_850, 953, 1_060, 1_192, 1_451, 105_722, 107_235, 7_001_962] {
-        let counts = generated::run(seed..seed + 1);
-        let [broken, _, internal] = counts.verdicts();
-        assert_eq!((broken, internal), (0, 0), "{counts}");
+    let seeds_by_reason: [(Option<&str>, &[u64]); 4] = [
+        (Some("overloaded"), &[843]),
+        (Some("timeouts-too-short"), &[103_512, 108_850]),
+        (Some("replay-fails"), &[1_060, 1_451, 105_722]),
+        (None, &[953, 1_192, 107_235, 7_001_962]),
+    ];
+    for (reason, seeds) in seeds_by_reason {
+        for seed in seeds {
+            let outcome = generated::setup_of(&GeneratedJob::draw(*seed), &[]).unwrap().run();
+            let found = outcome.unjudged().map(|unjudged| unjudged.why.name());
+            let is_right = outcome.violations().is_empty() && found == reason;
+            assert!(is_right, "{seed}: {:?}", outcome.verdict);
+        }
     }
 }
 

@@ -20,7 +20,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Role, Scenario};
 use stormglass_multilang::ChildFailure;
 use stormglass_reference::dataflow::Dataflow;
-use stormglass_reference::order_free::{fails_alone, fails_on_input, fails_only_on_repeats};
+use stormglass_reference::order_free::{error_of_bolt, fails_alone, fails_on_input};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::{Instant, Span};
@@ -34,6 +34,9 @@ use crate::outcome::{ErrorFacts, Unjudged, Why};
 const BROKER: Subject = Subject::Role(Role::Broker);
 /// Number of failures after which an error is considered permanent.
 const PERMANENT_AFTER: u32 = 3;
+
+/// Number of records that are evaluated in the search for the one whose replay fails.
+const MAX_EVALUATED_RECORDS: u64 = 1_000_000;
 
 const MAX_REPORTED_ERRORS: usize = 5;
 const MAX_RECORD_CHARS: usize = 100;
@@ -71,6 +74,7 @@ pub(crate) struct PoisonInputChecker {
 #[derive(Clone, Debug)]
 struct TaskError {
     at: Instant,
+    root: Root,
     component: ComponentId,
     error: ComponentError,
 }
@@ -155,7 +159,7 @@ impl PoisonInputChecker {
             return;
         }
         self.last_failure =
-            Some(TaskError { at: now, component: component.id, error: error.clone() });
+            Some(TaskError { at: now, root, component: component.id, error: error.clone() });
         let times = self.failures.get(&(component.id, root)).map_or(0, |(times, _)| *times);
         self.failures.insert((component.id, root), (times + 1, error.clone()));
         // The results of a timer belong to the record whose watermark happened to reach it.
@@ -313,17 +317,28 @@ impl PoisonInputChecker {
     }
 
     /// Returns the reason why a job still fails at `now`, if a legal replay explains that: outside
-    /// the engine the bolt accepts the input, and fails if each record comes twice.
+    /// the engine the bolt accepts the input, and has the same error if one record comes twice.
     pub(crate) fn replay_proof(&self, now: Instant) -> Option<Unjudged> {
         let Self { scenario, dataflow, log, .. } = self;
-        let TaskError { at, component, error } = self.last_failure.as_ref()?;
+        let TaskError { at, root, component, error } = self.last_failure.as_ref()?;
         let is_recent = now < *at + scenario.drain_timeout().scale(1, 2);
         let can_evaluate = dataflow.topology.externals().next().is_none();
         if !(is_recent && can_evaluate && scenario.may_repeat_updates()) {
             return None;
         }
+        // Behind a buffer, the failing tuple can stem from any record.
+        let upstream = dataflow.upstream(dataflow.topology.component(*component));
+        let spouts = upstream.filter(|component| component.inputs.is_empty());
+        let records = spouts.flat_map(|spout| spout.partitions.clone()).flat_map(|partition| {
+            let offsets = 0..log.partitions[usize::from(partition)].len();
+            offsets.map(move |offset| Root::new(Partition(partition), offset))
+        });
+        let others = records.take((MAX_EVALUATED_RECORDS / log.len().max(1)) as usize);
+        let error_with = |repeated| error_of_bolt(dataflow, log, *component, repeated);
+        let explains = |root| error_with(Some(root)).as_ref() == Some(error);
         let why = Why::ReplayFails { component: *component, error: error.into() };
-        fails_only_on_repeats(dataflow, log, *component).then(|| Unjudged::job_failed(why))
+        (error_with(None).is_none() && [*root].into_iter().chain(others).any(explains))
+            .then(|| Unjudged::job_failed(why))
     }
 
     /// Returns the reason why the run cannot finish, if it is proved.

@@ -231,8 +231,8 @@ fn a_short_backlog_is_a_warning_wherever_it_lies() {
     let job = "input = { rate = '100/s', words.count = 1_000 }
         guarantee = 'at-least-once'
         topology.sinks.publish = 'plain'";
-    let slow_credits = "flow = { batch = 1, credits = 1 }\nnetwork.latency = '40ms..50ms'";
-    for limit in ["", "sink.service = '15ms'", slow_credits] {
+    let shared_core = "cluster = { workers = 1, cores = 1 }\ntopology.cpu.count = '15ms'";
+    for limit in ["", "sink.service = '15ms'", shared_core] {
         let outcome = run(0, &format!("{job}\n{limit}"));
         assert_holds(&outcome);
         let is_behind = matches!(outcome.warnings[..], [Warning::FallsBehind { .. }]);
@@ -301,4 +301,17 @@ fn a_sync_that_forgets_the_only_copy_is_excused() {
         );
         assert_ne!(outcome.verdict.name(), "broken", "seed {seed}: {:#?}", outcome.verdict);
     }
+}
+
+#[test]
+fn a_short_backlog_excuses_no_hang() {
+    let text = "name = 'behind'
+        topology = { name = 'word-count', cpu.count = '15ms' }
+        cluster = { workers = 1, cores = 1 }
+        input = { rate = '100/s', words.count = 1_000 }
+        fault = [{ at = '60%', crash.who = 'worker' }]";
+    let mut setup = setup(&Arc::new(Scenario::parse(text, "behind.toml").unwrap()), 0);
+    setup.bugs = vec![planted_bugs::find_engine_bug("slot-left-empty").expect("it is planted")];
+    let outcome = setup.run();
+    assert!(!outcome.violations().is_empty(), "{:#?}", outcome.verdict);
 }
