@@ -69,7 +69,7 @@ impl fmt::Display for NoMeaning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             NoMeaning::Fails(error) => write!(f, "the query fails on the whole input: {error}"),
-            NoMeaning::Unsupported(error) => f.write_str(&error.message),
+            NoMeaning::Unsupported(error) => write!(f, "{}: {}", error.message, error.help),
         }
     }
 }

@@ -72,7 +72,8 @@ impl Context<'_> {
             let column = grid.declare(SqlType::BigInt);
             names.computed.extend(numbers.iter().map(|expr| (*expr, column)));
         }
-        if grid.has_updates {
+        // Behind another sort key, processing times can count as equal.
+        if grid.has_updates || !window.order[0].is_arrival {
             grid.forget_arrivals();
         }
         let location = &calls[0].location;

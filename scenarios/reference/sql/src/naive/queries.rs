@@ -200,7 +200,8 @@ impl Context<'_> {
     fn sort_and_limit(&self, mut grid: Grid, query: &Query) -> Grid {
         let width = grid.width() - query.order.len();
         if query.limit.is_some() || self.is_static() {
-            if grid.has_updates {
+            // Here `PROCTIME()` reads the clock, which can be the same for several rows.
+            if grid.has_updates || query.order.iter().any(|key| key.expr.is_call_of("PROCTIME")) {
                 grid.forget_arrivals();
             }
             let keys = (width..).zip(&query.order).map(|(at, key)| SortColumn::new(&grid, at, key));

@@ -76,7 +76,8 @@ impl WideCall<'_> {
 
     /// Whether this calls one of the functions, and only its first argument is open.
     fn is_call_of(&self, functions: &[&str]) -> bool {
-        matches!(self.operation, Operation::Function(function) if functions.contains(&function.name()))
+        let Operation::Function(function) = self.operation else { return false };
+        functions.contains(&function.name())
             && self.operands[1..].iter().all(|cell| cell.exact().is_some())
     }
 

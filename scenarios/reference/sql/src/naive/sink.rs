@@ -11,7 +11,7 @@ use stormglass_sql_formats::table::description::ColumnDescription;
 use stormglass_sql_functions::expression::{Expression, Operation};
 use stormglass_sql_functions::types::{STRING, SqlType};
 
-use super::context::{Context, Evaluated};
+use super::context::{Context, Evaluated, unsupported};
 use crate::cell::Cell;
 use crate::line::{Line, Truth};
 
@@ -128,8 +128,21 @@ pub(super) fn remove_losers(lines: &mut Vec<Line>, key: &[usize], action: OnConf
     });
 }
 
+/// Refuses a call of a function without code that has another type in each use of its view.
+fn check_stand_in_types(insert: &Insert) -> Evaluated<()> {
+    let typed = || insert.stand_in_types.iter().filter(|(_, ty)| *ty != SqlType::Null);
+    for (call, ty) in typed() {
+        if let Some((_, other)) = typed().find(|(same, other)| same == call && other != ty) {
+            let message = format!("one call of `{}` is used as {ty} and as {other}", call.name);
+            return unsupported(&call.location, &message, "put a CAST around the call");
+        }
+    }
+    Ok(())
+}
+
 impl Context<'_> {
     pub(super) fn written_lines(&self, insert: &Insert) -> Evaluated<Vec<Line>> {
+        check_stand_in_types(insert)?;
         let mut grid = self.query(&insert.written.query.query)?;
         let Some(table) = insert.target.map(|at| &self.database.tables[at]) else {
             return Ok(grid.lines);
