@@ -15,6 +15,7 @@ use stormglass_sql_reference::meaning::{OpenCause, OpenPart};
 
 use self::case::Case;
 pub use self::case::CaseInput;
+use self::finding::Blame;
 pub use self::finding::{CheckCase, CheckFinding, TriedRemedy};
 pub use self::recording::{recorded_case, text_of};
 use self::reference::depends_on_order;
@@ -36,7 +37,7 @@ mod subject;
 mod trial;
 mod verdict;
 
-/// Number of wrong cases of a trial that are shrunk, in search of the smallest.
+/// Number of wrong cases of a trial and a cause that are shrunk, in search of the smallest.
 const SHRUNK_CASES: usize = 6;
 /// Steps and changes per seed after which a trial ends early. Long sliding windows reach it.
 const WORK_PER_SEED: usize = 400;
@@ -117,7 +118,7 @@ impl SinkCheck {
     ) {
         let (seed_count, _) = seeds.size_hint();
         let budget = WORK_PER_SEED.saturating_mul(seed_count.max(100));
-        let (mut compared, mut wrong) = (0, Vec::new());
+        let (mut compared, mut wrong, mut blames) = (0, Vec::new(), Vec::<Option<Blame>>::new());
         subject.work.set(0);
         for seed in seeds.clone().take_while(|_| subject.work.get() < budget) {
             let mut cases =
@@ -135,10 +136,18 @@ impl SinkCheck {
                 Ok(comparison) => {
                     compared += u64::from(!comparison.found.is_empty() || comparison.is_wrong());
                     self.note_openings(trial, &comparison.openings);
-                    wrong.extend(comparison.is_wrong().then_some((case, comparison)));
+                    let blame = comparison.is_wrong().then(|| subject.blame(&case, &comparison));
+                    let alike = blames.iter().filter(|other| **other == blame).count();
+                    if blame.is_some() && alike < SHRUNK_CASES {
+                        blames.push(blame);
+                        wrong.push((case, comparison));
+                    }
                 }
                 Err(Void::NoMeaning(why)) if trial == CheckTrial::Changes => {
                     *self.undetermined.entry(why.to_string()).or_default() += 1
+                }
+                Err(Void::Unfit) if trial == CheckTrial::Changes => {
+                    *self.undetermined.entry("rows were late".into()).or_default() += 1
                 }
                 Err(Void::Fails(error)) => match self.failures.last_mut() {
                     Some((last, _, cases)) if *last == trial => *cases += 1,
@@ -146,9 +155,6 @@ impl SinkCheck {
                     _ => self.failures.push((trial, error.0, 1)),
                 },
                 Err(_) => {}
-            }
-            if wrong.len() == SHRUNK_CASES {
-                break;
             }
         }
         self.tried.push((trial, compared));
@@ -185,11 +191,10 @@ impl SinkCheck {
             .collect();
         shrunk.sort_by_key(|(case, _)| (case.events.len(), case.is_paced, case.duration()));
         for (case, comparison) in shrunk {
-            let is_new = |new| self.findings.iter().all(|old| old.kind() != new);
-            let causes = subject.causes(case.trial, case.struck_table(), &comparison);
-            if is_new(causes.first().map(|cause| cause.kind)) {
+            let is_new = |new| self.findings.iter().all(|old| old.blame() != new);
+            if is_new(subject.blame(&case, &comparison)) {
                 let finding = Some(subject.explain(text, &case, comparison))
-                    .filter(|finding| is_new(finding.kind()));
+                    .filter(|finding| is_new(finding.blame()));
                 self.findings.extend(finding);
             }
         }

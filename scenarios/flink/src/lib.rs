@@ -7,8 +7,10 @@
 //!
 //! Two crates in this folder lie below the scenario files, which use them: `rules` knows options,
 //! hazards, defects and the growth of state, and `generated-rows` makes up the input of a script.
+//! * `defects` tells our own defects from the hazards of a script.
 
 pub mod config;
+mod defects;
 pub mod hazard_search;
 pub mod import;
 pub mod upgrade;

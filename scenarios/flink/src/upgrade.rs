@@ -119,11 +119,8 @@ fn compare_with_meanings(
     let wrong = Vec::from_iter(
         meanings.extract_if(.., |meaning| !meaning.allows(before, &findings.uninterrupted)),
     );
-    let can_differ = reference.version.has_hazards || !reference.driver.rules().is_empty();
-    if let Some(wrong) = wrong.first().filter(|_| !can_differ) {
-        findings
-            .violation
-            .get_or_insert(format!("{}: its rows are not what the script means", wrong.sink.name));
+    if findings.violation.is_none() {
+        findings.violation = wrong.iter().find_map(|wrong| reference.plan_defect(&wrong.sink.name));
     }
     meanings.retain(SinkMeaning::knows_all_rows);
     for attempt in &mut findings.attempts {

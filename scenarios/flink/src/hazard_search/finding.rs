@@ -39,7 +39,7 @@ pub struct CheckFinding {
     pub cause: Option<PlanHazard>,
     /// The first operator at which a rule of this hazard has acted.
     pub operator: Option<StateGrowth>,
-    /// The step in which an operator differs from its specification, in words.
+    /// A defect of Stormglass, in words.
     pub violation: Option<String>,
     /// Name of each column, with whether its values are left out because each run has others.
     pub columns: Vec<(String, bool)>,
@@ -65,7 +65,22 @@ pub struct TriedRemedy {
     pub holds: bool,
 }
 
+/// The blame for a wrong case.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Blame {
+    Hazard(HazardKind),
+    Unknown,
+    Defect,
+}
+
 impl CheckFinding {
+    pub(super) fn blame(&self) -> Blame {
+        match self.violation {
+            Some(_) => Blame::Defect,
+            None => self.kind().map_or(Blame::Unknown, Blame::Hazard),
+        }
+    }
+
     pub fn kind(&self) -> Option<HazardKind> {
         self.cause.as_ref().map(|cause| cause.kind)
     }
@@ -133,7 +148,7 @@ impl Subject<'_> {
             }))
         };
         match trial {
-            _ if comparison.result.violation.is_some() => Vec::new(),
+            _ if comparison.violation.is_some() => Vec::new(),
             _ if let Some(part) = &comparison.order_dependence => vec![self.order_hazard(part)],
             Changes | Pauses => planned(&[Ttl, NonDeterministic, Disorder]),
             Races => planned(&[Disorder]),
@@ -145,6 +160,14 @@ impl Subject<'_> {
             Crash | BriefDeletes | SharedKeys => in_table(self.insert().target),
             QuietTable(at) => in_table(Some(at)),
             VersionDeletes | FaultyRecord(_) => in_table(struck_table),
+        }
+    }
+
+    pub(super) fn blame(&self, case: &Case, comparison: &Comparison) -> Blame {
+        match self.causes(case.trial, case.struck_table(), comparison).first() {
+            _ if comparison.violation.is_some() => Blame::Defect,
+            Some(cause) => Blame::Hazard(cause.kind),
+            None => Blame::Unknown,
         }
     }
 
@@ -202,7 +225,7 @@ impl Subject<'_> {
     ) -> CheckFinding {
         let causes = self.causes(case.trial, case.struck_table, &comparison);
         let cause = causes.into_iter().min_by_key(|cause| Some(cause.kind) != preferred);
-        let Comparison { result, found, wrong, order_dependence, .. } = comparison;
+        let Comparison { result, violation, found, wrong, order_dependence, .. } = comparison;
         let unstable = &self.reference.unstable;
         let copies = |(row, times): (&Row, &i64)| {
             let surplus = wrong.get(row).map_or(0, |surplus| *surplus.max(&0));
@@ -214,9 +237,7 @@ impl Subject<'_> {
             operator: cause
                 .as_ref()
                 .and_then(|cause| self.operator(cause, case.trial, &result.rules)),
-            violation: result.violation.map(|violation| {
-                format!("{}: {violation}", self.topology.component(violation.component).name)
-            }),
+            violation,
             columns: columns
                 .map(|(at, column)| (column.name.clone(), unstable.contains(&at)))
                 .collect(),

@@ -2,14 +2,13 @@
 
 use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::TableEvent;
-use stormglass_sql::job::Job;
-use stormglass_sql::relation::upsert_keys::UpsertKeys;
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::dice::Dice;
 
 use super::case::{Case, versioned_tables};
+use super::finding::Blame;
 use super::subject::{Comparison, Subject};
 use super::trial::CheckTrial;
 
@@ -25,12 +24,9 @@ impl Subject<'_> {
 
     /// Whether different rows can meet under one key of the sink, with no `ON CONFLICT` for that.
     fn can_lose_rows_by_key(&self) -> bool {
-        let Job { inserts, tables, .. } = &self.script.job;
-        let keys = UpsertKeys { tables, is_lenient: true }.of(&inserts[0].relation);
-        let can_meet = self.sink.upsert_key.as_ref().is_some_and(|sink_key| {
-            inserts.len() > 1 || !keys.iter().any(|key| key.iter().all(|at| sink_key.contains(at)))
-        });
-        can_meet
+        let inserts = &self.script.job.inserts;
+        self.sink.upsert_key.is_some()
+            && (inserts.len() > 1 || !self.sink.has_unique_key)
             && inserts.iter().any(|insert| insert.target.is_some() && insert.on_conflict.is_none())
     }
 
@@ -193,6 +189,7 @@ impl Subject<'_> {
         mut comparison: Comparison,
         has_time: &dyn Fn() -> bool,
     ) -> (Case, Comparison) {
+        let blame = self.blame(&case, &comparison);
         loop {
             let count = case.events.len();
             let without = |(first, second): (usize, usize)| {
@@ -209,7 +206,10 @@ impl Subject<'_> {
             let smaller = removable.clone().rev().map(|at| (at, at)).chain(pairs).map(without);
             let wrong = smaller.take_while(|_| has_time()).find_map(|case| {
                 let comparison = self.compare(&case).ok().filter(Comparison::is_wrong)?;
-                Some((case, comparison))
+                let smaller_blame = self.blame(&case, &comparison);
+                // Only a hazard may turn out to be something else.
+                (smaller_blame == blame || matches!(blame, Blame::Hazard(_)))
+                    .then_some((case, comparison))
             });
             match wrong {
                 Some(wrong) => (case, comparison) = wrong,

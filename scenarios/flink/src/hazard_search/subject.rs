@@ -15,10 +15,12 @@ use stormglass_sql::job::Insert;
 use stormglass_sql::physical::facts::PlannedSink;
 use stormglass_sql_reference::meaning::{NoMeaning, OpenPart, RowCounts};
 use stormglass_sql_reference::schedule::{BoltRule, ScheduleResult};
+use stormglass_sql_reference::with_reference;
 
 use super::case::{Case, CaseInput};
 use super::reference::{SinkReference, depends_on_order};
 use super::trial::CheckTrial;
+use crate::defects;
 
 /// Number of orders of racing tasks in which a case runs.
 const RACES: u64 = 8;
@@ -39,6 +41,8 @@ pub(super) struct Subject<'a> {
 pub(super) struct Comparison {
     pub(super) input: CaseInput,
     pub(super) result: ScheduleResult,
+    /// A defect of Stormglass, in words.
+    pub(super) violation: Option<String>,
     /// The table of the sink in the end.
     pub(super) found: RowCounts,
     /// The rows that the sink has too often (above 0) or lacks (below 0).
@@ -54,7 +58,7 @@ pub(super) struct Comparison {
 
 impl Comparison {
     pub(super) fn is_wrong(&self) -> bool {
-        !self.wrong.is_empty() || self.result.violation.is_some()
+        !self.wrong.is_empty() || self.violation.is_some()
     }
 }
 
@@ -80,7 +84,9 @@ impl<'a> Subject<'a> {
             sink: planned.sinks[0].clone(),
             hazards: sink_hazards(&planned, &planned.sinks[0]),
             operators: state_growth(&planned),
-            topology: planned.build()?,
+            topology: with_reference(planned)
+                .build()
+                .map_err(|why| SettingsError::new(0..0, why.to_string(), ""))?,
             work: Cell::new(0),
         })
     }
@@ -110,16 +116,21 @@ impl<'a> Subject<'a> {
         let found = result.table(&self.sink.name, self.sink.upsert_key.as_deref());
         let meaning = self.reference.meaning(&input.truth).map_err(Void::NoMeaning)?;
         let wrong = self.reference.wrong_values(&meaning, &found);
-        let conflicts = meaning.key_conflicts().into_iter().flatten();
+        let displaced = meaning.key_conflicts().into_iter().flat_map(|mut rivals| {
+            rivals.remove(rivals.iter().position(|row| found.contains_key(row)).unwrap_or(0));
+            rivals
+        });
+        let displaced = displaced.map(|row| (row, -1)).collect();
         Ok(Comparison {
             has_wrong_values: !wrong.is_empty(),
             wrong: if wrong.is_empty() { self.reference.unmatched(&found) } else { wrong },
-            displaced: conflicts
-                .filter(|row| !found.contains_key(row))
-                .map(|row| (row, -1))
-                .collect(),
+            displaced,
             openings: meaning.openings(),
             order_dependence: None,
+            violation: result
+                .violation
+                .as_ref()
+                .map(|step| defects::describe(&self.topology, step)),
             input,
             result,
             found,
@@ -167,7 +178,12 @@ impl<'a> Subject<'a> {
     ) -> Result<Comparison, Void> {
         let mut own = self.run(trial, input)?;
         match trial {
-            _ if own.result.violation.is_some() => return Ok(own),
+            _ if own.violation.is_some() => return Ok(own),
+            CheckTrial::Changes if own.has_wrong_values => {
+                let (job, steps) = (&self.script.job, &own.input.schedule.steps);
+                own.violation = defects::in_plan(job, &self.topology, &self.sink.name, steps);
+                return Ok(own);
+            }
             CheckTrial::Changes => return Ok(own),
             CheckTrial::BriefDeletes => own.wrong = self.rewritten(&own.result),
             CheckTrial::SharedKeys => own.wrong = own.displaced.clone(),
@@ -179,7 +195,7 @@ impl<'a> Subject<'a> {
             return Ok(own);
         }
         let control = self.run(CheckTrial::Changes, undisturbed()?)?;
-        if control.result.violation.is_some() {
+        if control.violation.is_some() {
             return Ok(control);
         }
         // Retractions that differ only in the clock must not hide other wrong values.

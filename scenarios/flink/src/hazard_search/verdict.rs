@@ -8,7 +8,7 @@ use super::SinkCheck;
 /// The first of these that applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckVerdict {
-    /// An operator of Stormglass differs from its specification.
+    /// An operator or a plan of Stormglass differs from its reference.
     Broken,
     /// A case shows a hazard that is not allowed.
     Hazard,
@@ -16,7 +16,7 @@ pub enum CheckVerdict {
     Unexplained,
     /// No case had rows in this sink that could be compared.
     NoRows(String),
-    /// More cases failed than were compared.
+    /// More cases failed, or had no expected rows, than were compared.
     TooFewCases,
     /// There are warnings, or some rows fail the job.
     Warning,
@@ -49,6 +49,7 @@ pub fn judge(
     let causes = || findings().map(|finding| finding.kind());
     let mostly_fails =
         |sink: &SinkCheck| sink.failures.iter().any(|(.., failed)| *failed > sink.cases());
+    let is_mostly_void = |sink: &SinkCheck| sink.undetermined.values().sum::<u64>() > sink.cases();
     let verdict = if findings().any(|finding| finding.violation.is_some()) {
         CheckVerdict::Broken
     } else if causes().flatten().any(|kind| !allowed.contains(&kind)) {
@@ -57,7 +58,7 @@ pub fn judge(
         CheckVerdict::Unexplained
     } else if let Some(empty) = sinks.iter().find(|sink| sink.cases() == 0) {
         CheckVerdict::NoRows(empty.sink.clone())
-    } else if sinks.iter().any(mostly_fails) {
+    } else if sinks.iter().any(mostly_fails) || sinks.iter().any(is_mostly_void) {
         CheckVerdict::TooFewCases
     } else if warnings.is_empty() && sinks.iter().all(|sink| sink.failures.is_empty()) {
         CheckVerdict::Clear

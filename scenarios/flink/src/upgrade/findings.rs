@@ -142,6 +142,8 @@ pub struct RestoreAttempt {
     pub outputs: Option<SinkChanges>,
     /// The error of the restored job, on records that the uninterrupted job processes.
     pub failure: Option<String>,
+    /// A wrong step of an operator, if all state is kept. Only new keys are audited.
+    pub violation: Option<String>,
     /// Whether our operators cannot misread the state exactly as Flink's do.
     pub has_inexact_rows: bool,
 }

@@ -136,6 +136,7 @@ pub(super) fn restore(
             Ok(outputs) => attempt.outputs = Some(outputs),
             Err(error) => attempt.failure = Some(error.0),
         }
+        attempt.violation = restore.new.violation().filter(|_| restore.affected.is_empty());
     }
     attempt
 }

@@ -114,7 +114,9 @@ impl UpgradeFindings {
         let harms = Vec::from_iter(effects.iter().rev().copied().filter(|harm| harm.is_harmful()));
         let has_no_rows = self.uninterrupted.values().all(Vec::is_empty) && sinks.is_empty();
         let verdict = match attempt.refusal() {
-            _ if let Some(violation) = &self.violation => Broken(violation.clone()),
+            _ if let Some(violation) = self.violation.as_ref().or(attempt.violation.as_ref()) => {
+                Broken(violation.clone())
+            }
             Some(phase) => Refused(phase),
             None if harms.iter().any(|harm| !allowed.contains(harm)) => Wrong(harms),
             None if attempt.outputs.is_none() => NotRun,

@@ -17,10 +17,12 @@ use stormglass_sql_reference::schedule::{
     InputStep, ScheduleDriver, SinkChanges, StepEnd, StepRecord, visible_table,
 };
 use stormglass_sql_reference::table_input::TableInput;
+use stormglass_sql_reference::with_reference;
 
 use super::graph::FlinkOperator;
 use super::input::{UpgradeInput, places};
 use super::planner;
+use crate::defects;
 
 /// A job with our topology and Flink's operators.
 pub(super) struct JobVersion {
@@ -28,7 +30,6 @@ pub(super) struct JobVersion {
     pub(super) topology: Topology,
     pub(super) graph: Vec<FlinkOperator>,
     processing_window: Option<Span>,
-    pub(super) has_hazards: bool,
     sinks: Vec<(PlannedSink, SinkQuery)>,
 }
 
@@ -77,14 +78,13 @@ impl JobVersion {
             .iter()
             .map(|sink| (sink.clone(), SinkQuery::new(&planned, sink)))
             .collect();
-        let topology = planned.topology.build().map_err(|error| error.to_string())?;
+        let topology = with_reference(planned).build().map_err(|error| error.to_string())?;
         let graph = planner::plan(&job, &topology, &both[0].job);
         Ok(JobVersion {
             job,
             topology,
             graph,
             sinks,
-            has_hazards: !planned.caveats.is_empty(),
             processing_window: script.processing_window(),
         })
     }
@@ -172,8 +172,12 @@ impl<'a> RunningJob<'a> {
 
     /// Describes the first step of an operator that differs from its specification.
     pub(super) fn violation(&self) -> Option<String> {
-        let violation = self.driver.violation()?;
-        Some(format!("{}: {violation}", self.version.topology.component(violation.component).name))
+        Some(defects::describe(&self.version.topology, &self.driver.violation()?))
+    }
+
+    /// Describes a defect that the records so far show in the plan of a sink.
+    pub(super) fn plan_defect(&self, sink: &str) -> Option<String> {
+        defects::in_plan(&self.version.job, &self.version.topology, sink, &self.steps)
     }
 
     /// Returns the meanings that the sinks have for the records so far.

@@ -217,6 +217,7 @@ fn remedy_text(finding: &CheckFinding) -> (&'static str, String) {
     let Some(tried) = &finding.remedy else { return ("Advice, not tried", advice.into()) };
     let changes = tried.changes.join(", and ");
     match finding.kind() {
+        Some(HazardKind::NonDeterministic) if !tried.holds => ("Advice, not tried", advice.into()),
         _ if !tried.holds => ("No remedy", format!("other cases are wrong if you {changes}")),
         Some(HazardKind::Ttl) => (TRIED, format!("{advice}; these cases need: {changes}")),
         _ => (TRIED, changes),
@@ -366,11 +367,11 @@ fn summary(verdict: &CheckVerdict, sinks: &[SinkCheck], allowed: &[HazardKind]) 
     }
     let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "case");
     let mut text = match verdict {
-        CheckVerdict::Broken => "an operator differs from its specification".into(),
+        CheckVerdict::Broken => "Stormglass differs from its own reference".into(),
         CheckVerdict::Hazard => open.join(", "),
         CheckVerdict::Unexplained => "rows are wrong for an unknown cause".into(),
         CheckVerdict::NoRows(sink) => format!("no case had rows in {sink} that could be compared"),
-        CheckVerdict::TooFewCases => "too few cases ran to their end".into(),
+        CheckVerdict::TooFewCases => "too few cases could be compared".into(),
         _ if accepted.is_empty() => format!("no hazard in {cases}"),
         _ => format!("no other hazard in {cases}"),
     };

@@ -189,9 +189,7 @@ impl StartReport {
             NoRows => restores("all state fits; the job wrote no rows to compare"),
             EqualRows => restores("the rows equal those of an uninterrupted job"),
             AsMeant => restores("the final tables are what the script means"),
-            AsAfterRestart => {
-                restores("the rows equal those after a plain restart, which resets watermarks")
-            }
+            AsAfterRestart => restores("the rows equal those after a plain restart of the new job"),
         };
         StartReport {
             ignore_unclaimed_state: attempt.ignores_unclaimed,

@@ -1,0 +1,37 @@
+//! Tells defects of Stormglass from hazards of a script, by the references of a run.
+
+use stormglass_api::topology::{ReadPartition, Topology};
+use stormglass_audit::auditor::AuditViolation;
+use stormglass_sql::job::Job;
+use stormglass_sql_reference::run_oracle::JobOracle;
+use stormglass_sql_reference::run_oracle::comparison::InputComparison;
+use stormglass_sql_reference::run_oracle::deviations::DeviationCause;
+use stormglass_sql_reference::schedule::InputStep;
+use stormglass_sql_reference::table_input::ReadOrder;
+
+pub(crate) fn describe(topology: &Topology, violation: &AuditViolation) -> String {
+    format!("{}: {violation}", topology.component(violation.component).name)
+}
+
+/// Makes the control run over the records of `steps`. Describes a defect if the sink then has wrong
+/// rows that no hazard explains. `topology` has the job's reference.
+pub(crate) fn in_plan(
+    job: &Job,
+    topology: &Topology,
+    sink: &str,
+    steps: &[InputStep],
+) -> Option<String> {
+    let input = job.tables.iter().map(|table| {
+        let records = steps.iter().flat_map(|step| &step.records);
+        let own = records.filter(|placed| placed.table == table.name);
+        ReadPartition::only(&table.name, own.map(|placed| placed.record.clone()))
+    });
+    let oracle = JobOracle::of(topology).expect("the topology has a reference");
+    let comparison =
+        InputComparison::new(oracle, topology, input.collect(), ReadOrder::ByPartition);
+    let reference = oracle.sink(sink)?;
+    let check = comparison.check_plan(reference, &comparison.meaning(reference).ok()?).ok()?;
+    let is_wrong = check.deviations.iter().any(|rows| rows.cause == DeviationCause::Unexplained);
+    let wrong_rows = is_wrong.then(|| "its rows are not what the script means".to_string());
+    Some(format!("the plan of {sink}: {}", check.wrong_step.or(wrong_rows)?))
+}
