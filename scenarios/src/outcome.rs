@@ -824,11 +824,9 @@ impl RunOutcome {
                 self.skipped(CheckKind::Outputs).filter(is_due).filter(|_| !is_compared)
             })
     }
-    /// Returns the hazards that have left wrong rows in a run that holds.
-    pub fn allowed_hazards(&self) -> impl Iterator<Item = &Deviation> {
-        let deviations = self.results.iter().flat_map(|result| &result.deviations);
-        deviations
-            .filter(|deviation| deviation.hazard().is_some() && self.verdict == Verdict::Holds)
+    /// Returns the rows of all sinks that differ from the meaning, by their causes.
+    pub fn deviations(&self) -> impl Iterator<Item = &Deviation> {
+        self.results.iter().flat_map(|result| &result.deviations)
     }
     /// Returns why a check was skipped, for the first subject that skipped it.
     pub fn skipped(&self, check: CheckKind) -> Option<&Skipped> {

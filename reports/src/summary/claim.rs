@@ -59,7 +59,10 @@ impl Report<'_> {
         let is_established = results.iter().all(|result| {
             result.deviations.is_empty() && (result.open_cells < result.cells || result.cells == 0)
         });
-        is_established.then_some("the result is what the script means")
+        is_established.then_some(match results.iter().any(|result| result.open_cells > 0) {
+            true => "the result is one that the script allows",
+            false => "the result is what the script means",
+        })
     }
 
     fn totals_by_cause(&self) -> Vec<CauseTotal<'_>> {

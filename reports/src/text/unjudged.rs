@@ -47,8 +47,12 @@ impl Names<'_> {
         let uncompared = outcome.uncompared().map(|why| {
             (why.name(), format!("the result was not compared: {}", self.skip_reason(why)))
         });
-        let allowed = outcome.allowed_hazards().next().map(|deviation| {
-            ("hazard-allowed", format!("the allowed hazard {} occurred", deviation.cause.name()))
+        let allowed = outcome.deviations().map(|deviation| {
+            let cause = deviation.cause.name();
+            match deviation.hazard() {
+                Some(_) => ("hazard-allowed", format!("the allowed hazard {cause} occurred")),
+                None => ("rows-differ", format!("visible rows differ for a legal cause: {cause}")),
+            }
         });
         let named =
             of_job.chain(uncompared).chain(allowed).filter(|_| outcome.verdict == Verdict::Holds);

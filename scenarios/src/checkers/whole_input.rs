@@ -70,7 +70,7 @@ impl WholeInputCheck {
         let sql = JobOracle::of(topology).map(|oracle| SqlCheck::new(&run, oracle));
         for sink in topology.sinks() {
             let judge = || match &sql {
-                Some(sql) => sql.judge(sink, findings).map(|facts| results.push(facts)),
+                Some(sql) => sql.judge(sink, results, findings),
                 None => computed::judge(&run, sink, findings),
             };
             let result = catch_unwind(AssertUnwindSafe(judge)).unwrap_or_else(|payload| {

@@ -1,6 +1,7 @@
 //! The result of comparing each SQL sink with the meaning of its query.
 
 use serde::{Serialize, Serializer};
+use stormglass_sql_reference::meaning::RowCounts;
 pub use stormglass_sql_reference::run_oracle::deviations::{Deviation, DeviationCause};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -13,6 +14,9 @@ pub struct ResultFacts {
     /// Empty if a reader of the sink sees what the query means.
     #[serde(rename = "differing_rows", serialize_with = "count_by_cause")]
     pub deviations: Vec<Deviation>,
+    /// The table, if its query has open cells and a time to live.
+    #[serde(skip)]
+    pub(crate) open_table: Option<RowCounts>,
 }
 
 fn count_by_cause<S: Serializer>(deviations: &[Deviation], to: S) -> Result<S::Ok, S::Error> {

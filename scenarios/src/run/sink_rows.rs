@@ -23,13 +23,20 @@ use super::termination::Progress;
 use crate::checkers::whole_input::RunEnd;
 use crate::outcome::results::{DeviationCause, ResultFacts};
 use crate::outcome::rows::SinkRows;
-use crate::outcome::{RunOutcome, Why};
+use crate::outcome::{RestartFacts, RunOutcome, Why};
 
 /// Compares the tables of the sinks with those that the topology computes from the whole input.
 pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster, origin: Option<&Setup>) {
     let Setup { topology, plan, savepoint, .. } = &*cluster.setup;
     let visible = cluster.setup.compares_visible_rows().then(|| cluster.rows());
     let outputs = |sink: &Component| visible_outputs(topology, sink, visible.as_ref()?);
+    let restarted = cluster.restarts().last().map(RestartFacts::decided);
+    let rows_since_restart = |sink: &Component| {
+        let own = visible.iter().flatten().filter(|rows| rows.sink == sink.name);
+        let changes = own.flat_map(|rows| &rows.changes);
+        let recent = changes.filter(|change| Some(change.at) >= restarted);
+        recent.map(|change| change.row.values.to_vec()).collect()
+    };
     let observer = cluster.world.watcher_mut();
     let generations = u64::from(observer.protocols.generations.generation.0);
     let (kernel_events, late) = (0, 0); // Neither affects `replayed`.
@@ -39,6 +46,7 @@ pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster, origin: O
         restarts: generations.saturating_sub(1).max(savepoint.is_some().into()),
         replayed: observer.metrics.flow_facts(kernel_events, late).replayed,
         outputs: &outputs,
+        rows_since_restart: &rows_since_restart,
         without_expiry: &|| origin.and_then(results_without_expiry).unwrap_or_default(),
     });
 }
@@ -112,7 +120,9 @@ fn row_difference(
     let sink = cluster.setup.topology.find(&expected.sink).expect("the sink was checked");
     let rows = recorder.rows_of(sink.id).expect("each sink has a recorder");
     let mut difference = expected.compare(&rows.counts());
+    let compared = CheckFacts::new(CheckKind::WholeInput, Ok(())).with_subject(&expected.sink);
     let result = outcome.results.iter().find(|result| result.sink == expected.sink);
+    let result = result.filter(|_| outcome.checks.contains(&compared));
     if let Some(table) = result.and_then(|result| without_repeated_outputs(rows, result)) {
         let (lasting, none) = (expected.compare(&table), RowDifference::default());
         return Ok((difference != none && lasting != none).then_some(lasting));

@@ -150,6 +150,7 @@ impl Coverage for JobCoverage {
         vec![
             (uncompared, "with a result that was not compared"),
             (allowed, "with an allowed hazard"),
+            (runs(&"rows-differ"), "with rows that differ legally"),
         ]
     }
 

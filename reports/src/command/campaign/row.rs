@@ -109,7 +109,7 @@ pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, registry: &Regi
     };
     let has_warnings = !outcome.warnings.is_empty()
         || outcome.uncompared().is_some()
-        || outcome.allowed_hazards().next().is_some();
+        || outcome.deviations().next().is_some();
     let counts = serde_json::to_value(RunCounts::new(outcome)).and_then(serde_json::from_value);
     RunRow {
         scenario: outcome.scenario.clone(),

@@ -57,7 +57,7 @@ fn an_open_cell_hides_no_wrong_row() {
         let groups = format!("SELECT k, COUNT(*) c, {inner} p FROM t GROUP BY k");
         let query = format!("SELECT c, COUNT(*), {outer}(p) FROM ({groups}) GROUP BY c");
         let folder = insert("open_cell", "", &sink, &query);
-        expect(&folder, "job.sql", 0, MEANS);
+        expect(&folder, "job.sql", 0, "the result is one that the script allows");
         let planted = "job.sql --bug retraction-ignored";
         assert!(expect(&folder, planted, 1, "group-2").starts_with("broken"));
         assert!(differing_rows(&folder, planted)["unexplained"].as_u64() > Some(30));
@@ -93,9 +93,10 @@ fn replays_into_a_plain_sink_are_named_and_excuse_no_expected_row() {
 #[test]
 fn rows_under_one_key_are_a_hazard_unless_the_script_chooses() {
     let sink = format!("(k INT PRIMARY KEY NOT ENFORCED, v INT) {JDBC}");
-    for (clause, code, text) in
-        [("", 1, "sink-key leaves 2 rows wrong"), ("ON CONFLICT DO DEDUPLICATE", 0, MEANS)]
-    {
+    for (clause, code, text) in [
+        ("", 1, "sink-key leaves 2 rows wrong"),
+        ("ON CONFLICT DO DEDUPLICATE", 0, "and the result is"),
+    ] {
         let folder = insert("sink_key", "", &sink, &format!("SELECT k, v FROM t {clause}"));
         let rows = [(1, 1), (1, 2), (1, 3), (2, 1), (2, 1)];
         add_records(&folder, rows.map(|(k, v)| json!({ "k": k, "v": v })), "");
@@ -189,6 +190,47 @@ fn shards_that_share_a_key_are_not_merged_in_silence() {
         let event = |db| json!({"source": {"db": db}, "after": {"id": 1, "name": db}, "op": "c"});
         add_records(&folder, ["shard_1", "shard_2"].map(event), "");
         expect(&folder, "job.toml", code, verdict);
+    }
+}
+
+#[test]
+fn change_events_that_repeat_or_carry_metadata_are_hazards() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, o BIGINT METADATA FROM 'offset')
+        WITH ('connector' = 'kafka', 'format' = 'debezium-json');";
+    let create = json!({ "op": "c", "after": { "id": 1 } });
+    let update = json!({ "op": "u", "before": { "id": 1 }, "after": { "id": 1 } });
+    for (columns, second, hazard) in
+        [("COUNT(*)", &create, "duplicates"), ("*", &update, "non-deterministic")]
+    {
+        let folder = script("change_events", &format!("{table} SELECT {columns} FROM t"));
+        add_records(&folder, [create.clone(), second.clone()], "");
+        expect(&folder, "job.toml", 1, &format!("hazard: {hazard} leaves 1 row"));
+    }
+}
+
+#[test]
+fn open_cells_hide_no_expiry() {
+    let query = "SELECT k, FIRST_VALUE(v), UUID() FROM t GROUP BY k";
+    let sink = format!("(k INT PRIMARY KEY NOT ENFORCED, v INT, id STRING) {JDBC}");
+    let folder = insert("open_expiry", TTL, &sink, query);
+    add_records(&folder, (0..9).map(|v| json!({ "k": v % 8, "v": v })), "");
+    expect(&folder, "job.toml", 1, "hazard: ttl leaves 1 row wrong");
+}
+
+#[test]
+fn an_endless_input_hides_no_hazard() {
+    let tables = format!(
+        "{TTL} CREATE TABLE t (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) {KAFKA};
+         CREATE TABLE o (k INT PRIMARY KEY NOT ENFORCED, n BIGINT) {JDBC};
+         CREATE VIEW w AS SELECT k, COUNT(*) n FROM t GROUP BY k, TUMBLE(ts, INTERVAL '8' SECOND);"
+    );
+    for (query, code, text) in [
+        ("* FROM w", 1, "hazard: sink-key"),
+        ("k, SUM(n) FROM w GROUP BY k", 2, "state has expired"),
+    ] {
+        let folder = script("endless", &format!("{tables} INSERT INTO o SELECT {query}"));
+        add_records(&folder, (3..20).map(|at| json!({ "k": 1, "ts": time(at) })), "");
+        expect(&folder, "job.toml --set input.endless=true", code, text);
     }
 }
 

@@ -1,7 +1,8 @@
 //! The reference of a run of a SQL job.
 //!
 //! A [`comparison`] finds the rows in which a sink differs from the meaning of its query, and
-//! divides them into [`deviations`] by their causes. `source_keys` finds the causes in the input.
+//! divides them into [`deviations`] by their causes, with the help of a `control_run`.
+//! `source_keys` finds the causes in the input.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use crate::naive::SinkQuery;
 use stormglass_sql::physical::stages::{Stage, label_kind};
 
 pub mod comparison;
+mod control_run;
 pub mod deviations;
 mod source_keys;
 

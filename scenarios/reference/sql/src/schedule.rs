@@ -111,14 +111,6 @@ pub fn visible_table<'a>(
 }
 
 impl Schedule {
-    /// Returns the schedule in which no state expires and no row is late: the clock stands still,
-    /// and the watermarks come after all records.
-    pub fn control(job: &Job, clock: i64, records: Vec<StepRecord>) -> Schedule {
-        let ended = job.tables.iter().map(|table| table.name.clone()).collect();
-        let step = InputStep { clock, records, ended, ..InputStep::default() };
-        Schedule { race: None, steps: vec![step] }
-    }
-
     /// Runs all steps. `topology` is that of the job's plan.
     ///
     /// # Errors

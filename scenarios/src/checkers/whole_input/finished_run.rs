@@ -1,5 +1,6 @@
 //! The input and the tables of a run that has ended.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stormglass_api::ids::{Partition, Root};
@@ -36,6 +37,8 @@ pub(crate) struct RunEnd<'a> {
     /// Returns the visible outputs of a sink; `None` if they were not kept because the oracle has
     /// them.
     pub(crate) outputs: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,
+    /// Returns the rows that a sink has shown since the last restart, or since the start.
+    pub(crate) rows_since_restart: &'a dyn Fn(&Component) -> BTreeSet<Vec<Value>>,
     /// Runs the seed again with state that does not expire. Returns no results if it cannot.
     pub(crate) without_expiry: &'a dyn Fn() -> Vec<ResultFacts>,
 }

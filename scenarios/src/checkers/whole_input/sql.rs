@@ -50,19 +50,59 @@ impl<'a> SqlCheck<'a> {
     pub(super) fn judge(
         &self,
         sink: &Component,
+        results: &mut Vec<ResultFacts>,
         findings: &mut Findings,
-    ) -> Result<ResultFacts, Skipped> {
+    ) -> Result<(), Skipped> {
         let oracle = self.oracle.sink(&sink.name).ok_or(Skipped::NoReference)?;
-        let result = self.compare(sink, oracle, findings);
-        if let Err(Skipped::Abstained { reason }) = &result {
-            self.report_plan(sink, Err(reason.0.clone()), findings);
-        } else if result.is_err() && findings.violations().is_empty() {
-            let input = self.prefix.as_ref().unwrap_or(&self.whole);
-            let check =
-                input.meaning(oracle).and_then(|meaning| input.check_plan(oracle, &meaning));
-            self.report_plan(sink, check, findings);
+        let result = self.compare(sink, oracle, findings).map(|facts| results.push(facts));
+        match &result {
+            Err(Skipped::Abstained { reason }) => {
+                self.report_plan(sink, Err(reason.0.clone()), findings)
+            }
+            Err(why) if findings.violations().is_empty() => {
+                results.extend(self.judge_without_table(sink, oracle, why, findings));
+            }
+            _ => {}
         }
         result
+    }
+
+    /// Checks the plan. If the job has read its input, also returns the hazards of the control run.
+    fn judge_without_table(
+        &self,
+        sink: &Component,
+        oracle: &SinkOracle,
+        why: &Skipped,
+        findings: &mut Findings,
+    ) -> Option<ResultFacts> {
+        let (input, unseen) = (self.prefix.as_ref().unwrap_or(&self.whole), RowCounts::new());
+        let has_read_all = matches!(why, Skipped::Endless | Skipped::InputRemoved);
+        let mut deviations = Vec::new();
+        let check = input.meaning(oracle).and_then(|meaning| {
+            let check = input.check_plan(oracle, &meaning)?;
+            deviations =
+                [check.deviations.clone(), input.replaced_rows(oracle, &meaning, &unseen)].concat();
+            Ok(check)
+        });
+        self.report_plan(sink, check, findings);
+        if (has_read_all || *why == Skipped::Upgraded)
+            && !self.run.scenario.allows(HazardKind::Ttl.name())
+            && self.rules_before(sink).iter().any(|acted| acted.applied.rule == Rule::Expiry)
+        {
+            let reason = "state has expired, and no final table shows the effect; `--allow ttl` \
+                          accepts it";
+            self.report_plan(sink, Err(reason.into()), findings);
+        }
+        deviations.retain(|deviation| has_read_all && deviation.hazard().is_some());
+        deviations.iter().for_each(|deviation| self.report(sink, deviation, &unseen, findings));
+        let sink = sink.name.to_string();
+        (!deviations.is_empty()).then_some(ResultFacts {
+            sink,
+            cells: 0,
+            open_cells: 0,
+            deviations,
+            open_table: None,
+        })
     }
 
     fn compare(
@@ -81,8 +121,10 @@ impl<'a> SqlCheck<'a> {
         let rules = self.rules_before(sink);
         // A large run that has kept only a checksum is repeated if its rows are needed.
         if let Some(prefix) = &self.prefix {
-            let can_differ =
-                !rules.is_empty() || replayed.is_some() || self.whole.is_hazardous(oracle);
+            let can_differ = !rules.is_empty()
+                || replayed.is_some()
+                || self.whole.is_hazardous(oracle)
+                || prefix.meaning(oracle).is_ok_and(|meaning| meaning.cell_count() == 0);
             if !can_differ || table.rows_checksum.is_some() {
                 findings.needs_tables |= can_differ;
                 return Err(Skipped::LargeInput { records: prefix.record_count() });
@@ -91,25 +133,30 @@ impl<'a> SqlCheck<'a> {
         let meaning = self.whole.meaning(oracle).map_err(abstained)?;
         let run = SinkRun {
             processing: self.run.processing(sink, table),
-            table: FinalTable { rows: table.counts(), deleted_keys: table.deleted_keys() },
+            table: FinalTable {
+                rows: table.counts(),
+                deleted_keys: table.deleted_keys(),
+                ..FinalTable::default()
+            },
             rules,
         };
         let mut plan = None;
         let mut deviations = self.explain(sink, oracle, &meaning, &run, &mut plan);
         let replayed = replayed.map(SinkResults::counts);
         let seen = replayed.as_ref().unwrap_or(&run.table.rows);
-        deviations.extend(self.whole.replaced_rows(oracle, &meaning, seen));
+        let mut replaced = self.whole.replaced_rows(oracle, &meaning, seen);
+        replaced.retain(|new| deviations.iter().all(|known| known.cause != new.cause));
+        deviations.extend(replaced);
         if replayed.is_some() {
-            let rows = match self.run.follows_timers(sink) {
-                true => subtract(&meaning.difference(seen), &meaning.difference(&run.table.rows)),
-                false => subtract(seen, &run.table.rows),
-            };
+            let rows = self.replayed_rows(sink, &meaning, seen, &run.table.rows);
             deviations.extend(Deviation::new(oracle, self.cause_of_replayed(sink, oracle), rows));
         }
         deviations.iter().for_each(|deviation| self.report(sink, deviation, seen, findings));
         plan.into_iter().for_each(|check| self.report_plan(sink, check, findings));
         let (cells, open_cells) = (meaning.cell_count(), meaning.open_cell_count());
-        Ok(ResultFacts { sink: sink.name.to_string(), cells, open_cells, deviations })
+        let can_hide_expiry = open_cells > 0 && oracle.hazard(HazardKind::Ttl).is_some();
+        let open_table = can_hide_expiry.then_some(run.table.rows);
+        Ok(ResultFacts { sink: sink.name.to_string(), cells, open_cells, deviations, open_table })
     }
 
     /// Finds the causes of the differing rows. Sets `plan` if that takes the control run.
@@ -126,16 +173,44 @@ impl<'a> SqlCheck<'a> {
             let rows = meaning.difference(&run.table.rows);
             return Vec::from_iter(Deviation::new(oracle, DeviationCause::Unexplained, rows));
         }
-        let without_expiry = || {
+        let second_run = || {
             let results = self.without_expiry.get_or_init(self.run.end.without_expiry);
-            let same_sink = results.iter().find(|result| result.sink == oracle.plan.name)?;
-            Some(same_sink.deviations.iter().filter(|it| arises_in_job(it)).cloned().collect())
+            results.iter().find(|result| result.sink == oracle.plan.name)
+        };
+        let without_expiry = || {
+            Some(second_run()?.deviations.iter().filter(|it| arises_in_job(it)).cloned().collect())
         };
         let control = || {
             let check = plan.insert(self.whole.check_plan(oracle, meaning));
             check.as_ref().map_or(Vec::new(), |check| check.deviations.clone())
         };
-        self.whole.deviations(oracle, meaning, run, without_expiry, control)
+        let mut found = self.whole.deviations(oracle, meaning, run, without_expiry, control);
+        let has_expiry = found.iter().any(|it| it.hazard() == Some(HazardKind::Ttl));
+        if !has_expiry && meaning.open_cell_count() > 0 {
+            let table = || second_run()?.open_table.as_ref();
+            found.extend(self.whole.expiry_in_open_cells(oracle, run, table));
+        }
+        found
+    }
+
+    /// Returns the visible rows that the oracle's table, which is `lasting`, does not account for.
+    fn replayed_rows(
+        &self,
+        sink: &Component,
+        meaning: &Meaning,
+        seen: &RowCounts,
+        lasting: &RowCounts,
+    ) -> RowCounts {
+        let mut rows = subtract(seen, lasting);
+        if self.run.follows_timers(sink) {
+            // The oracle has missed the last timers, so only the meaning can judge recent rows.
+            let recent = (self.run.end.rows_since_restart)(sink);
+            rows.retain(|row, copies| *copies > 0 && !recent.contains(row));
+            if rows.is_empty() {
+                return subtract(&meaning.difference(seen), &meaning.difference(lasting));
+            }
+        }
+        rows
     }
 
     /// Returns the rules that have acted upstream of a sink. The reports of operators add those of

@@ -5,7 +5,8 @@ use std::ops::Range;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, ColumnOrigin};
 use stormglass_sql_functions::aggregate::AggregateCall;
-use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::environment::Reading;
+use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::join::JoinType;
 use stormglass_sql_operators::stateless::Step;
 
@@ -48,6 +49,23 @@ pub fn unstable_results(relation: &Relation, tables: &[Table]) -> ColumnSet {
         (Operator::Over { calls, .. }, _) => &input | &results(width, calls),
         _ => input.range(..relation.width()).copied().collect(),
     }
+}
+
+pub fn draws_random_numbers(relation: &Relation, tables: &[Table]) -> bool {
+    let draws = |expression: &Expression| {
+        expression.any_part(&|part| {
+            matches!(part.node, Node::Call(Operation::Read(Reading::Rand | Reading::Uuid), _))
+        })
+    };
+    relation.any(&|part| match &part.operator {
+        Operator::Table(at) => tables[*at].computed.iter().flatten().any(draws),
+        Operator::Step(Step::Filter(condition)) => draws(condition),
+        Operator::Step(Step::Unnest(unnest)) => draws(&unnest.collection),
+        Operator::Group { calls, .. } => {
+            calls.iter().flat_map(AggregateCall::expressions).any(draws)
+        }
+        _ => projection(part).is_some_and(|row| row.iter().any(draws)),
+    })
 }
 
 /// A value that can differ when its row is computed again.

@@ -1,8 +1,7 @@
 //! Compares the table of a sink with the meaning of its query, and finds the cause of each
 //! differing row by turning the engine's rules off.
 //!
-//! The time to live is off in a second run of the same seed. All rules are off in the *control
-//! run*: one task per operator, no failure, a clock that stands still, and watermarks at the end.
+//! The time to live is off in a second run of the same seed. All rules are off in the control run.
 //! A row belongs to the rule without which it is right.
 
 use std::cell::OnceCell;
@@ -13,19 +12,17 @@ use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_sql::physical::build_job;
 use stormglass_sql::physical::facts::{ExpiringState, StateContent};
+use stormglass_sql::relation::determinism::unstable_results;
 
-use super::deviations::{Attribution, Deviation, DeviationCause, FinalTable, subtract};
-use super::source_keys::{BrokenKeys, records};
-use super::{JobOracle, SinkOracle};
+use super::deviations::{
+    Attribution, Deviation, DeviationCause, FinalTable, stable_part, subtract,
+};
+use super::source_keys::BrokenKeys;
+use super::{JobOracle, SinkOracle, control_run};
 use crate::meaning::{Meaning, RowCounts};
 use crate::naive::SinkQuery;
-use crate::schedule::{BoltRule, InputStep, Schedule, ScheduleResult, StepRecord};
+use crate::schedule::{BoltRule, ScheduleResult};
 use crate::table_input::ReadOrder;
-
-/// The wall clock of the control run in milliseconds: the start of 2026.
-const CONTROL_CLOCK: i64 = 1_767_225_600_000;
-/// Milliseconds after which the control run fires the timers of processing time.
-const TIMER_HORIZON: i64 = 366 * 86_400_000;
 
 /// The number of times that the records of a run have taken effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -134,15 +131,41 @@ impl<'a> InputComparison<'a> {
             return Vec::new();
         }
         let expiry = expiry_hazard(sink, &run.rules);
-        let persistent = expiry.as_ref().and_then(|_| without_expiry()).unwrap_or_else(|| {
+        let in_control = control();
+        let lasting = expiry.as_ref().and_then(|_| without_expiry());
+        // Expiry can change the wrong rows of a defect, and must not take them then.
+        if lasting.iter().flatten().any(|other| other.cause == DeviationCause::Unexplained) {
+            return rows.finish();
+        }
+        if lasting.is_none() {
             take_by_processing(&mut rows, sink, meaning, run);
-            control()
-        });
+        }
+        let persistent = lasting.unwrap_or(in_control);
         persistent.iter().for_each(|other| rows.take_alike(&other.cause, &other.rows));
         if let Some(cause) = expiry.or_else(|| self.cause_outside_control(sink, run)) {
             rows.take_rest(&cause);
         }
         rows.finish()
+    }
+
+    /// Returns the rows that expiry has changed within the open cells of the meaning.
+    /// `without_expiry` returns the table of the same seed without a time to live.
+    pub fn expiry_in_open_cells<'t>(
+        &self,
+        sink: &SinkOracle,
+        run: &SinkRun,
+        without_expiry: impl FnOnce() -> Option<&'t RowCounts>,
+    ) -> Option<Deviation> {
+        let cause = expiry_hazard(sink, &run.rules)?;
+        let unstable = unstable_results(&sink.plan.relation, &self.oracle.job.tables);
+        // Rows with the same stable part cancel each other; the first stands for all.
+        let (mut firsts, mut rows) = (BTreeMap::new(), RowCounts::new());
+        for (row, copies) in subtract(&run.table.rows, without_expiry()?) {
+            let first = firsts.entry(stable_part(&row, &unstable)).or_insert(row);
+            *rows.entry(first.clone()).or_default() += copies;
+        }
+        rows.retain(|_, copies| *copies != 0);
+        Deviation::new(sink, cause, rows)
     }
 
     /// Returns the cause of the rows that are wrong in a run, and right in the control run.
@@ -164,10 +187,21 @@ impl<'a> InputComparison<'a> {
         let mut rules = result.rules.clone();
         rules.retain(|rule| upstream.contains(rule.bolt.as_str()));
         let mut rows = Attribution::new(sink, meaning, &table);
-        take_planned_hazards(&mut rows, sink, &rules);
-        if let Some(cause) = sink.upsert_key().and(planned(sink, HazardKind::NonDeterministic)) {
-            // A retraction with another key leaves its row behind.
-            rows.take(&cause, |_, copies| copies.max(0));
+        take_disorder(&mut rows, sink);
+        // Timers of processing time fire at another time than the rows were read.
+        let has_timers = |name: &&str| {
+            let timing = self.topology.find(name).map(|bolt| &bolt.timing);
+            timing.is_some_and(|timing| timing.has_processing_timers && !timing.flushes)
+        };
+        if control_run::has_unstable_values(&self.oracle.job, &sink.plan.relation)
+            || upstream.iter().any(has_timers)
+        {
+            take_missed_retractions(&mut rows, sink, &rules);
+            if let Some(cause) = sink.upsert_key().and(planned(sink, HazardKind::NonDeterministic))
+            {
+                // A retraction with another key leaves its row behind.
+                rows.take(&cause, |_, copies| copies.max(0));
+            }
         }
         if let Some(cause) = self.input_hazard(sink).filter(|_| !rows.is_done()) {
             let sound = self.without_broken_keys();
@@ -182,22 +216,8 @@ impl<'a> InputComparison<'a> {
     }
 
     fn run_control(&self) -> Result<ScheduleResult, String> {
-        let mut all = Vec::new();
-        for partition in &self.input {
-            all.extend(records(partition).map(|(record, position)| StepRecord {
-                table: partition.spout.to_string(),
-                position,
-                record,
-            }));
-        }
-        all.sort_by_key(|step| step.record.arrival);
-        let mut schedule = Schedule::control(&self.oracle.job, CONTROL_CLOCK, all);
-        schedule.steps.push(InputStep {
-            clock: CONTROL_CLOCK + TIMER_HORIZON,
-            holds_watermarks: true,
-            ..InputStep::default()
-        });
-        let result = schedule.run(&self.oracle.job, &self.oracle.without_expiry(self.topology));
+        let topology = self.oracle.without_expiry(self.topology);
+        let result = control_run::run(&self.oracle.job, &topology, &self.input);
         result.map_err(|error| format!("the job fails in the control run: {}", error.0))
     }
 
@@ -244,20 +264,41 @@ impl<'a> InputComparison<'a> {
             Deviation::new(sink, cause, lost)
         });
         let stale = Deviation::new(sink, DeviationCause::DroppedUpdates, meaning.stale_rows(found));
-        in_sink.into_iter().chain(stale).chain(self.merged_shards(sink, meaning)).collect()
+        in_sink
+            .into_iter()
+            .chain(stale)
+            .chain(self.by_normalization(sink, meaning, found))
+            .collect()
     }
 
-    /// Returns the difference that `cdc-events-duplicate` makes, if shards share a key.
-    fn merged_shards(&self, sink: &SinkOracle, meaning: &Meaning) -> Option<Deviation> {
-        let merges =
-            |at: &usize| self.broken_keys[*at].spans_shards && self.is_normalized(sink, *at);
-        let table = sink.plan.relation.scanned_tables().into_iter().find(merges)?;
+    /// Returns the difference that `cdc-events-duplicate` makes: if it is on and shards share a
+    /// key, or if it is off and events repeat.
+    fn by_normalization(
+        &self,
+        sink: &SinkOracle,
+        meaning: &Meaning,
+        found: &RowCounts,
+    ) -> Option<Deviation> {
+        let hazard_of = |at: usize| {
+            let keys = &self.broken_keys[at];
+            let kind = match self.is_normalized(sink, at) {
+                true => keys.spans_shards.then_some(HazardKind::SourceKey),
+                false => {
+                    keys.kind.filter(|kind| *kind == HazardKind::Duplicates && !keys.spans_shards)
+                }
+            };
+            Some((at, kind?))
+        };
+        let (table, kind) = sink.plan.relation.scanned_tables().into_iter().find_map(hazard_of)?;
         let mut job = self.oracle.job.clone();
-        job.inserts.iter_mut().for_each(|insert| insert.settings.cdc_events_duplicate = false);
+        for insert in &mut job.inserts {
+            insert.settings.cdc_events_duplicate = kind == HazardKind::Duplicates;
+        }
         let query = SinkQuery::new(&build_job("", &job).ok()?, &sink.plan);
-        let separate = query.meaning_of_run(&self.input, self.order).ok()?;
-        let rows = subtract(&example_table(meaning), &example_table(&separate));
-        Deviation::new(sink, self.table_hazard(HazardKind::SourceKey, sink, table), rows)
+        let intended = query.meaning_of_run(&self.input, self.order).ok()?;
+        let rows = subtract(&example_table(meaning), &example_table(&intended));
+        let deviation = Deviation::new(sink, self.table_hazard(kind, sink, table), rows);
+        deviation.filter(|_| !intended.difference(found).is_empty())
     }
 }
 
@@ -297,25 +338,42 @@ fn take_by_processing(
 ) {
     let inexact = &DeviationCause::InexactProcessing;
     match run.processing {
-        Processing::ExactlyOnce => take_planned_hazards(rows, sink, &run.rules),
+        Processing::ExactlyOnce => {
+            take_disorder(rows, sink);
+            take_missed_retractions(rows, sink, &run.rules);
+        }
         Processing::RepeatsRows => {
-            // The copy of a row can have other values in its open cells.
-            let is_open = !meaning.is_exact();
-            rows.take(inexact, |row, copies| {
-                let is_meant = run.table.rows.get(row).is_some_and(|found| *found > copies);
-                if is_meant || is_open { copies.max(0) } else { 0 }
-            });
+            let foreign = foreign_rows(meaning, &run.table.rows);
+            rows.take(
+                inexact,
+                |row, copies| if foreign.contains_key(row) { 0 } else { copies.max(0) },
+            );
         }
         Processing::LosesRows => rows.take(inexact, |_, copies| copies.min(0)),
         Processing::Inexact => {}
     }
 }
 
-/// Takes the rows of the hazards that need neither a clock nor a watermark.
-fn take_planned_hazards(rows: &mut Attribution<'_>, sink: &SinkOracle, rules: &[BoltRule]) {
+/// Returns the rows that are no copy of a row of the meaning. Copies can differ in open cells.
+fn foreign_rows(meaning: &Meaning, found: &RowCounts) -> RowCounts {
+    let mut rest = RowCounts::from_iter(found.keys().map(|row| (row.clone(), 1)));
+    loop {
+        let mut surplus = meaning.difference(&rest);
+        surplus.retain(|_, copies| *copies > 0);
+        if surplus.len() == rest.len() {
+            return surplus;
+        }
+        rest = surplus;
+    }
+}
+
+fn take_disorder(rows: &mut Attribution<'_>, sink: &SinkOracle) {
     if let Some(cause) = planned(sink, HazardKind::Disorder) {
         rows.take_deleted_keys(&cause);
     }
+}
+
+fn take_missed_retractions(rows: &mut Attribution<'_>, sink: &SinkOracle, rules: &[BoltRule]) {
     if let Some(cause) = planned(sink, HazardKind::NonDeterministic) {
         rows.take_unmatched_retractions(&cause);
         if has_acted(rules, Rule::UnknownRetraction) {
@@ -327,14 +385,18 @@ fn take_planned_hazards(rows: &mut Attribution<'_>, sink: &SinkOracle, rules: &[
 fn control_table(sink: &SinkOracle, result: &ScheduleResult) -> FinalTable {
     let name = &sink.plan.name;
     let outputs = result.changes.iter().filter_map(|step| step.get(name)).flatten();
-    let changes = outputs.map(|output| sink.change(output));
-    let mut last = BTreeMap::new();
-    last.extend(changes.filter_map(|(copies, row)| Some((sink.key_of(row)?, copies))));
-    last.retain(|_, copies| *copies < 0);
-    FinalTable {
-        rows: result.table(name, sink.upsert_key()),
-        deleted_keys: last.into_keys().collect(),
+    let (mut table, mut live) = (FinalTable::default(), BTreeMap::<_, i64>::new());
+    for (copies, row) in outputs.map(|output| sink.change(output)) {
+        match sink.key_of(row) {
+            Some(key) if copies < 0 => _ = table.deleted_keys.insert(key),
+            Some(key) => _ = table.deleted_keys.remove(&key),
+            None => match live.entry(row).or_default() {
+                held if *held + copies >= 0 => *held += copies,
+                _ => *table.early_retractions.entry(row.to_vec()).or_default() += 1,
+            },
+        }
     }
+    FinalTable { rows: result.table(name, sink.upsert_key()), ..table }
 }
 
 fn upstream_names<'a>(topology: &'a Topology, sink: &'a str) -> BTreeSet<&'a str> {

@@ -72,6 +72,8 @@ pub struct FinalTable {
     pub rows: RowCounts,
     /// The keys whose last change is a retraction.
     pub deleted_keys: BTreeSet<Row>,
+    /// The retractions that came before their row, if the order of the changes is known.
+    pub early_retractions: RowCounts,
 }
 
 /// Returns the copies that `found` has more (above 0) or less than `expected`.
@@ -154,7 +156,9 @@ impl<'a> Attribution<'a> {
     /// if possible, one that equals it in the stable columns.
     pub(super) fn take_unmatched_retractions(&mut self, cause: &DeviationCause) {
         let retractions = self.table.rows.iter().filter(|(_, copies)| **copies < 0);
-        let missed = RowCounts::from_iter(retractions.map(|(row, copies)| (row.clone(), -copies)));
+        let mut missed =
+            RowCounts::from_iter(retractions.map(|(row, copies)| (row.clone(), -copies)));
+        missed.extend(self.table.early_retractions.clone());
         let balance: i64 = self.remaining.values().sum();
         self.take(cause, |row, copies| missed.get(row).map_or(0, |own| copies.clamp(-own, 0)));
         self.take_alike(cause, &missed);
@@ -177,7 +181,7 @@ fn withdraw(available: &mut i64, wanted: i64) -> i64 {
 }
 
 /// Returns the values that two runs share: no unstable ones, and no last digits of a double.
-fn stable_part(row: &Row, unstable: &BTreeSet<usize>) -> Row {
+pub(super) fn stable_part(row: &Row, unstable: &BTreeSet<usize>) -> Row {
     let stable = row.iter().enumerate().filter(|(at, _)| !unstable.contains(at));
     let rounded = |value: &Value| match value {
         Value::Float(number) => Value::Float(f64::from(*number as f32)),

@@ -111,7 +111,7 @@ pub(super) fn records(partition: &ReadPartition<'_>) -> impl Iterator<Item = (Re
 }
 
 /// Returns the changes of a record; none if it is invalid.
-fn decode(table: &Table, record: &Record, position: Root) -> Vec<(RowKind, Row)> {
+pub(super) fn decode(table: &Table, record: &Record, position: Root) -> Vec<(RowKind, Row)> {
     let mut changes = Vec::new();
     let result = table.decode(record, position, &FixedEnvironment, &mut changes);
     if result.is_ok() { changes } else { Vec::new() }

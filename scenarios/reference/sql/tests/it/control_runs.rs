@@ -3,8 +3,9 @@
 use stormglass_api::component::Record;
 use stormglass_api::topology::{ReadPartition, Topology};
 use stormglass_audit::specification::{AppliedRule, Rule};
+use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sim::time::Instant;
-use stormglass_sql::SqlPlan;
+use stormglass_sql::{Script, SqlPlan};
 use stormglass_sql_reference::meaning::RowCounts;
 use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_sql_reference::run_oracle::comparison::{InputComparison, Processing, SinkRun};
@@ -44,4 +45,34 @@ fn the_control_run_tells_a_wrong_plan_from_late_rows() {
         Vec::from_iter(deviations.into_iter().map(|deviation| (deviation.cause, deviation.rows))),
         [(DeviationCause::Unexplained, copies(1, -1)), (DeviationCause::LateRows, copies(2, -1))]
     );
+}
+
+/// The mutated plan lets row 1 pass.
+#[test]
+fn no_planned_hazard_takes_the_rows_of_a_wrong_plan() {
+    for (setting, columns) in [
+        ("SET 'table.exec.state.ttl' = '1 ms';", "k, n, 'x'"),
+        ("SET 'table.exec.sink.upsert-materialize' = 'NONE';", "k + n, n, 'x'"),
+        ("", "k + n, n, CAST(NOW() AS STRING)"),
+    ] {
+        let [written, planned] = [">", ">="].map(|operator| {
+            let text = format!(
+                "{setting} CREATE TABLE t (k INT) WITH ('connector' = 'kafka', 'format' = 'csv');
+                 CREATE TABLE o (a BIGINT PRIMARY KEY NOT ENFORCED, n BIGINT, x STRING)
+                 WITH ('connector' = 'jdbc');
+                 INSERT INTO o SELECT {columns}
+                 FROM (SELECT k, COUNT(*) n FROM t WHERE k {operator} 1 GROUP BY k)"
+            );
+            let script = Script::parse(&text, &FlinkOptions::default().for_script()).unwrap();
+            script.plan("job").map(with_reference).unwrap().build().unwrap()
+        });
+        let oracle = JobOracle::of(&written).unwrap();
+        let records = ["1", "5", "5", "6"].map(|text| Record::new(Instant::ZERO, text));
+        let input = vec![ReadPartition::only("t", records)];
+        let comparison = InputComparison::new(oracle, &planned, input, ReadOrder::ByPartition);
+        let sink = &oracle.sinks[0];
+        let check = comparison.check_plan(sink, &comparison.meaning(sink).unwrap()).unwrap();
+        let defect = check.deviations.last().expect(columns);
+        assert_eq!((&defect.cause, defect.count), (&DeviationCause::Unexplained, 1), "{columns}");
+    }
 }

@@ -80,7 +80,9 @@ fn run(planned: &PlannedJob, records: &[StepRecord], lead: i64) -> RowCounts {
     let mut numbered = Vec::from_iter((0..).zip(records));
     numbered.sort_by_key(|(at, step)| at + lead * i64::from(step.position.partition().0));
     let records = numbered.into_iter().map(|(_, step)| step.clone()).collect();
-    let mut schedule = Schedule::control(&planned.job, 1, records);
+    let ended = planned.job.tables.iter().map(|table| table.name.clone()).collect();
+    let step = InputStep { clock: 1, records, ended, ..InputStep::default() };
+    let mut schedule = Schedule { race: None, steps: vec![step] };
     schedule.steps.push(InputStep { clock: 9_000, holds_watermarks: true, ..InputStep::default() });
     let (result, sink) = (schedule.run(&planned.job, &planned.build().unwrap()), &planned.sinks[0]);
     result.unwrap().table(&sink.name, sink.upsert_key.as_deref())
