@@ -28,7 +28,7 @@ pub(super) fn final_checks(run: &mut TopologyRun, origin: Option<&Setup>) -> Run
         return outcome(run, violations, None);
     }
     run.try_overload();
-    let overload = run.overload.proved();
+    let overload = run.overload.proved().filter(|overload| !overload.is_tolerable());
     let TopologyRun { cluster, faults, services, progress, event_times, .. } = run;
     if progress.complete_at.is_none() {
         loss_proofs::prove_losses(cluster, faults);

@@ -145,7 +145,8 @@ impl TopologyRun {
         loop {
             let run = &mut patient.first;
             if run.progress.complete_at.is_some() || run.progress.advanced_at > ended {
-                return Some(run.shortfall().map_or(stuck, Overload::FallsBehind));
+                let severe = |shortfall| Shortfall { is_tolerable: false, ..shortfall };
+                return Some(run.shortfall().map(severe).map_or(stuck, Overload::FallsBehind));
             }
             let is_busy = std::mem::take(&mut run.resources.while_stuck).bottleneck().is_some()
                 || run.progress.advanced_at + lull > run.cluster.world.now();
