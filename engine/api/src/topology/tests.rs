@@ -433,7 +433,10 @@ fn watermarks_go_where_timers_are_and_nowhere_else() {
     builder.bolt("beside", ONE_STREAM, 1).shuffle("source");
     let topology = builder.build().unwrap();
     let timing = |name| topology.find(name).unwrap().timing;
-    assert_eq!(timing("source").source, Some((StreamId(0), 1, strategy)));
+    assert_eq!(
+        timing("source").source,
+        Some(crate::time::WatermarkSource { stream: StreamId(0), field: 1, strategy })
+    );
     assert_eq!(timing("source").stream, Some(StreamId(1)));
     assert_eq!(timing("passes").stream, Some(StreamId(1)));
     assert_eq!((timing("timed").stream, timing("timed").timer_slot), (None, Some(0)));
