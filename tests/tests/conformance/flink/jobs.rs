@@ -270,6 +270,7 @@ pub(super) fn run_script(case: &Json) -> JobResult {
     let mut job = JobRun { case, script: &script, job, sources, outputs };
     let error =
         job.run().map(|(step, why)| json!({ "phase": "run", "step": step, "message": why.0 }));
+    assert_eq!(job.job.violation().map(|violation| violation.to_string()), None);
     (job.outputs, error.unwrap_or_default())
 }
 

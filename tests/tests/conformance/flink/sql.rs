@@ -8,6 +8,7 @@ use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::ReadPartition;
 use stormglass_api::value::Value;
+use stormglass_audit::auditor::SharedAuditor;
 use stormglass_sim::time::Instant;
 use stormglass_sql::SqlPlan;
 
@@ -169,6 +170,7 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     let topology = plan.plan("case").map(with_reference).map_err(|mistake| mistake.message)?;
     let topology = topology.build().map_err(|error| error.to_string())?;
     let mut harness = TopologyHarness::new(&topology);
+    let auditor = SharedAuditor::attach(&mut harness, stormglass_sql_audit::specification);
     let reads = |name: &str| topology.find(name).is_some();
     let mut order: Vec<usize> = Vec::new();
     let named = input["order"].as_array().into_iter().flatten().filter_map(Json::as_str);
@@ -211,6 +213,9 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         let published = harness.take_published();
         changelog.extend(published.iter().map(|row| (after, change(&row[0], &row[1..]))));
         outputs.extend(published);
+    }
+    if let Some(violation) = auditor.get().violation() {
+        return Err(format!("an operator {violation}"));
     }
     let input = topology.spouts().map(|spout| {
         let records =

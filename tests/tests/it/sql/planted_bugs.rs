@@ -10,6 +10,8 @@ use stormglass_tests::runs::{assert_holds, setup};
 use stormglass_verdict::finding::Invariant;
 
 const PROLOGUE: &str = "SET 'table.exec.state.ttl' = '5 s';
+    CREATE VIEW tied_and_expiring AS SELECT 98 k, id v FROM t WHERE id < 3
+      UNION ALL SELECT 99, 1 FROM t WHERE id IN (0, 47);
     CREATE TABLE totals (k BIGINT, total DOUBLE, PRIMARY KEY (k) NOT ENFORCED)
     WITH ('connector' = 'jdbc', 'table-name' = 'totals');";
 const MINI_BATCH: &str = "SET 'table.exec.mini-batch.enabled' = 'true';
@@ -20,7 +22,9 @@ fn ranked_sums(view: &str, places: u8) -> String {
     format!(
         "INSERT INTO totals SELECT k, total FROM (
            SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY n) place FROM (
-             SELECT COALESCE(k, 0) k, COUNT(*) n, SUM(v * 1e-1) total FROM {view} GROUP BY k, v))
+             SELECT COALESCE(k, 0) k, COUNT(*) n, SUM(v * 1e-1) total
+             FROM (SELECT k, v FROM {view} UNION ALL SELECT * FROM tied_and_expiring)
+             GROUP BY k, v))
          WHERE place <= {places}"
     )
 }
@@ -34,6 +38,7 @@ fn job(statements: &str) -> Setup {
 }
 
 #[test]
+#[ignore = "slow: 51 runs"]
 fn each_bug_is_caught_beside_a_sum_of_doubles_a_tie_and_an_allowed_time_to_live() {
     let view = |name| ranked_sums(name, 1);
     for (statements, bugs) in [
@@ -64,7 +69,10 @@ fn each_bug_is_caught_beside_a_sum_of_doubles_a_tie_and_an_allowed_time_to_live(
         (ranked_sums("t", 2) + " ON CONFLICT DO NOTHING", &[CONFLICT_OVERWRITES]),
     ] {
         let clean = job(&statements);
-        assert_holds(&clean.clone().run());
+        let outcome = clean.clone().run();
+        assert_holds(&outcome);
+        assert!(outcome.results.iter().any(|result| result.open_cells > 0), "{statements}");
+        assert!(outcome.allowed_hazards().count() > 0, "no state has expired: {statements}");
         for bug in bugs {
             let outcome = Setup { bugs: vec![*bug], ..clean.clone() }.run();
             let broken = outcome.violations().first().map(|violation| violation.invariant());

@@ -1,6 +1,8 @@
 //! The specifications of the operators of SQL.
 //!
 //! They read the settings of an operator, and share only scalar expressions with its code.
+//! Where a model follows a mechanism of Flink, the recordings in `tests/golden` judge it: the
+//! conformance tests run audited.
 //!
 //! * Each operator has a `model` of one key, which says which `changes` a step must emit.
 //! * The models are in `stateless`, `groups`, `windows`, `over`, `joins`, `rankings`,

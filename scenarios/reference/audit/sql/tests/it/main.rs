@@ -13,6 +13,8 @@ use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sql::Script;
 use stormglass_sql_audit::specification;
 use stormglass_sql_functions::dice::Dice;
+use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
+use stormglass_sql_operators::join::JoinSide;
 
 const MINUTE: i64 = 60_000;
 /// An hour before the clocks of Berlin skip one.
@@ -144,6 +146,48 @@ fn no_specification_calls_the_code_that_it_checks() {
         let code = std::fs::read_to_string(&path).unwrap();
         for name in ["compare_rows", "apply_steps", "Chain::", "calls.update", "push_results"] {
             assert!(!code.contains(name), "{} uses `{name}`", path.display());
+        }
+    }
+}
+
+/// Returns the minutes to live of each keyed state and each side of a join, in the order of bolts.
+fn minutes_to_live(topology: &Topology) -> Vec<i64> {
+    let bolts = topology.components().iter().filter_map(|bolt| bolt.definition()?.downcast_ref());
+    let spans = bolts.flat_map(|BoltDefinition { operator, .. }| {
+        let of_sides = |sides: &[JoinSide; 2]| sides.each_ref().map(|side| Some(side.ttl()?.after));
+        let of_key = operator.ttl.map(|ttl| ttl.after);
+        match &operator.kind {
+            SqlOperator::RegularJoin(join) => of_sides(&join.sides),
+            SqlOperator::SemiJoin(join) => of_sides(&join.sides),
+            SqlOperator::GroupAggregate(group) => [of_key, group.ttl],
+            SqlOperator::TopN(top) => [of_key, top.ttl.map(|ttl| ttl.after)],
+            _ => [of_key, None],
+        }
+    });
+    spans.flatten().map(|span| span.as_millis() / MINUTE).collect()
+}
+
+/// A specification trusts these times, and no other reference knows them.
+#[test]
+fn definitions_have_the_times_to_live_of_the_script() {
+    let ranked = "SELECT k FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY {ts|ts DESC|v}) n FROM t)";
+    for (template, minutes) in [
+        ("SELECT COUNT(*) FROM t GROUP BY k", &[12, 12][..]),
+        ("SELECT /*+ STATE_TTL('t' = '1h') */ COUNT(*) FROM t GROUP BY k", &[60, 60]),
+        ("SELECT /*+ STATE_TTL('t' = '0s') */ COUNT(*) FROM t GROUP BY k", &[]),
+        ("SELECT /*+ STATE_TTL('t' = '1h') */ t.v FROM t JOIN c ON t.k = c.k", &[60, 12]),
+        ("SELECT /*+ STATE_TTL('c' = '60s') */ t.v FROM t JOIN c ON t.k = c.k", &[12, 1]),
+        ("SELECT v FROM t WHERE k IN (SELECT k FROM c)", &[12, 12]),
+        ("SELECT u.v FROM t JOIN u FOR SYSTEM_TIME AS OF t.ts ON t.k = u.id", &[12]),
+        ("SELECT v FROM c ORDER BY v LIMIT 2", &[12, 12]),
+        (&format!("{ranked} WHERE n = 1"), &[12]),
+        ("SELECT SUM(v) OVER (ORDER BY ts {|ROWS 2 PRECEDING}) FROM t", &[12]),
+        ("SELECT SUM(v) OVER (ORDER BY ts RANGE INTERVAL '1' HOUR PRECEDING) FROM t", &[]),
+        ("SELECT COUNT(*) FROM tumbled GROUP BY window_start, window_end", &[]),
+        ("INSERT INTO keyed SELECT k, v, s FROM c ON CONFLICT DO {NOTHING|DEDUPLICATE}", &[12]),
+    ] {
+        for query in expand(template) {
+            assert_eq!(minutes_to_live(&plan(&format!("{TTL}{query}"))), minutes, "{query}");
         }
     }
 }
