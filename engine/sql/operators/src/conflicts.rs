@@ -3,6 +3,7 @@
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::state::ValueState;
+use stormglass_api::time::END;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::cast;
@@ -26,8 +27,8 @@ const WAITING: ValueState = ValueState::new(1, SqlCell::Waiting.name());
 pub struct FirstRowWins {
     /// The upsert key of the input, if it has one.
     pub row_key: Option<Vec<usize>>,
-    /// With `DO ERROR`: the name of the table and the columns of its key.
-    pub fails: Option<(String, Vec<Column>)>,
+    /// With `DO ERROR`: the name of the table and the columns of its key, with their indices.
+    pub fails: Option<(String, Vec<(usize, Column)>)>,
 }
 
 impl StreamOperator for FirstRowWins {
@@ -38,11 +39,15 @@ impl StreamOperator for FirstRowWins {
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
         let InputChange { change, row, .. } = input;
         cx.update_list(&WAITING, |waiting| waiting.extend([encode_kind(change), pack_row(row)]));
+        // A mini-batch or a timer in processing time can emit after the final watermark.
+        if cx.watermark() == END {
+            return self.on_timer(END, &[], cx);
+        }
         cx.bolt.set_timer(cx.bolt.watermark().saturating_add(1));
         Ok(())
     }
 
-    fn on_timer(&self, _: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let written = cx.bolt.get(WRITTEN).cloned().filter(|row| *row != Value::Null);
         let mut live = Vec::from_iter(written.clone());
         for [kind, packed] in cx.take_list(&WAITING).as_chunks().0 {
@@ -57,10 +62,11 @@ impl StreamOperator for FirstRowWins {
             }
         }
         if let Some((table, columns)) = self.fails.as_ref().filter(|_| live.len() > 1) {
-            let shown = |(column, value): (&Column, &Value)| {
+            let shown = |(at, column): &(usize, Column)| {
+                let value = &unpack_row(&live[0])[*at];
                 format!("{} = {}", column.name, cast::to_text(value, column.ty))
             };
-            let key: Vec<String> = columns.iter().zip(key).map(shown).collect();
+            let key: Vec<String> = columns.iter().map(shown).collect();
             return Err(ComponentError(format!(
                 "{} different rows for `{table}` have the primary key ({}), and the INSERT has ON \
                  CONFLICT DO ERROR: make the key unique, or use DO NOTHING or DO DEDUPLICATE",

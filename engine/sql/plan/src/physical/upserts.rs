@@ -126,7 +126,7 @@ impl PhysicalPlanner<'_> {
         let (insert, query) = (self.insert, &self.insert.relation);
         let row_key = self.upsert_keys().of(query).into_iter().next().map(Vec::from_iter);
         let operator = if insert.keeps_first_row() {
-            let columns = key.iter().map(|at| query.columns[*at].clone()).collect();
+            let columns = key.iter().map(|at| (*at, query.columns[*at].clone())).collect();
             let fails = insert.on_conflict == Some(OnConflict::Error);
             let fails = fails.then(|| (table.declared_name.clone(), columns));
             FirstRowWins { row_key, fails }.into()

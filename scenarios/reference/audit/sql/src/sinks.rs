@@ -121,7 +121,7 @@ impl Model for OldestWins {
             self.live.retract(input.row, upsert_key, cx);
         }
         self.due = Some(self.due.unwrap_or(END).min(cx.watermark.saturating_add(1)));
-        Ok(())
+        if cx.watermark == END { self.on_time(conflicts, cx) } else { Ok(()) }
     }
 
     fn on_time(&mut self, conflicts: &FirstRowWins, cx: &mut Expectation<'_>) -> Outcome {

@@ -134,6 +134,18 @@ fn a_rule_is_reported_only_if_it_acts() {
     }
 }
 
+#[test]
+fn a_mini_batch_after_the_final_watermark_reaches_the_sink() {
+    let insert = "INSERT INTO keyed SELECT k, v, 'a' FROM sizes ON CONFLICT DO NOTHING";
+    let mut harness = TopologyHarness::new(&plan(&format!("{MINI_BATCH}{insert}")));
+    let auditor = SharedAuditor::attach(&mut harness, specification);
+    harness.record("t", r#"{"id":1,"k":1,"ms":0}"#).unwrap();
+    harness.watermark("t", END).unwrap();
+    harness.flush().unwrap();
+    assert_eq!(harness.take_published().len(), 1);
+    assert!(auditor.get().violation().is_none());
+}
+
 /// Most code of the operators is private to their crate, but the planner needs these parts.
 #[test]
 fn no_specification_calls_the_code_that_it_checks() {
