@@ -68,7 +68,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         lines.extend(notes.map(|note| (label, located(&note.location, &note.text))));
     }
     let inputs = scenario.unsimulated();
-    lines.extend(inputs.iter().map(|input| ("not simulated", scenario.describe_input(input))));
+    lines.extend(inputs.iter().map(|input| ("left out", scenario.describe_input(input))));
     for hazard in script_hazards(script) {
         let text = format!("{} ({})", hazard.message, hazard.kind.name());
         lines.push(("can differ", located(&hazard.location, &text)));

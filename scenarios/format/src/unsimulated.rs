@@ -74,6 +74,6 @@ impl Scenario {
         let place = self.origin.script().zip(input.location.as_ref());
         let line = place.map(|(parsed, location)| format!(" in line {}", parsed.line(location)));
         let UnsimulatedInput { name, difference, .. } = input;
-        format!("`{name}`{} has no effect here: {difference}", line.unwrap_or_default())
+        format!("`{name}`{} is not simulated: {difference}", line.unwrap_or_default())
     }
 }

@@ -7,8 +7,11 @@ use stormglass_sim::time::Span;
 use stormglass_sql::job::{Insert, Job};
 use stormglass_sql::relation::{Operator, Relation};
 use stormglass_sql::{ChangelogMode, parse_duration};
+use stormglass_sql_operators::stateless::Step;
 
-use self::JobFeature::{Any, Batch, EventTime, ExpiringState, Join, Lookup, Sql, Streaming};
+use self::JobFeature::{
+    Any, Batch, EventTime, ExpiringState, Join, Lookup, Sql, Streaming, Windows,
+};
 use self::OptionValues::{All, AllBut, Durations, Only};
 use self::TableUse::{LookedUp, ReadFromGivenRows, Updated, Watermarked, Written};
 use super::RowOrigin;
@@ -37,6 +40,7 @@ pub(super) enum JobFeature {
     Streaming,
     Batch,
     EventTime,
+    Windows,
     Join,
     Lookup,
     ExpiringState,
@@ -86,13 +90,13 @@ pub(super) static SETTINGS: &[OptionRule<JobFeature>] = &[
     rule(
         "table.exec.emit.early-fire.enabled table.exec.emit.late-fire.enabled",
         Only("true"),
-        Streaming,
+        Windows,
         "Flink updates the results of group windows",
     ),
     rule(
         "table.exec.emit.allow-lateness",
         Durations(|lateness| !lateness.is_zero()),
-        EventTime,
+        Windows,
         "Flink adds late rows to group windows",
     ),
     rule("table.sql-dialect", AllBut("default"), Sql, "Flink reads the query in this dialect"),
@@ -190,7 +194,7 @@ pub(super) static TABLE_OPTIONS: &[OptionRule<TableUse>] = &[
 /// Words in the keys of addresses, credentials, storage and tuning.
 const HARMLESS_WORDS: &str = "address catalog cluster conf database db dir driver endpoint \
     fenodes host hostname hosts index masters name plugin port quorum region server servers slot \
-    tablename uri uris url version warehouse zookeeper collection identifier \
+    tablename uri uris url version warehouse zookeeper collection identifier group path table \
     auth credentials password secret security ssl token user username \
     bucket compaction compression file rolling commit sync \
     backoff batch buffer bulk chunk connect connection fetch flush heartbeat incremental interval \
@@ -250,6 +254,12 @@ impl JobFeature {
             Streaming => !settings.is_batch,
             Batch => settings.is_batch,
             EventTime => !settings.is_batch && relation.uses_event_time(),
+            Windows => relation.any(&|node| {
+                matches!(
+                    node.operator,
+                    Operator::Step(Step::Windows(..)) | Operator::Sessions { .. }
+                )
+            }),
             Join => relation.any(&|node| matches!(node.operator, Operator::Join { .. })),
             Lookup => relation.any(&|node| matches!(node.operator, Operator::LookupJoin { .. })),
             ExpiringState => settings.state_ttl.is_some() || relation.any(&has_hinted_ttl),
