@@ -84,7 +84,10 @@ impl<'a> SqlCheck<'a> {
                 [check.deviations.clone(), input.replaced_rows(oracle, &meaning, &unseen)].concat();
             Ok(check)
         });
-        self.report_plan(sink, check, findings);
+        // The query can fail on records that a stopped job has never read.
+        if check.is_ok() || *why != Skipped::Unfinished {
+            self.report_plan(sink, check, findings);
+        }
         if (has_read_all || *why == Skipped::Upgraded)
             && !self.run.scenario.allows(HazardKind::Ttl.name())
             && self.rules_before(sink).iter().any(|acted| acted.applied.rule == Rule::Expiry)
