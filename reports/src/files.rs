@@ -196,6 +196,12 @@ pub fn read(path: &Path) -> Result<String, Diagnostic> {
 /// If the file cannot be read, is not a case, or has an unsupported version.
 pub(crate) fn read_case(path: &Path) -> Result<Case, Diagnostic> {
     let (text, source) = (read(path)?, path.display().to_string());
+    let json = serde_json::from_str::<serde_json::Value>(&text);
+    if json.is_ok_and(|file| file.get("finding").is_some()) {
+        let problem =
+            Diagnostic::new(&source, "this is a case of `check` or `upgrade`, not of a run");
+        return Err(problem.help("use `replay` or `explain`; `check` has already shrunk its cases"));
+    }
     if text.trim_start().starts_with('{') {
         return Case::from_json(&text, &source);
     }

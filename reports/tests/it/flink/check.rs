@@ -34,6 +34,7 @@ fn a_finding_is_replayed_and_explained() {
     assert_prints(&folder, "replay o/receipts-ttl.json", 1, "reproduced: same rows");
     assert_prints(&folder, "explain o/receipts-ttl.json", 1, "finds its state expired");
     assert_prints(&folder, "replay o/receipts-ttl.json --timeline", 64, "without a cluster");
+    assert_prints(&folder, "shrink o/receipts-ttl.json", 64, "already shrunk");
     folder.write("cured.json", &folder.read("o/receipts-ttl.json").replace("'1 d'", "'99 d'"));
     assert_prints(&folder, "replay cured.json", 2, "not reproduced: the rows of `receipts` are");
 }
@@ -173,6 +174,7 @@ fn a_doubtful_job_is_not_clear() {
         (sum("v") + ", g", 1, "hazard: sink-key"),
         (format!("{}; {}", sum("v"), sum("g")), 1, "sink-key in o"),
         (expiring("COUNT(*), NOW()"), 1, "hazard: ttl"),
+        (expiring("COUNT(*)") + " GROUP BY k, CURRENT_DATE", 1, "hazard: ttl"),
         (expiring("COUNT(*) / 1e9"), 1, "hazard: ttl"),
         (
             "SET 'table.exec.state.ttl' = '1 h';

@@ -73,6 +73,7 @@ fn a_pause_and_a_drain_harm_an_unchanged_job() {
     let expiring = format!("SET 'table.exec.state.ttl' = '1 h'; {JOB}");
     upgrade(folder, [&expiring, "", ""], &["--pause", "60s"], 0, "the rows equal those");
     upgrade(folder, [&expiring, "", ""], &["--pause", "2h"], 1, "state is expired");
+    upgrade(folder, [&expiring, "1 h", "10 ms"], &[], 0, "built with a time to live of 1 h");
     let drained = folder.run(&["upgrade", "sales.sql", "sales.sql", "--drain"]);
     assert!(drained.out.contains("state is split"), "{}", drained.out);
 }

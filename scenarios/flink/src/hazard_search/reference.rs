@@ -54,7 +54,7 @@ fn add_up<'a>(rows: impl Iterator<Item = (&'a Row, i64)>, ignored: &ColumnSet) -
 }
 
 /// Returns the rows that `found` has more often than `other` (above 0), or less often.
-fn surplus(found: &RowCounts, other: &RowCounts, ignored: &ColumnSet) -> RowCounts {
+pub(super) fn surplus(found: &RowCounts, other: &RowCounts, ignored: &ColumnSet) -> RowCounts {
     let missing = other.iter().map(|(row, times)| (row, -times));
     add_up(found.iter().map(|(row, times)| (row, *times)).chain(missing), ignored)
 }

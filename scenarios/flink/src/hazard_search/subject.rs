@@ -1,6 +1,6 @@
 //! Runs cases on a script, and compares its sink with the meaning of its queries.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
 
 use stormglass_api::component::ComponentError;
@@ -13,12 +13,13 @@ use stormglass_sim::settings::SettingsError;
 use stormglass_sql::Script;
 use stormglass_sql::job::Insert;
 use stormglass_sql::physical::facts::PlannedSink;
-use stormglass_sql_reference::meaning::{NoMeaning, OpenPart, RowCounts};
+use stormglass_sql_reference::meaning::{Meaning, NoMeaning, OpenCause, OpenPart, RowCounts};
+use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_sql_reference::schedule::{BoltRule, ScheduleResult};
 use stormglass_sql_reference::with_reference;
 
 use super::case::{Case, CaseInput};
-use super::reference::{SinkReference, depends_on_order};
+use super::reference::{SinkReference, depends_on_order, surplus};
 use super::trial::CheckTrial;
 use crate::defects;
 
@@ -34,6 +35,7 @@ pub(super) struct Subject<'a> {
     pub(super) hazards: Vec<PlanHazard>,
     pub(super) operators: Vec<StateGrowth>,
     pub(super) topology: Topology,
+    without_expiry: OnceCell<Topology>,
     /// Number of steps and changes so far, a measure of time that is equal on all machines.
     pub(super) work: Cell<usize>,
 }
@@ -87,6 +89,7 @@ impl<'a> Subject<'a> {
             topology: with_reference(planned)
                 .build()
                 .map_err(|why| SettingsError::new(0..0, why.to_string(), ""))?,
+            without_expiry: OnceCell::new(),
             work: Cell::new(0),
         })
     }
@@ -115,7 +118,11 @@ impl<'a> Subject<'a> {
         }
         let found = result.table(&self.sink.name, self.sink.upsert_key.as_deref());
         let meaning = self.reference.meaning(&input.truth).map_err(Void::NoMeaning)?;
-        let wrong = self.reference.wrong_values(&meaning, &found);
+        let mut wrong = self.reference.wrong_values(&meaning, &found);
+        let has_expired = result.rules.iter().any(|acted| acted.applied.rule == Rule::Expiry);
+        if has_expired && wrong.is_empty() && !meaning.is_exact() {
+            wrong = self.changed_by_expiry(&input, &meaning, &found)?;
+        }
         let displaced = meaning.key_conflicts().into_iter().flat_map(|mut rivals| {
             rivals.remove(rivals.iter().position(|row| found.contains_key(row)).unwrap_or(0));
             rivals
@@ -135,6 +142,24 @@ impl<'a> Subject<'a> {
             result,
             found,
         })
+    }
+
+    /// Returns the rows that differ if no state expires, also where the query leaves them open.
+    fn changed_by_expiry(
+        &self,
+        input: &CaseInput,
+        meaning: &Meaning,
+        found: &RowCounts,
+    ) -> Result<RowCounts, Void> {
+        let oracle = JobOracle::of(&self.topology).expect("the topology has a reference");
+        let topology = self.without_expiry.get_or_init(|| oracle.without_expiry(&self.topology));
+        let result = input.schedule.run(&self.script.job, topology).map_err(Void::Fails)?;
+        let lasting = result.table(&self.sink.name, self.sink.upsert_key.as_deref());
+        let rounded =
+            meaning.openings().into_iter().filter(|part| part.cause == OpenCause::Rounding);
+        let mut ignored = self.reference.unstable.clone();
+        ignored.extend(rounded.filter_map(|part| part.column));
+        Ok(surplus(found, &lasting, &ignored))
     }
 
     /// Returns the rows that a step wrote after it had deleted their keys.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use stormglass_flink_rules::options::table::STATE_BACKEND;
 use stormglass_sim::time::Span;
+use stormglass_sql::duration_text;
 use stormglass_sql::physical::state_fields::{StateField, meanings, row_type};
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
 
@@ -73,8 +74,15 @@ fn describe(shape: &StateShape) -> Option<String> {
 /// Returns the rules that decide the contents of an operator's state.
 fn rules(version: &JobVersion, at: usize) -> BTreeSet<String> {
     let operators = upstream(&version.graph, at).into_iter();
+    let bolts = &version.graph[at].bolts;
+    let expiring =
+        version.expiring.iter().filter(|state| bolts.iter().any(|bolt| bolt.name == state.bolt));
     operators
         .flat_map(|operator| operator.rules.iter().cloned().chain(describe(&operator.shape)))
+        .chain(
+            expiring
+                .map(|state| format!("a time to live of {}", duration_text(state.ttl.as_millis()))),
+        )
         .collect()
 }
 

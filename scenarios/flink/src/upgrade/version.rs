@@ -9,7 +9,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sql::SCRIPT_EPOCH;
 use stormglass_sql::Script;
 use stormglass_sql::job::Job;
-use stormglass_sql::physical::facts::PlannedSink;
+use stormglass_sql::physical::facts::{CaveatKind, ExpiringState, PlannedSink};
 use stormglass_sql_formats::table::description::ColumnOrigin;
 use stormglass_sql_reference::meaning::Meaning;
 use stormglass_sql_reference::naive::SinkQuery;
@@ -30,6 +30,7 @@ pub(super) struct JobVersion {
     pub(super) topology: Topology,
     pub(super) graph: Vec<FlinkOperator>,
     processing_window: Option<Span>,
+    pub(super) expiring: Vec<ExpiringState>,
     sinks: Vec<(PlannedSink, SinkQuery)>,
 }
 
@@ -78,9 +79,15 @@ impl JobVersion {
             .iter()
             .map(|sink| (sink.clone(), SinkQuery::new(&planned, sink)))
             .collect();
+        let expiring =
+            Vec::from_iter(planned.caveats.iter().filter_map(|caveat| match &caveat.kind {
+                CaveatKind::Expiry(state) => Some(state.clone()),
+                _ => None,
+            }));
         let topology = with_reference(planned).build().map_err(|error| error.to_string())?;
         let graph = planner::plan(&job, &topology, &both[0].job);
         Ok(JobVersion {
+            expiring,
             job,
             topology,
             graph,
