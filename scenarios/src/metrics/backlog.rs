@@ -97,6 +97,16 @@ impl BacklogTracker {
         }
     }
 
+    /// Whether a queue has older records at the end of the input than at first, steadily or not.
+    pub(crate) fn has_grown(&self) -> bool {
+        self.inputs.iter().chain(&self.outputs).any(|queue| {
+            let mut ages = queue.0.iter().flatten().map(|oldest| oldest.age);
+            ages.next()
+                .zip(ages.next_back())
+                .is_some_and(|(first, last)| last >= first + MIN_GROWTH)
+        })
+    }
+
     /// Returns the growth of the queue with the oldest records, if any queue grows.
     pub(crate) fn growth(&self) -> Option<BacklogGrowth> {
         let queues = self.inputs.iter().chain(&self.outputs);

@@ -41,13 +41,24 @@ impl TopologyRun {
         if is_decided || self.overload != OverloadTrial::Untried {
             return;
         }
-        let Some(suspected) = self.suspected_overload() else { return };
+        let suspected = self.suspected_overload();
+        if suspected.is_none() && !self.may_hide_growth() {
+            return;
+        }
         let proof = catch_unwind(AssertUnwindSafe(|| match suspected {
             _ if self.cluster.setup.has_faults() => self.overload_without_faults(suspected),
-            Overload::Stuck(_) => self.overload_with_longer_timeouts(suspected),
-            _ => Some(suspected),
+            Some(stuck @ Overload::Stuck(_)) => self.overload_with_longer_timeouts(stuck),
+            _ => suspected,
         }));
         self.overload = proof.ok().flatten().map_or(OverloadTrial::Refuted, OverloadTrial::Proved);
+    }
+
+    /// Whether a busy job has finished late, and faults can have made its backlog unsteady.
+    fn may_hide_growth(&self) -> bool {
+        self.progress.complete_at.is_some()
+            && self.cluster.setup.has_faults()
+            && self.resources.during_input.bottleneck().is_some()
+            && self.cluster.world.watcher().metrics.backlog.has_grown()
     }
 
     /// Returns `None` for a job that is stuck and idle, even if it was overloaded before.
@@ -96,16 +107,16 @@ impl TopologyRun {
         })
     }
 
-    fn overload_without_faults(&self, suspected: Overload) -> Option<Overload> {
+    fn overload_without_faults(&self, suspected: Option<Overload>) -> Option<Overload> {
         let control = finish_without_faults(Setup::clone(&self.cluster.setup));
         let proved = control.overload.proved();
         let severe = proved.filter(|overload| !overload.is_tolerable());
         match suspected {
-            Overload::FallsBehind(_) if self.progress.complete_at.is_some() => {
+            _ if self.progress.complete_at.is_some() => {
                 proved.filter(|overload| matches!(overload, Overload::FallsBehind(_)))
             }
-            Overload::FallsBehind(_) => proved,
-            Overload::Stuck(bottleneck) => {
+            Some(Overload::FallsBehind(_)) => proved,
+            Some(Overload::Stuck(bottleneck)) => {
                 severe.or_else(|| self.overload_of_recovery(bottleneck, &control))
             }
             _ => severe,

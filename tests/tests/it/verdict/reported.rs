@@ -304,14 +304,18 @@ fn a_sync_that_forgets_the_only_copy_is_excused() {
 }
 
 #[test]
-fn a_short_backlog_excuses_no_hang() {
-    let text = "name = 'behind'
-        topology = { name = 'word-count', cpu.count = '15ms' }
-        cluster = { workers = 1, cores = 1 }
-        input = { rate = '100/s', words.count = 1_000 }
-        fault = [{ at = '60%', crash.who = 'worker' }]";
-    let mut setup = setup(&Arc::new(Scenario::parse(text, "behind.toml").unwrap()), 0);
-    setup.bugs = vec![planted_bugs::find_engine_bug("slot-left-empty").expect("it is planted")];
-    let outcome = setup.run();
-    assert!(!outcome.violations().is_empty(), "{:#?}", outcome.verdict);
+fn a_crash_hides_no_growing_backlog() {
+    let outcome = run(
+        0,
+        "topology.cpu.count = '15ms'
+         cluster = { workers = 1, cores = 1 }
+         input = { rate = '100/s', words.count = 1_000 }
+         fault = [{ at = '60%', crash.who = 'worker' }]",
+    );
+    assert_holds(&outcome);
+    assert!(
+        matches!(outcome.warnings[..], [Warning::FallsBehind { .. }]),
+        "{:?}",
+        outcome.warnings
+    );
 }
