@@ -35,7 +35,7 @@ pub(super) struct Subject<'a> {
     pub(super) hazards: Vec<PlanHazard>,
     pub(super) operators: Vec<StateGrowth>,
     pub(super) topology: Topology,
-    without_expiry: OnceCell<Topology>,
+    pub(super) without_expiry: OnceCell<Topology>,
     /// Number of steps and changes so far, a measure of time that is equal on all machines.
     pub(super) work: Cell<usize>,
 }
