@@ -203,6 +203,11 @@ fn every_finding_has_its_sentence() {
             example: Some(OutputRow(vec![Value::from("a"), Value::from(2)])),
         },
         F::PlanDiffers { component: sink, rows: 1, example: None },
+        F::OperatorDiffers {
+            task,
+            difference: UserText("emitted nothing in place of (1)".into()),
+            root: Some(root),
+        },
         F::ControlStepDiffers { step: UserText("group emits another row".to_string()) },
         F::StateInField { component: counts, root },
         F::NotRepeatable { component: counts, root },

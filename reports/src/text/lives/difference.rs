@@ -9,6 +9,7 @@ use stormglass_cluster::observation::step::TaskStep;
 use stormglass_scenarios::trace::difference::StepDivergence;
 use stormglass_studies::failure::explain::lives::wrong_tables;
 use stormglass_verdict::expectations::TableDifference;
+use stormglass_verdict::finding::Finding;
 
 use super::{LifeWriter, event_time, shortened};
 use crate::page::{Terminal, labelled};
@@ -70,11 +71,27 @@ impl LifeWriter<'_> {
         let mut listed = Vec::from_iter(sinks.iter().map(|table| self.table(table)));
         if let Some(divergence) = &self.trace.divergence {
             listed.extend(self.divergence(divergence));
+        } else if let Some(operator) = self.wrong_operator() {
+            listed.push(operator);
         } else if let Some(sink) = sinks.first() {
             let (sentence, pairs) = (self.origin_of_rows(sink), Vec::new());
             listed.push(Difference { sentence, pairs, ..self.table(sink) });
         }
         listed
+    }
+
+    /// Names the operator that the audit has found to differ from its specification.
+    fn wrong_operator(&self) -> Option<Difference> {
+        self.outcome.violations().iter().find_map(|violation| {
+            let Finding::OperatorDiffers { task, difference, .. } = &violation.finding else {
+                return None;
+            };
+            let component = self.trace.topology.component_of(*task).name.to_string();
+            let sentence = format!(
+                "{component} is the first component whose output differs. It {difference}."
+            );
+            Some(Difference { component, sentence, pairs: Vec::new() })
+        })
     }
 
     /// Returns the bolts before a wrong table, last first.

@@ -275,7 +275,7 @@ fn nothing_in_a_file_of_rows_is_silently_ignored() {
 }
 
 #[test]
-fn the_guarantee_of_a_sink_takes_effect_or_has_a_note() {
+fn the_guarantee_of_a_sink_takes_effect_or_is_not_judged() {
     let run = |guarantee: &str| {
         let statements = format!(
             "SET execution.runtime-mode = batch;
@@ -285,7 +285,7 @@ fn the_guarantee_of_a_sink_takes_effect_or_has_a_note() {
         );
         job("guarantee", &statements).run(&["run", "job.sql"])
     };
-    assert_shows(&run("none"), 0, &["the guarantee 'none'", "runs as a stream"]);
+    assert_shows(&run("none"), 2, &["not judged: `sink.delivery-guarantee`", "runs as a stream"]);
     assert_shows(&run("exactly-once"), 64, &["transactions time out after 1s"]);
 }
 

@@ -222,8 +222,9 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
             read.iter().filter(|entry| entry.0 == spout.name).map(|entry| entry.1.clone());
         ReadPartition::only(&spout.name, records)
     });
-    // The meaning knows no late rows.
-    if harness.late().is_empty() {
+    // Late rows and retractions of unknown rows are rules of the engine, not of the query.
+    let rules = topology.components().iter().flat_map(|bolt| auditor.get().rules(bolt.id).to_vec());
+    if rules.count() == 0 && harness.late().is_empty() {
         let query = &JobOracle::of(&topology).expect("it has a reference").sinks[0].query;
         let meaning = query.meaning_of_run(&Vec::from_iter(input), ReadOrder::ByPartition);
         let wrong =

@@ -72,7 +72,10 @@ fn each_bug_is_caught_beside_a_sum_of_doubles_a_tie_and_an_allowed_time_to_live(
         let outcome = clean.clone().run();
         assert_holds(&outcome);
         assert!(outcome.results.iter().any(|result| result.open_cells > 0), "{statements}");
-        assert!(outcome.allowed_hazards().count() > 0, "no state has expired: {statements}");
+        assert!(
+            outcome.deviations().any(|rows| rows.hazard().is_some()),
+            "no state has expired: {statements}"
+        );
         for bug in bugs {
             let outcome = Setup { bugs: vec![*bug], ..clean.clone() }.run();
             let broken = outcome.violations().first().map(|violation| violation.invariant());
