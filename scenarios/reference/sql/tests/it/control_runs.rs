@@ -43,7 +43,7 @@ fn the_control_run_tells_a_wrong_plan_from_late_rows() {
     let deviations = comparison.deviations(sink, &meaning, &run, || None, control);
     assert_eq!(
         Vec::from_iter(deviations.into_iter().map(|deviation| (deviation.cause, deviation.rows))),
-        [(DeviationCause::Unexplained, copies(1, -1)), (DeviationCause::LateRows, copies(2, -1))]
+        [(DeviationCause::LateRows, copies(2, -1)), (DeviationCause::Unexplained, copies(1, -1))]
     );
 }
 
