@@ -444,7 +444,11 @@ impl Run {
     /// Runs the final checks of all topologies. These execute user code again, which may panic.
     fn check_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
         let judged = catch_unwind(AssertUnwindSafe(|| {
-            let mut outcome = conclusion::final_checks(&mut self.first, self.origin.as_deref());
+            let without_expiry = || {
+                let setup = self.origin.as_deref().and_then(sink_rows::without_expiry);
+                setup.map_or_else(Vec::new, |setup| Run::start(setup).finish().results)
+            };
+            let mut outcome = conclusion::final_checks(&mut self.first, &without_expiry);
             self.submitted.final_checks(&mut self.first.cluster, &mut outcome);
             outcome
         }));

@@ -179,6 +179,7 @@ fn every_invariant_has_a_checker() {
         Invariant::SameRows,
         Invariant::Threshold,
         Invariant::Hazard,
+        Invariant::OperatorEqualsSpecification,
     ];
     let all = [Common::INVARIANTS, Recovery::INVARIANTS, &[&by_run]].concat().concat();
     let missing: Vec<_> =

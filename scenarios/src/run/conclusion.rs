@@ -15,11 +15,15 @@ use super::inspect::{self, load, loss_proofs};
 use super::setup::Setup;
 use super::topology_run::TopologyRun;
 use super::{baseline, programs, sink_rows, upgrade, warnings};
+use crate::outcome::results::ResultFacts;
 use crate::outcome::rows::RowRecording;
 use crate::outcome::{Cause, InputFacts, RunOutcome, Unjudged, Verdict, Why};
 
-/// Judges a run that has ended. `origin` is the setup that repeats it, if it has one.
-pub(super) fn final_checks(run: &mut TopologyRun, origin: Option<&Setup>) -> RunOutcome {
+/// Judges a run that has ended. `without_expiry` repeats it with no time to live, if it can.
+pub(super) fn final_checks(
+    run: &mut TopologyRun,
+    without_expiry: &dyn Fn() -> Vec<ResultFacts>,
+) -> RunOutcome {
     if run.cluster.setup.cannot_start() {
         return outcome(run, Vec::new(), None);
     }
@@ -54,7 +58,7 @@ pub(super) fn final_checks(run: &mut TopologyRun, origin: Option<&Setup>) -> Run
     inspect::inspect_database(cluster, faults, progress.complete_at.is_some());
     warnings::sample_watermarks(event_times, cluster);
     cluster.world.watcher_mut().checkers.finish();
-    sink_rows::compare_with_whole_input(cluster, origin);
+    sink_rows::compare_with_whole_input(cluster, without_expiry);
     inspect::inspect_leaks(cluster);
     let is_last = true;
     cluster.sample_gauges(is_last);

@@ -16,7 +16,6 @@ use stormglass_sql_reference::run_oracle::JobOracle;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Subject, Violation};
 
-use super::Run;
 use super::cluster::SimulatedCluster;
 use super::setup::{RecordOptions, Setup};
 use super::termination::Progress;
@@ -26,7 +25,10 @@ use crate::outcome::rows::SinkRows;
 use crate::outcome::{RestartFacts, RunOutcome, Why};
 
 /// Compares the tables of the sinks with those that the topology computes from the whole input.
-pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster, origin: Option<&Setup>) {
+pub(super) fn compare_with_whole_input(
+    cluster: &mut SimulatedCluster,
+    without_expiry: &dyn Fn() -> Vec<ResultFacts>,
+) {
     let Setup { topology, plan, savepoint, .. } = &*cluster.setup;
     let visible = cluster.setup.compares_visible_rows().then(|| cluster.rows());
     let outputs = |sink: &Component| visible_outputs(topology, sink, visible.as_ref()?);
@@ -47,17 +49,18 @@ pub(super) fn compare_with_whole_input(cluster: &mut SimulatedCluster, origin: O
         replayed: observer.metrics.flow_facts(kernel_events, late).replayed,
         outputs: &outputs,
         rows_since_restart: &rows_since_restart,
-        without_expiry: &|| origin.and_then(results_without_expiry).unwrap_or_default(),
+        without_expiry,
     });
 }
 
-fn results_without_expiry(origin: &Setup) -> Option<Vec<ResultFacts>> {
+/// Returns the same run of a SQL job with state that does not expire.
+pub(super) fn without_expiry(origin: &Setup) -> Option<Setup> {
     let lasting = JobOracle::of(&origin.topology)?.without_expiry(&origin.topology);
     let record = RecordOptions { tables: true, ..RecordOptions::default() };
     let mut setup =
         Setup { topology: Arc::new(lasting), record, fail_fast: false, ..origin.clone() };
     Arc::make_mut(&mut setup.scenario).audit = AuditScope::All;
-    Some(Run::start(setup).finish().results)
+    Some(setup)
 }
 
 /// Returns the reason not to judge a script that has run to its end without a row for any sink.

@@ -11,7 +11,7 @@ use crate::analysis::Analysis;
 use crate::values::{RowDraw, ValueSource};
 use crate::{ATTEMPTS, RowSource, Timeline, read_options};
 
-/// An operation on a table. Any subset of a history that has its [required](HistorySource::requires)
+/// An operation on a table. Any subset of a history with its [required](HistorySource::requires)
 /// events is a valid history.
 #[derive(Clone, Debug)]
 pub struct TableEvent {

@@ -201,7 +201,7 @@ impl<'a> ValueSource<'a> {
         }
     }
 
-    /// Draws the name of a database or table: one that the queries ask for, or else one that matches
+    /// Draws the name of a database or table: one that the queries ask for, or one that matches
     /// the `pattern` of the source.
     pub(super) fn shard(&mut self, slot: usize, row: RowDraw, pattern: Option<&str>) -> Value {
         match pattern.and_then(parse_regex).filter(|_| self.choices[slot].all.is_empty()) {

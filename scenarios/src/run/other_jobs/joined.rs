@@ -107,7 +107,8 @@ impl Run {
             true => Ok(self.conclude(panicked.err()).0),
             false => catch_unwind(AssertUnwindSafe(|| {
                 let first = &mut self.first.cluster;
-                self.submitted.with_run(first, index - 1, |run| conclusion::final_checks(run, None))
+                self.submitted
+                    .with_run(first, index - 1, |run| conclusion::final_checks(run, &Vec::new))
             })),
         };
         let Upstream { setup: Setup { scenario, topology, .. }, topic, .. } = upstream;

@@ -223,7 +223,7 @@ impl SubmittedRuns {
         for (index, other) in self.0.iter_mut().enumerate() {
             let (submitted, killed) = other.with_world(first, index, |run| {
                 (
-                    conclusion::final_checks(run, None),
+                    conclusion::final_checks(run, &Vec::new),
                     run.cluster.world.watcher().checkers.killed_at(),
                 )
             });
