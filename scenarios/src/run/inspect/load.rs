@@ -94,7 +94,7 @@ impl WorkTotals {
 }
 
 impl ResourceSampler {
-    pub(in crate::run) fn sample(
+    pub(crate) fn sample(
         &mut self,
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
