@@ -118,6 +118,29 @@ fn after_repeated_records_the_control_run_checks_the_plan() {
 }
 
 #[test]
+fn changes_from_a_shared_queue_are_compared() {
+    let text = r#"
+        name = "q"
+        recovery = "stateful-bolts"
+        guarantee = "at-least-once"
+        input.medium = "queue"
+        topics.changes = { rate = "20/s", rows.count = 30 }
+        topics.untimed = { rate = "20/s", rows.count = 5 }
+        topology.script = "q"
+        scripts.q = """
+        CREATE TABLE changes (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+          WITH ('connector' = 'kafka', 'format' = 'canal-json');
+        CREATE TABLE untimed (k INT) WITH ('connector' = 'kafka', 'format' = 'csv');
+        CREATE TABLE o (k INT) WITH ('connector' = 'print');
+        INSERT INTO o SELECT k FROM changes UNION ALL SELECT k FROM untimed;
+        """
+    "#;
+    let outcome = setup(text, "", &[], &Registry::default(), 0).run();
+    assert_holds(&outcome);
+    assert!(outcome.checked(CheckKind::WholeInput), "{:?}", outcome.checks);
+}
+
+#[test]
 fn a_result_that_depends_on_the_order_of_arrival_is_compared() {
     let sql = "CREATE TABLE t (k INT, v INT); SELECT k, LAST_VALUE(v) FROM t GROUP BY k";
     let outcome = query(sql, "1,1\n1,2\n", &[], "", 0).run();

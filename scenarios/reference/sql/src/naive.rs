@@ -110,10 +110,11 @@ impl SinkQuery {
     pub fn meaning_of_run(
         &self,
         input: &[ReadPartition<'_>],
-        order: ReadOrder,
+        order: ReadOrder<'_>,
     ) -> Result<Meaning, NoMeaning> {
-        let empty = TableInput { changes: Vec::new(), in_order: order == ReadOrder::ByPartition };
-        let mut inputs = vec![empty; self.tables.len()];
+        let empty =
+            |table: &Table| TableInput { changes: Vec::new(), in_order: order.is_known_for(table) };
+        let mut inputs = Vec::from_iter(self.tables.iter().map(empty));
         let read =
             Vec::from_iter(self.inserts.iter().flat_map(|insert| insert.relation.scanned_tables()));
         for (at, table) in self.tables.iter().enumerate().filter(|(at, _)| read.contains(at)) {

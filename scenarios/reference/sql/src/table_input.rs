@@ -3,6 +3,7 @@
 use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::operators::changes::RowKind;
+use stormglass_api::topology::{SourceKind, Topology};
 use stormglass_api::value::Value;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::ColumnOrigin;
@@ -11,7 +12,7 @@ use stormglass_sql_functions::environment::FixedEnvironment;
 #[derive(Clone, Debug, Default)]
 pub struct TableInput {
     pub changes: Vec<InputChange>,
-    /// Whether each partition is read in order; false for a queue.
+    /// Whether each partition is read in order; false for a shared queue.
     pub in_order: bool,
 }
 
@@ -27,10 +28,18 @@ pub struct InputChange {
 }
 
 /// The order in which a run has read its records.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ReadOrder {
+#[derive(Clone, Copy, Debug)]
+pub enum ReadOrder<'a> {
     ByPartition,
-    Unknown,
+    /// By partition, except for the spouts of this topology that read a shared queue.
+    OfSources(&'a Topology),
+}
+
+impl ReadOrder<'_> {
+    pub(crate) fn is_known_for(self, table: &Table) -> bool {
+        let ReadOrder::OfSources(topology) = self else { return true };
+        topology.find(&table.name).is_none_or(|spout| spout.source.kind != SourceKind::SharedQueue)
+    }
 }
 
 /// Returns the columns by which a retraction finds its row. It can have its own metadata.

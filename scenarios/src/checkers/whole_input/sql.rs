@@ -39,7 +39,7 @@ pub(super) struct SqlCheck<'a> {
 
 impl<'a> SqlCheck<'a> {
     pub(super) fn new(run: &'a FinishedRun<'a>, oracle: &'a JobOracle) -> Self {
-        let order = if run.is_in_order() { ReadOrder::ByPartition } else { ReadOrder::Unknown };
+        let order = ReadOrder::OfSources(&run.dataflow.topology);
         let whole = InputComparison::new(oracle, &run.dataflow.topology, run.partitions(), order);
         let is_large = !run.scenario.audits_all(run.input.len());
         let prefix = is_large.then(|| whole.prefix(PREFIX_RECORDS));
@@ -145,6 +145,15 @@ impl<'a> SqlCheck<'a> {
         };
         let mut plan = None;
         let mut deviations = self.explain(sink, oracle, &meaning, &run, &mut plan);
+        if deviations.iter().any(Deviation::is_unexplained)
+            && matches!(&plan, Some(Ok(check)) if check.holds())
+            && let Some(source) = self.whole.unordered_changelog(oracle)
+        {
+            return Err(abstained(format!(
+                "rows differ, and a shared queue can reorder the changes of `{source}`: read them \
+                 from a topic"
+            )));
+        }
         let replayed = replayed.map(SinkResults::counts);
         let seen = replayed.as_ref().unwrap_or(&run.table.rows);
         let mut replaced = self.whole.replaced_rows(oracle, &meaning, seen);
@@ -284,7 +293,7 @@ impl<'a> SqlCheck<'a> {
         findings: &mut Findings,
     ) {
         let result = check.map_err(abstained).map(|PlanCheck { deviations, wrong_step }| {
-            let defect = deviations.iter().find(|it| it.cause == DeviationCause::Unexplained);
+            let defect = deviations.iter().find(|it| it.is_unexplained());
             let finding = match (wrong_step, defect) {
                 (Some(step), _) => Finding::ControlStepDiffers { step: UserText(step) },
                 (None, Some(defect)) => {

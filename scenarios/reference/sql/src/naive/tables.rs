@@ -166,9 +166,8 @@ impl<'a> TableReader<'a> {
         for changes in self.by_columns(&physical_columns(self.table)) {
             unmatched.extend(self.pair_up(&changes, &mut ends));
         }
-        let is_queue = matches!(self.arrival(0).lane, Lane::Record(_));
         let is_scenario = self.table.description.connector == TableConnector::Scenario;
-        if is_queue || is_scenario && !unmatched.is_empty() {
+        if is_scenario && !unmatched.is_empty() {
             let message =
                 format!("a row of `{}` can be retracted before it is inserted", self.table.name);
             return unsupported(self.location, &message, "keep the changes of a row in order");

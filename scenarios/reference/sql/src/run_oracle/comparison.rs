@@ -13,6 +13,7 @@ use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_sql::physical::build_job;
 use stormglass_sql::physical::facts::{ExpiringState, StateContent};
 use stormglass_sql::relation::determinism::unstable_results;
+use stormglass_sql_formats::table::description::ChangelogMode;
 
 use super::deviations::{
     Attribution, Deviation, DeviationCause, FinalTable, stable_part, subtract,
@@ -53,13 +54,19 @@ pub struct PlanCheck {
     pub wrong_step: Option<String>,
 }
 
+impl PlanCheck {
+    pub fn holds(&self) -> bool {
+        self.wrong_step.is_none() && !self.deviations.iter().any(Deviation::is_unexplained)
+    }
+}
+
 /// The comparisons of a job's sinks over one input. Errors are the reasons to abstain.
 #[derive(Debug)]
 pub struct InputComparison<'a> {
     oracle: &'a JobOracle,
     topology: &'a Topology,
     input: Vec<ReadPartition<'a>>,
-    order: ReadOrder,
+    order: ReadOrder<'a>,
     /// By table.
     broken_keys: Vec<BrokenKeys>,
     control: OnceCell<Result<ScheduleResult, String>>,
@@ -70,7 +77,7 @@ impl<'a> InputComparison<'a> {
         oracle: &'a JobOracle,
         topology: &'a Topology,
         input: Vec<ReadPartition<'a>>,
-        order: ReadOrder,
+        order: ReadOrder<'a>,
     ) -> Self {
         let tables = oracle.job.tables.iter();
         let broken_keys = tables.map(|table| BrokenKeys::find(table, &input)).collect();
@@ -98,6 +105,18 @@ impl<'a> InputComparison<'a> {
 
     pub fn meaning(&self, sink: &SinkOracle) -> Result<Meaning, String> {
         sink.query.meaning_of_run(&self.input, self.order).map_err(|why| why.to_string())
+    }
+
+    /// Returns the name of a table of the sink in which a retraction can overtake its row.
+    pub fn unordered_changelog(&self, sink: &SinkOracle) -> Option<&str> {
+        let job = &self.oracle.job;
+        let table = sink.plan.relation.scanned_tables().into_iter().find(|at| {
+            job.tables[*at].mode != ChangelogMode::Insert
+                && job.is_streamed(*at)
+                && !self.is_normalized(sink, *at)
+                && !self.order.is_known_for(&job.tables[*at])
+        })?;
+        Some(job.tables[table].name.as_str())
     }
 
     /// Whether a sink can have wrong rows although no rule has acted.
@@ -134,7 +153,7 @@ impl<'a> InputComparison<'a> {
         let in_control = control();
         let lasting = expiry.as_ref().and_then(|_| without_expiry());
         // Expiry can change the wrong rows of a defect, and must not take them then.
-        if lasting.iter().flatten().any(|other| other.cause == DeviationCause::Unexplained) {
+        if lasting.iter().flatten().any(Deviation::is_unexplained) {
             return rows.finish();
         }
         if lasting.is_none() {
@@ -206,7 +225,7 @@ impl<'a> InputComparison<'a> {
         if let Some(cause) = self.input_hazard(sink).filter(|_| !rows.is_done()) {
             let sound = self.without_broken_keys();
             let check = sound.check_plan(sink, &sound.meaning(sink)?)?;
-            if check.deviations.iter().any(|other| other.cause == DeviationCause::Unexplained) {
+            if check.deviations.iter().any(Deviation::is_unexplained) {
                 return Ok(check);
             }
             rows.take_rest(&cause);

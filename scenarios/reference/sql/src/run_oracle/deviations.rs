@@ -60,6 +60,10 @@ impl Deviation {
         (count > 0).then_some(Deviation { cause, rows, count: count.unsigned_abs() })
     }
 
+    pub fn is_unexplained(&self) -> bool {
+        self.cause == DeviationCause::Unexplained
+    }
+
     pub fn hazard(&self) -> Option<HazardKind> {
         let DeviationCause::Hazard(hazard) = &self.cause else { return None };
         Some(hazard.kind)
